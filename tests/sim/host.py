@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from cluster.ids import ZERO_UUID, Uuid
-from tests.sim.loop import Process, SimLoop
+from tests.sim.loop import Process, SimLoop, Step
 
 #: 2027-01-15T08:00:00Z, when every simulation begins.
 WALL_START_MS: Final = 1_800_000_000_000
@@ -29,7 +29,7 @@ class SimClock:
     async def sleep_ms(self, delay_ms: float) -> None:
         await asyncio.sleep(delay_ms / 1000)
 
-    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> asyncio.TimerHandle:
+    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> Step:
         return self._loop.call_later(delay_ms / 1000, callback)
 
 

@@ -11,9 +11,8 @@ registrations, S23 recovery.
 
 import zlib
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from operator import attrgetter
 from typing import Any, Final
 
 from broker.log.partition_log import PartitionLog
@@ -34,8 +33,6 @@ from tests.sim.loop import Process, Violation
 from tests.sim.replicas import Committed, Mirror, StoredBatch
 
 _ENVELOPE: Final = codec(CommandEnvelope)
-#: Of a partition: what most steps of a broker leave as it is.
-_STATE: Final = attrgetter("log", "log.log_end_offset", "log.generation", "high_watermark", "role")
 #: Images of the past that voters who lag are compared with.
 _IMAGES_KEPT: Final = 2000
 #: ISRs of a partition that a leader who was asleep hears of at once.
@@ -48,8 +45,8 @@ class Watched:
 
     partition: Partition
     mirror: Mirror
-    role: object = None
-    isr: object = None
+    role: Any = None
+    isr: Any = None
     high_watermark: int = -1
     end: int = -1
     generation: int = -1
@@ -62,10 +59,6 @@ class WatchedBroker:
     server: BrokerServer
     medium: Medium
     replicas: dict[TopicIdPartition, Watched] = field(default_factory=dict)
-    #: The `_STATE` of each partition when they were last looked at.
-    states: list[object] = field(default_factory=list)
-    #: Those that it led then, with the ISR that it reckoned with.
-    led: list[tuple[Partition, LeaderRole, IsrState]] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -343,48 +336,38 @@ class Observer:
         replicas = broker.server._replicas
         if replicas is None:
             return
-        partitions = replicas._partitions
-        states = [_STATE(partition) for partition in partitions.values()]
-        if states != broker.states or any(role.isr is not isr for _, role, isr in broker.led):
-            self._look_at(broker, partitions)
-            broker.states = states
-        for partition, role, _ in broker.led:
-            self._check_gone(broker, partition, role)
-        if broker.server._logs is not None and broker.server._logs.corrupt:
-            raise Violation(f"S23: broker {broker.node} found damaged logs: {broker.server._logs.corrupt}")
-
-    def _look_at(self, broker: WatchedBroker, partitions: Mapping[TopicIdPartition, Partition]) -> None:
-        broker.led = []
-        for key, partition in partitions.items():
-            watched = broker.replicas.get(key)
-            if broker.process.dies_in_step and (watched is None or watched.generation != partition.log.generation):
+        dies_in_step = broker.process.dies_in_step
+        for key, partition in replicas._partitions.items():
+            watched, log, role = broker.replicas.get(key), partition.log, partition.role
+            if dies_in_step and (watched is None or watched.generation != log.generation):
                 # It was opened or cut in this step, perhaps not to the end.
                 continue
             if watched is None or watched.partition is not partition:
                 watched = broker.replicas[key] = self._on_opened(broker, key, partition)
-            log, role = partition.log, partition.role
-            if isinstance(role, LeaderRole):
-                broker.led.append((partition, role, role.isr))
             if (
                 watched.end != log.log_end_offset
                 or watched.high_watermark != partition.high_watermark
                 or watched.role is not role
                 or watched.generation != log.generation
-                or (isinstance(role, LeaderRole) and watched.isr is not role.isr)
             ):
                 self._on_change(broker, key, watched)
+            if isinstance(role, LeaderRole):
+                if watched.isr is not role.isr:
+                    self._on_change(broker, key, watched)
+                for follower, progress in role.followers.items():
+                    if progress.gone_since_ms is not None:
+                        self._check_gone(broker, partition, follower, progress.broker_epoch)
+        logs = broker.server._logs
+        if logs is not None and logs.corrupt:
+            raise Violation(f"S23: broker {broker.node} found damaged logs: {logs.corrupt}")
 
     @staticmethod
-    def _check_gone(broker: WatchedBroker, partition: Partition, role: LeaderRole) -> None:
+    def _check_gone(broker: WatchedBroker, partition: Partition, follower: int, broker_epoch: int) -> None:
         """S11: a follower whose current incarnation has a subscription is not taken for gone."""
-        for follower, progress in role.followers.items():
-            if progress.gone_since_ms is None:
-                continue
-            for watcher in partition.watchers:
-                if isinstance(watcher, Subscription) and (watcher.session.broker_id, watcher.session.broker_epoch) == (
-                    follower,
-                    progress.broker_epoch,
-                ):
+        for watcher in partition.watchers:
+            if isinstance(watcher, Subscription):
+                session = watcher.session
+                if session.broker_id == follower and session.broker_epoch == broker_epoch:
                     raise Violation(
                         f"S11: broker {broker.node} takes broker {follower} for gone, which follows {partition}"
                     )
@@ -505,8 +488,11 @@ class Observer:
 
     def _on_role(self, broker: WatchedBroker, key: TopicIdPartition, watched: Watched, committed: Committed) -> None:
         role, before = watched.partition.role, watched.role
-        roles = LeaderRole | FollowerRole
-        if isinstance(role, roles) and isinstance(before, roles) and role.leader_epoch < before.leader_epoch:
+        if (
+            isinstance(role, LeaderRole | FollowerRole)
+            and isinstance(before, LeaderRole | FollowerRole)
+            and role.leader_epoch < before.leader_epoch
+        ):
             raise Violation(f"S5: the leader epoch of {watched.mirror.where} fell: {before} to {role}")
         if not isinstance(role, LeaderRole):
             return

@@ -11,7 +11,7 @@ from typing import Final, Self
 
 from tests.sim.run import Result
 
-PATH: Final = Path(__file__).with_name("ledger.tsv")
+PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
 _HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations"
 _ROOT: Final = PATH.parents[2]
 #: What is simulated, and what simulates.

@@ -9,30 +9,52 @@ machine's clock, never uses threads: what is meant for one runs on the loop.
 import asyncio
 import contextvars
 import functools
-import heapq
 import zlib
-from asyncio import events
 from collections import deque
 from collections.abc import Callable, Coroutine
+from heapq import heapify, heappop, heappush
 from typing import Any, Final
 
-PROCESS: contextvars.ContextVar["Process | None"] = contextvars.ContextVar("process", default=None)
+from mypy_extensions import mypyc_attr
+
+PROCESS: Final[contextvars.ContextVar["Process | None"]] = contextvars.ContextVar("process", default=None)
 
 #: Steps without any time passing, after which somebody is taken to spin.
 STEPS_AT_ONCE_MAX: Final = 200_000
 #: Finished tasks are forgotten when a process has so many.
 _TASKS_SWEEP: Final = 512
-_TIMERS_CANCELLED_MAX: Final = 1000
+#: Cancelled timers are forgotten each time that so many timers were set.
+_TIMERS_SWEEP: Final = 1024
 #: What a thread takes, in virtual time.
 _THREAD_S: Final = 0.05
 
 
+@mypyc_attr(native_class=False)  # mypyc cannot compile subclasses of these two exceptions.
 class Violation(AssertionError):
     """What must always hold does not. The text begins with the name of the invariant."""
 
 
+@mypyc_attr(native_class=False)
 class ProcessExit(BaseException):
     """The current process ends in the middle of a step; nothing outside of it may change any more."""
+
+
+class Step:
+    """A callback that waits for its turn. It stands in for asyncio's handles, which cost several times as much."""
+
+    __slots__ = ("arguments", "callback", "context")
+
+    def __init__(self, callback: Any, arguments: Any, context: contextvars.Context | None) -> None:
+        #: None once it is cancelled.
+        self.callback = callback
+        self.arguments = arguments
+        self.context = contextvars.copy_context() if context is None else context
+
+    def cancel(self) -> None:
+        self.callback = self.arguments = None
+
+    def cancelled(self) -> bool:
+        return self.callback is None
 
 
 class Process:
@@ -43,7 +65,7 @@ class Process:
         self.machine = machine
         self.alive = True
         self.paused = False
-        self.held: deque[events.Handle] = deque()
+        self.held: deque[Step] = deque()
         #: Strong references: a dead coroutine that is collected would run its `finally`.
         self.tasks: list[asyncio.Task[Any]] = []
         #: Called after each step of the process.
@@ -69,13 +91,11 @@ class SimLoop(asyncio.BaseEventLoop):
     """Time stands still while a step runs, and jumps to the next timer when nobody has anything to do."""
 
     # Of asyncio's own loop.
-    _ready: deque[Any]
-    _timer_cancelled_count: int
+    _stopping: bool
 
     def __init__(self) -> None:
         super().__init__()
         self._now_s = 0.0
-        self._clock_resolution = 1e-9
         self.steps = 0
         #: A checksum of everything that was noted: equal for equal seeds.
         self.trace = 0
@@ -84,8 +104,10 @@ class SimLoop(asyncio.BaseEventLoop):
         #: Serves `create_server` and `create_connection`.
         self.tcp: Any = None
         self._steps_at_once = 0
+        #: What runs in the next turn.
+        self._due: list[Step] = []
         #: (time, number, timer): timers of one instant run in the order in which they were set.
-        self._timers: list[tuple[float, int, Any]] = []
+        self._timers: list[Any] = []
         self._timers_set = 0
         self._processes: list[Process] = []
         self.set_task_factory(self._make_task)
@@ -122,7 +144,7 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def resume(self, process: Process) -> None:
         process.paused = False
-        self._ready.extend(process.held)
+        self._due.extend(process.held)
         process.held.clear()
 
     def dispose(self) -> None:
@@ -136,7 +158,7 @@ class SimLoop(asyncio.BaseEventLoop):
                 if not task.done() and isinstance(coroutine, Coroutine):
                     _end(coroutine)
             process.tasks.clear()
-        self._ready.clear()
+        self._due.clear()
         self._timers.clear()
         self.close()
 
@@ -155,87 +177,90 @@ class SimLoop(asyncio.BaseEventLoop):
 
     # What asyncio asks of a loop
 
-    def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> events.Handle:
-        handle = events.Handle(callback, args, self, context)
-        self._ready.append(handle)
-        return handle
+    def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> Step:
+        step = Step(callback, args, context)
+        self._due.append(step)
+        return step
 
-    def call_at(  # type: ignore[override]
-        self, when: float, callback: Any, *args: Any, context: contextvars.Context | None = None
-    ) -> events.TimerHandle:
-        timer: Any = events.TimerHandle(when, callback, args, self, context)
+    def call_soon_threadsafe(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> Step:
+        return self.call_soon(callback, *args, context=context)
+
+    def call_later(self, delay: float, callback: Any, *args: Any, context: contextvars.Context | None = None) -> Step:
+        return self._set_timer(self._now_s + delay, Step(callback, args, context))
+
+    def call_at(self, when: float, callback: Any, *args: Any, context: contextvars.Context | None = None) -> Step:
+        return self._set_timer(when, Step(callback, args, context))
+
+    def create_future(self) -> "asyncio.Future[Any]":
+        return asyncio.Future(loop=self)
+
+    def get_debug(self) -> bool:
+        return False
+
+    def _set_timer(self, at_s: float, step: Step) -> Step:
         self._timers_set += 1
-        heapq.heappush(self._timers, (when, self._timers_set, timer))
-        timer._scheduled = True
-        return timer  # type: ignore[no-any-return]
+        if self._timers_set % _TIMERS_SWEEP == 0:
+            self._timers = [timer for timer in self._timers if not timer[2].cancelled()]
+            heapify(self._timers)
+        heappush(self._timers, (at_s, self._timers_set, step))
+        return step
 
     def _run_once(self) -> None:
-        if self.failure is not None:
-            raise self.failure
-        ready, timers = self._ready, self._timers
-        self._drop_cancelled_timers()
-        if not ready:
-            if not timers:
-                raise Violation("deadlock: nobody has anything to do, now or later")
-            if timers[0][0] > self._now_s:
-                self._now_s = timers[0][0]
-                self._steps_at_once = 0
-        while timers and timers[0][0] <= self._now_s:
-            timer = heapq.heappop(timers)[2]
-            timer._scheduled = False
-            if timer._cancelled:
-                self._timer_cancelled_count -= 1
-            else:
-                ready.append(timer)
-        for _ in range(len(ready)):
-            self._step(ready.popleft())
+        """All turns until the loop is stopped: there are no sockets to look at between them."""
+        while True:
+            if self.failure is not None:
+                raise self.failure
+            self._take_timers()
+            due, self._due = self._due, []
+            for step in due:
+                self._run(step)
+            if self._stopping:
+                return
 
-    def _step(self, handle: Any) -> None:
-        if handle._cancelled:
-            return
-        process = handle._context.get(PROCESS)
-        if process is None:
-            self._count()
-            handle._run()
-        elif not process.alive:
-            return
-        elif process.paused:
-            process.held.append(handle)
-        else:
-            self._count()
-            handle._run()
-            if process.on_step is not None:
-                process.on_step()
-        if self.failure is not None:
-            raise self.failure
+    def _take_timers(self) -> None:
+        """Make due the timers whose time has come. If nothing else is due, time jumps to the first one."""
+        timers, due = self._timers, self._due
+        while timers:
+            at_s: float = timers[0][0]
+            if due and at_s > self._now_s:
+                return
+            step: Step = heappop(timers)[2]
+            if step.callback is not None:
+                due.append(step)
+                if at_s > self._now_s:
+                    self._now_s = at_s
+                    self._steps_at_once = 0
+        if not due:
+            raise Violation("deadlock: nobody has anything to do, now or later")
 
-    def _count(self) -> None:
+    def _run(self, step: Step) -> None:
+        callback = step.callback
+        if callback is None:
+            return
+        process = step.context.get(PROCESS)
+        if process is not None:
+            if not process.alive:
+                return
+            if process.paused:
+                process.held.append(step)
+                return
         self.steps += 1
         self._steps_at_once += 1
         if self._steps_at_once > STEPS_AT_ONCE_MAX:
             raise Violation(f"livelock: {STEPS_AT_ONCE_MAX} steps at {self._now_s:.6f} s")
-
-    def _drop_cancelled_timers(self) -> None:
-        timers = self._timers
-        if self._timer_cancelled_count > _TIMERS_CANCELLED_MAX and 2 * self._timer_cancelled_count > len(timers):
-            kept = []
-            for entry in timers:
-                if entry[2]._cancelled:
-                    entry[2]._scheduled = False
-                else:
-                    kept.append(entry)
-            heapq.heapify(kept)
-            timers[:] = kept
-            self._timer_cancelled_count = 0
-        while timers and timers[0][2]._cancelled:
-            self._timer_cancelled_count -= 1
-            heapq.heappop(timers)[2]._scheduled = False
-
-    def _process_events(self, event_list: object) -> None:
-        pass
-
-    def _write_to_self(self) -> None:
-        pass
+        try:
+            if step.arguments:
+                step.context.run(callback, *step.arguments)
+            else:
+                step.context.run(callback)
+        except (SystemExit, KeyboardInterrupt):
+            raise
+        except BaseException as error:
+            self.call_exception_handler({"message": f"Exception in callback {callback!r}", "exception": error})
+        if process is not None and process.on_step is not None:
+            process.on_step()
+        if self.failure is not None:
+            raise self.failure
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *arguments: Any) -> Any:
         """Run `func` at once, as nobody else touches what threads get, and tell later, as a thread does."""

@@ -8,7 +8,7 @@ peer within about two seconds.
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from cluster.ids import Endpoint
 from cluster.seams import CallHandler, NetError, Stream, StreamBroken, StreamHandler, Unavailable
@@ -97,7 +97,7 @@ class SimStream(Stream):
 class SimNet:
     """The `Net` of one process, known to others as `name`. `on_error` is told what a handler raised."""
 
-    max_message_bytes = 64 * 2**20
+    max_message_bytes: ClassVar[int] = 64 * 2**20
 
     def __init__(
         self,

@@ -56,12 +56,23 @@ class Result:
 
 def run(scenario: Scenario) -> Result:
     """Run one scenario to its end or to its first violation."""
+    with warnings.catch_warnings():
+        # Their task was cancelled before its first step, or their process died.
+        warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
+        # Collecting garbage during a run takes time, and its finalizers would make runs differ.
+        gc.disable()
+        try:
+            return _run(scenario)
+        finally:
+            gc.collect()
+            gc.enable()
+
+
+def _run(scenario: Scenario) -> Result:
     began_s = time.process_time()
     world = World(scenario)
     workload = Workload(world)
     violation: str | None = None
-    # What is collected, and when, would be one more thing that differs between runs; and it costs.
-    gc.disable()
     try:
         world.loop.run_until_complete(_story(world, workload))
     except Violation as error:
@@ -83,13 +94,7 @@ def run(scenario: Scenario) -> Result:
         reads=workload.history.reads,
         coverage=dict(sorted(world.observer.coverage.items())),
     )
-    with warnings.catch_warnings():
-        # Of coroutines that were never begun, because their process died first.
-        warnings.simplefilter("ignore", RuntimeWarning)
-        world.loop.dispose()
-        del world, workload
-        gc.collect()
-        gc.enable()
+    world.loop.dispose()
     return result
 
 

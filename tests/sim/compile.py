@@ -1,0 +1,44 @@
+"""`python -m tests.sim.compile FOLDER`: the simulation with its busiest modules compiled, for long runs.
+
+FOLDER gets a link to every source, and beside the links what mypyc makes of the modules of the compiled build and of
+the simulator's own. Started in there, a seed takes the same steps as in plain Python; the Makefile compares a few.
+"""
+
+import os
+import sys
+import tomllib
+from pathlib import Path
+
+from mypyc.build import mypycify
+from setuptools import setup
+
+ROOT = Path(__file__).resolve().parents[2]
+_PACKAGES = ("broker", "client", "cluster", "controller", "node", "tests")
+_SIMULATOR = ("bounds", "disk", "history_checker", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
+MODULES = [
+    *tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]["compiled"],
+    *(f"tests/sim/{name}.py" for name in _SIMULATOR),
+]
+_OPTIONS = (
+    "--no-site-packages",
+    "--ignore-missing-imports",
+    "--follow-imports=silent",
+    # The simulated loop returns steps of its own where asyncio's returns handles.
+    "--disable-error-code=override",
+)
+
+
+def main(folder: Path) -> None:
+    for package in _PACKAGES:
+        for source in (ROOT / package).rglob("*.py*"):
+            if source.suffix in (".py", ".pyi"):
+                link = folder / source.relative_to(ROOT)
+                link.parent.mkdir(parents=True, exist_ok=True)
+                link.symlink_to(source)
+    os.chdir(folder)
+    extensions = mypycify([*_OPTIONS, *MODULES], opt_level="2", debug_level="0", group_name="sim")
+    setup(name="sim", packages=[], ext_modules=extensions, script_args=["--quiet", "build_ext", "--inplace"])
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))
