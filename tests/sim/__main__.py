@@ -11,9 +11,9 @@ import multiprocessing
 import sys
 import time
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import count, islice
 from multiprocessing.pool import AsyncResult
 from pathlib import Path
 from typing import Final
@@ -28,6 +28,8 @@ from tests.sim.shrink import shrink
 #: Every so many seeds one runs twice, and must leave the same trace.
 REPEAT_EVERY: Final = 20
 _TWO_TRACES: Final = "determinism"
+#: Seeds that each job may be ahead of a slow one.
+_AHEAD: Final = 8
 #: Between two lines about a long run.
 _PROGRESS_S: Final = 60.0
 
@@ -53,26 +55,28 @@ def _show_log() -> None:
     logging.getLogger().setLevel(logging.INFO)
 
 
-def run_checked(scenario: Scenario) -> Result:
+def _run_checked(options: argparse.Namespace, seed: int) -> Result:
     """One run, and now and then a second one that must be the same."""
+    scenario = _scenario(options, seed)
     result = run(scenario)
-    if result.violation is None and scenario.seed % REPEAT_EVERY == 0:
+    if result.violation is None and seed % REPEAT_EVERY == 0:
         again = run(scenario)
         if (again.trace, again.steps) != (result.trace, result.steps):
             result.violation = f"{_TWO_TRACES}: {result.trace:08x}, then {again.trace:08x}"
     return result
 
 
-def _run_many(scenarios: Iterable[Scenario], jobs: int) -> Iterator[Result]:
-    """In the order of `scenarios`."""
-    if jobs == 1:
-        yield from map(run_checked, scenarios)
-        return
-    with multiprocessing.get_context("fork").Pool(jobs, maxtasksperchild=50) as pool:
+def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Result]:
+    """In the order of `seeds`."""
+    # With several jobs only the first seed runs here: the others inherit the codecs that it has generated.
+    for seed in islice(seeds, None if options.jobs == 1 else 1):
+        yield _run_checked(options, seed)
+    # A process for each seed: ending it is faster than collecting its garbage.
+    with multiprocessing.get_context("fork").Pool(options.jobs, gc.disable, maxtasksperchild=1) as pool:
         under_way: deque[AsyncResult[Result]] = deque()
-        for scenario in scenarios:
-            under_way.append(pool.apply_async(run_checked, (scenario,)))
-            if len(under_way) == 4 * jobs:
+        for seed in seeds:
+            under_way.append(pool.apply_async(_run_checked, (options, seed)))
+            if len(under_way) == _AHEAD * options.jobs:
                 yield under_way.popleft().get()
         while under_way:
             yield under_way.popleft().get()
@@ -83,7 +87,7 @@ def _soak(options: argparse.Namespace) -> list[Result]:
     line = ledger.resume()
     results: list[Result] = []
     told_s = time.monotonic()
-    coming = _run_many((draw(seed, options.duration) for seed in count(line.next_seed)), options.jobs)
+    coming = _run_many(options, count(line.next_seed))
     while line.simulated_h < options.hours and not line.violations:
         results.append(next(coming))
         line.add(results[-1])
@@ -97,10 +101,8 @@ def _soak(options: argparse.Namespace) -> list[Result]:
 
 
 def _seeds(options: argparse.Namespace) -> list[Result]:
-    seeds = range(options.seed, options.seed + options.count)
-    scenarios = (_scenario(options, seed) for seed in seeds)
     results = []
-    for result in _run_many(scenarios, options.jobs):
+    for result in _run_many(options, islice(count(options.seed), options.count)):
         if options.verbose:
             print(_scenario(options, result.seed).describe())
         print(result, flush=True)
@@ -132,10 +134,12 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.sim", description="Simulate clusters under faults.")
     parser.add_argument("--seed", type=int, help="the first seed")
     parser.add_argument("--count", type=int, default=1, help="how many seeds from there on")
-    parser.add_argument("--hours", type=float, help="simulate until the ledger has so many of this code")
+    # The ledger counts seeds with their own faults only.
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument("--hours", type=float, help="simulate until the ledger has so many of this code")
     parser.add_argument("--duration", type=float, default=40.0, help="simulated seconds with faults, a seed")
     parser.add_argument("--jobs", type=int, default=1, help="processes")
-    parser.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
+    either.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
     parser.add_argument("--log", action="store_true", help="what the servers log, in virtual time")
     parser.add_argument("--verbose", action="store_true", help="the scenarios, and what the runs came by")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")

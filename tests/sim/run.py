@@ -60,12 +60,14 @@ def run(scenario: Scenario) -> Result:
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
         # Collecting garbage during a run takes time, and its finalizers would make runs differ.
+        collects = gc.isenabled()
         gc.disable()
         try:
             return _run(scenario)
         finally:
-            gc.collect()
-            gc.enable()
+            if collects:
+                gc.collect()
+                gc.enable()
 
 
 def _run(scenario: Scenario) -> Result:
