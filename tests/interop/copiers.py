@@ -23,6 +23,7 @@ COPIERS: Final[Mapping[str, Sequence[str]]] = {
     "java": (*JAVA, "Copier"),
     "confluent-kafka": (*_PYTHON, "confluent-kafka"),
     "aiokafka": (*_PYTHON, "aiokafka"),
+    "blumfeld": (*_PYTHON, "blumfeld"),
 }
 #: Copiers that may share the work of a group. aiokafka does not tell the coordinator which member of the group commits
 #: offsets (KIP-447), so one that has lost its partitions meanwhile cannot be refused.

@@ -9,6 +9,8 @@ import confluent_kafka
 from aiokafka.errors import ProducerFenced
 from confluent_kafka import KafkaError, KafkaException
 
+from blumfeld import AbortableError, ErrorCode, FatalError, sync
+
 _SESSION_TIMEOUT_MS = 6000
 _HEARTBEAT_MS = 500
 _TRANSACTION_TIMEOUT_MS = 10_000
@@ -19,27 +21,63 @@ def tell(text: object) -> None:
     print(text, flush=True)
 
 
+def _reading(bootstrap: str, group: str) -> dict[str, Any]:
+    return {
+        "bootstrap.servers": bootstrap,
+        "group.id": group,
+        "session.timeout.ms": _SESSION_TIMEOUT_MS,
+        "heartbeat.interval.ms": _HEARTBEAT_MS,
+        "isolation.level": "read_committed",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
+
+
+def _writing(bootstrap: str, transactional_id: str) -> dict[str, Any]:
+    return {
+        "bootstrap.servers": bootstrap,
+        "transactional.id": transactional_id,
+        "transaction.timeout.ms": _TRANSACTION_TIMEOUT_MS,
+    }
+
+
+def blumfeld_copier(bootstrap: str, source: str, target: str, group: str, transactional_id: str, batch: int) -> None:
+    try:
+        with (
+            sync.Consumer(_reading(bootstrap, group)) as consumer,
+            sync.Producer(_writing(bootstrap, transactional_id)) as producer,
+        ):
+            consumer.subscribe([source])
+            tell("ready")
+            while True:
+                _copy_with_blumfeld(consumer, producer, target, batch)
+    except FatalError as error:
+        if error.code not in (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH):
+            raise
+        tell("fenced")
+
+
+def _copy_with_blumfeld(consumer: sync.Consumer, producer: sync.Producer, target: str, batch: int) -> None:
+    """One transaction."""
+    records = consumer.poll(100, max_records=batch)
+    if not records:
+        return
+    try:
+        with producer.transaction():
+            for record in records:
+                producer.send(target, record.value, key=record.key, partition=record.partition)
+            producer.send_offsets(consumer.consumed(), consumer.group_metadata)
+        tell(len(records))
+    except AbortableError as error:
+        print(error, file=sys.stderr, flush=True)
+        consumer.seek_to_committed()
+
+
 def confluent_copier(bootstrap: str, source: str, target: str, group: str, transactional_id: str, batch: int) -> None:
-    consumer = confluent_kafka.Consumer(
-        {
-            "bootstrap.servers": bootstrap,
-            "group.id": group,
-            "session.timeout.ms": _SESSION_TIMEOUT_MS,
-            "heartbeat.interval.ms": _HEARTBEAT_MS,
-            "isolation.level": "read_committed",
-            "auto.offset.reset": "earliest",
-            "enable.auto.commit": False,
-        }
-    )
+    consumer = confluent_kafka.Consumer(_reading(bootstrap, group))
     consumer.subscribe([source])
     while True:
-        producer = confluent_kafka.Producer(
-            {
-                "bootstrap.servers": bootstrap,
-                "transactional.id": transactional_id,
-                "transaction.timeout.ms": _TRANSACTION_TIMEOUT_MS,
-            }
-        )
+        producer = confluent_kafka.Producer(_writing(bootstrap, transactional_id))
         try:
             producer.init_transactions(_TIMEOUT_S)
             tell("ready")
@@ -143,7 +181,7 @@ async def _copy_with_aiokafka(
                     consumer.seek(partition, committed)
 
 
-COPIERS = {"confluent-kafka": confluent_copier, "aiokafka": aiokafka_copier}
+COPIERS = {"confluent-kafka": confluent_copier, "aiokafka": aiokafka_copier, "blumfeld": blumfeld_copier}
 
 if __name__ == "__main__":
     client, *rest, size = sys.argv[1:]
