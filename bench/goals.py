@@ -39,6 +39,8 @@ GOALS: Mapping[tuple[str, str], Goal] = {
     ("one-in-flight", "records_s"): _at_least(2),
     ("many-in-flight", "records_s"): _at_least(30),
     ("catch-up", "mb_s"): _at_least(1.5),
+    ("transactions-1", "transactions_s"): _at_least(1),
+    ("transactions-50", "transactions_s"): _at_least(1),
     **{
         (f"latency-{rate}", figure): _at_most(ratio) for rate in (1_000, 10_000, 50_000) for figure, ratio in _LATENCIES
     },

@@ -10,7 +10,7 @@ from goals import GOALS, Goal
 
 #: Figure -> what it counts, as tables have it, by their headings. JSON has all figures.
 SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Throughput": {"records_s": "records/s", "mb_s": "MB/s"},
+    "Throughput": {"records_s": "records/s", "mb_s": "MB/s", "transactions_s": "transactions/s"},
     "Latency": {
         "acknowledged_p50_ms": "ms acknowledged, p50",
         "acknowledged_p99_ms": "ms acknowledged, p99",
@@ -18,6 +18,8 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "read_p50_ms": "ms read, p50",
         "read_p99_ms": "ms read, p99",
         "read_p99.9_ms": "ms read, p99.9",
+        "committed_p50_ms": "ms committed, p50",
+        "committed_p99_ms": "ms committed, p99",
     },
     "Start, memory, a killed leader": {
         "first_record_s": "s to the first acknowledged record",

@@ -21,6 +21,7 @@ import clusters
 import java
 import load
 import tools
+import transactions
 import usage
 from clusters import Cluster
 from confluent_kafka.admin import AdminClient
@@ -238,6 +239,32 @@ class Latency:
 
 
 @dataclass(frozen=True, slots=True)
+class Transactions:
+    """Producers that commit one transaction after the other."""
+
+    producers: int
+    #: Clusters that have done this before. Java compiles its code while it runs, so the first time does not count.
+    _warm: set[str] = field(default_factory=set)
+
+    @property
+    def name(self) -> str:
+        return f"transactions-{self.producers}"
+
+    @property
+    def about(self) -> str:
+        who = f"{self.producers} producer{'s' * (self.producers > 1)}"
+        return f"transactions of {transactions.RECORDS} records, {transactions.PARTITIONS} partitions, {who}"
+
+    def run(self, cluster: Cluster, seconds: float) -> Figures:
+        with new_topic(cluster, transactions.PARTITIONS) as topic:
+            measure = partial(transactions.measure, cluster.bootstrap, topic, self.producers)
+            if cluster.name not in self._warm:
+                self._warm.add(cluster.name)
+                measure(6 * seconds)
+            return measure(2 * seconds)
+
+
+@dataclass(frozen=True, slots=True)
 class Kill:
     """kill -9 of the leader of a partition that is written to."""
 
@@ -310,6 +337,9 @@ WORKLOADS: tuple[Workload, ...] = (
     Latency(1_000, 10),
     Latency(10_000, 5),
     Latency(50_000, 5),
+    # Many producers warm a cluster up faster than one.
+    Transactions(50),
+    Transactions(1),
     _write("partitions-1000", "1 KiB, acks=all", 1024, BATCHED, partitions=1000),
     Kill(),
 )
