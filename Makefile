@@ -4,6 +4,8 @@ PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
 COMPILED_BUILD := build/compiled
+COMPILED_SIM   := build/sim
+SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py')
 
 .DEFAULT_GOAL := help
 .PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke proto docs format clean
@@ -23,11 +25,20 @@ $(VENV)/development: $(VENV)/runtime
 	@$(BIN)/pip install --quiet --disable-pip-version-check -e '.[dev]'
 	@touch $@
 
-$(COMPILED_BUILD)/ready: pyproject.toml setup.py $(shell find blumfeld broker client cluster controller node -name '*.py')
+$(COMPILED_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
 	@rm -rf $(COMPILED_BUILD)
 	@$(PYTHON) -m venv $(COMPILED_BUILD)
 	@echo "compiling, and installing into $(COMPILED_BUILD), in one to two minutes ..."
 	@BLUMFELD_COMPILE=1 $(COMPILED_BUILD)/bin/pip install --quiet --disable-pip-version-check .
+	@touch $@
+
+# It is used only if some seeds take the same steps in it as in plain Python.
+$(COMPILED_SIM)/ready: $(VENV)/development $(SOURCES) $(wildcard tests/sim/*.py)
+	@rm -rf $(COMPILED_SIM)
+	@echo "compiling the simulation into $(COMPILED_SIM), in two to three minutes ..."
+	@$(BIN)/python -m tests.sim.compile $(COMPILED_SIM)
+	@$(TRACES) > $(COMPILED_SIM)/traces
+	@cd $(COMPILED_SIM) && $(TRACES) | diff traces -
 	@touch $@
 
 demo: $(VENV)/runtime          ## three nodes, a leader killed under load, nothing lost
@@ -57,12 +68,14 @@ fuzz: $(VENV)/development      ## the tests of properties with new examples, for
 	@end=$$(($$(date +%s) + 60 * $(or $(FOR),5))); while [ $$(date +%s) -lt $$end ]; do \
 		$(BIN)/pytest -n auto -m hypothesis --hypothesis-profile fuzz tests/unit || exit 1; done
 
-sim: $(VENV)/development       ## simulated clusters under faults; SEED=n replays one, HOURS=h runs until the ledger has so many, JOBS=n
-	@PYTHONHASHSEED=0 $(BIN)/python -m tests.sim --jobs $(or $(JOBS),1) $(SIM)
+sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready) ## simulated clusters under faults; SEED=n replays one, HOURS=h runs until the ledger has so many, JOBS=n COMPILED=1
+	@$(if $(COMPILED),cd $(COMPILED_SIM) &&) $(SIMULATE) --jobs $(or $(JOBS),1) $(SIM)
 	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim --ignore tests/sim/test_mutants.py)
 
+SIMULATE := PYTHONHASHSEED=0 "$(CURDIR)/$(BIN)/python" -m tests.sim
+TRACES := $(SIMULATE) --count 6 --duration 15 --no-shrink | grep -oE '[0-9]+ steps, .*'
 # One seed, hours of seeds, or what every change must pass.
-SIM_OPTIONS := $(if $(SCHEDULE),--schedule $(SCHEDULE)) $(if $(DURATION),--duration $(DURATION))
+SIM_OPTIONS := $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
 SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 	--seed $(SEED) --count $(or $(COUNT),1) $(SIM_OPTIONS),--count $(or $(COUNT),200) --duration $(or $(DURATION),15)))
 
