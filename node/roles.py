@@ -43,8 +43,11 @@ GC_THRESHOLDS = (20_000, 20, 20)
 #: Heaps of the C library. By default each of gRPC's threads may have one, which keeps the pages of the largest messages
 #: that passed through it: fewer are smaller, and warmer.
 HEAPS_MAX = 2
-#: The number of that setting for glibc's `mallopt`.
-_M_ARENA_MAX = -8
+#: Freed memory up to this size stays with the process. By default the buffers for checking one large batch go back to
+#: the system at once, and each of their pages has to be mapped and cleared again for the next batch.
+KEPT_BYTES_MAX = 8 * 2**20
+#: The numbers of these settings for glibc's `mallopt`.
+_M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 
 EXIT_FAIL_STOP = 70
 
@@ -133,6 +136,8 @@ def _set_up_memory() -> None:
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:  # only glibc has it
         mallopt(_M_ARENA_MAX, HEAPS_MAX)
+        mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES_MAX)
+        mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES_MAX // 2)
 
 
 async def _serve(name: str, build: Callable[[], Server]) -> int:

@@ -18,9 +18,9 @@ _RUN_MIN: Final = 8
 _PAUSE: Final = 32
 #: Records among which a run is looked for; four times as many after each that held them all.
 _REACH: Final = 64
-#: Payloads with larger records than this, on average, are not copied: little of them is looked at.
-_COPIED_RECORD_SIZE_MAX: Final = 512
 
+#: In the first byte of a number.
+_LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
 _DELTA_MAX: Final = (1 << 63) - 1
 #: The lowest bytes of positive numbers: where no other byte follows, and where one does.
@@ -60,7 +60,8 @@ def survey_records(payload: Buffer, record_count: int) -> Survey:
     size = len(payload)
     if not 0 < record_count * RECORD_SIZE_MIN <= size:
         raise _invalid(f"{record_count} records in {size} bytes")
-    data = bytes(payload) if size <= record_count * _COPIED_RECORD_SIZE_MAX else payload
+    # The copy pays: bytes are read faster than a view, and five times as fast by compiled code.
+    data = bytes(payload)
     lowest, highest = _DELTA_MAX, -_DELTA_MAX
     all_keyed = True
     position = index = last_size = search_from = 0
@@ -144,7 +145,7 @@ def survey_records(payload: Buffer, record_count: int) -> Survey:
             if run < _RUN_MIN:
                 continue
             wanted = run
-            times = bytes(data[timestamp_at + record_size : end + run * record_size : record_size])
+            times = data[timestamp_at + record_size : end + run * record_size : record_size]
             if times.translate(None, _LOWEST[data[timestamp_at] >> 7]):
                 run -= len(times.lstrip(_LOWEST[data[timestamp_at] >> 7]))
             for at in (
@@ -154,11 +155,11 @@ def survey_records(payload: Buffer, record_count: int) -> Survey:
                 *range(value_at, value_from),
                 headers_at,
             ):
-                column = bytes(data[at + record_size : end + run * record_size : record_size])
+                column = data[at + record_size : end + run * record_size : record_size]
                 if column.count(data[at]) != run:
                     run -= len(column.lstrip(data[at : at + 1]))
             for at, expected in enumerate(changing, offset_at):
-                column = bytes(data[at + record_size : end + run * record_size : record_size])
+                column = data[at + record_size : end + run * record_size : record_size]
                 if column != expected[first : first + run]:
                     run = 0  # one by one, to say which is wrong
             reach = 4 * reach if run == wanted else _REACH
@@ -173,31 +174,36 @@ def survey_records(payload: Buffer, record_count: int) -> Survey:
                 lowest = min(lowest, delta - ((data[timestamp_at] & 0x7F) >> 1))
                 index += run
                 position += run * record_size
-    except IndexError as error:
+    except (IndexError, OverflowError) as error:  # Compiled code raises the second for a huge position.
         raise _invalid(f"record {index} ends too early") from error
     if position != size:
         raise _invalid(f"{size - position} bytes behind the last record")
     return Survey(lowest, highest, all_keyed)
 
 
-def _long_number(data: Buffer, position: int) -> tuple[int, int]:
+def _long_number(data: bytes, position: int) -> tuple[int, int]:
     """(the number at `position`, with its sign as the lowest bit; the position behind it)."""
     value, position = decode_varint(data, position)
     return value << 1 ^ value >> 63, position
 
 
-def _skip_headers(data: Buffer, position: int, end: int) -> int:
+def _skip_headers(data: bytes, position: int, end: int) -> int:
     """The position behind the headers, whose number stands at `position`."""
-    count, position = decode_varint(data, position)
+    number = data[position]
+    count, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
     # Two bytes are the least that a header takes.
     if not 0 <= 2 * count <= end - position:
         raise _invalid(f"{count} headers in {end - position} bytes")
     for _ in range(count):
-        length, position = decode_varint(data, position)
+        number = data[position]
+        length, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
         if length < 0:
             raise _invalid(f"a header with a null key before byte {position}")
-        length, position = decode_varint(data, position + length)
-        position += max(length, 0)
+        position += length
+        number = data[position]
+        length, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
+        if length > 0:
+            position += length
     return position
 
 

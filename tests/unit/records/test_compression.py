@@ -1,6 +1,7 @@
 """Every codec gives back what it was given, never more than allowed, and refuses what is not its own."""
 
 import gzip
+import tracemalloc
 
 import cramjam
 import pytest
@@ -8,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.records.compression import CompressionType, compress, decompress
+from cluster.records.compression import CompressionType, compress, decompress, decompress_portable
 
 CODECS = [codec for codec in CompressionType if codec is not CompressionType.NONE]
 
@@ -95,3 +96,16 @@ def test_lz4_blocks_do_not_refer_to_each_other() -> None:
 
 def test_the_names_are_those_of_the_topic_setting() -> None:
     assert [codec.config_name for codec in CompressionType] == ["uncompressed", "gzip", "snappy", "lz4", "zstd"]
+
+
+@pytest.mark.parametrize("codec", [CompressionType.LZ4, CompressionType.ZSTD])
+def test_a_leader_needs_no_more_memory_than_the_blocks_of_a_payload_hold(codec):
+    """A guess that is too small costs another decompression, and a buffer four times as large."""
+    data = b"very much alike " * 70_000
+    packed = compress(codec, data)
+    tracemalloc.start()
+    try:
+        assert decompress_portable(codec, packed, 2**27) == data
+        assert tracemalloc.get_traced_memory()[1] < 1.1 * len(data)
+    finally:
+        tracemalloc.stop()
