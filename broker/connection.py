@@ -16,7 +16,17 @@ from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, cast
 
-from broker.api.answers import Answer, BareToken, CloseConnection, Encoded, Later, LoginWay, RequestContext
+from broker.api.answers import (
+    Answer,
+    BareToken,
+    BurstRefused,
+    CloseConnection,
+    Encoded,
+    Later,
+    LoginWay,
+    RequestContext,
+)
+from broker.api.bursts import Burst, find_burst
 from broker.api.registry import ApiTable, Route
 from broker.security.allowances import Allowance
 from broker.security.toll import Toll
@@ -27,9 +37,10 @@ from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS
 from cluster.wire.api_versions import API_VERSIONS
 from cluster.wire.codec import read_message
-from cluster.wire.frames import FrameError, NeedMore, find_frame
+from cluster.wire.frames import SIZE_SIZE, FrameError, NeedMore, find_frame
 from cluster.wire.headers import encode_response
 from cluster.wire.primitives import DecodeError, EncodeError
+from cluster.wire.produce import ProduceRequest, ProduceResponse
 from cluster.wire.registry import api_name
 from cluster.wire.requests import decode_request_header
 from cluster.wire.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
@@ -101,9 +112,9 @@ class ConnectionLogin(LoginWay, Protocol):
 
 
 class _Slot:
-    """The place of one response in the line."""
+    """The place of one response in the line, or of those to one burst."""
 
-    __slots__ = ("_connection", "allowance", "buffers", "correlation_id", "later", "size", "version")
+    __slots__ = ("_connection", "allowance", "buffers", "burst", "correlation_id", "later", "size", "version")
 
     def __init__(self, connection: "ClientConnection", correlation_id: int, version: int, size: int) -> None:
         self._connection = connection
@@ -113,10 +124,15 @@ class _Slot:
         self.size = size
         #: What quotas leave to the client; None where none is to be heeded.
         self.allowance: Allowance | None = None
+        self.burst: Burst | None = None
         #: None until there is a response; a deque if some of it is unread.
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: What must be told when the connection goes first.
         self.later: Later[Any] | Task | None = None
+
+    @property
+    def requests(self) -> int:
+        return 1 if self.burst is None else len(self.burst.correlation_ids)
 
     def deliver(self, response: Response | Encoded) -> None:
         """The response has come."""
@@ -169,8 +185,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         #: A frame has needed more than RECEIVE_SIZE since the last `shrink`.
         self._long_frames = False
         self._slots: deque[_Slot] = deque()
-        #: Sum of the sizes of `_slots`.
+        #: Sums over `_slots`.
         self._queued_bytes = 0
+        self._queued_requests = 0
+        #: Requests of a refused burst that are still to be served one by one.
+        self._refused_requests = 0
         self._reading_paused = False
         self._writing_paused = False
         #: Bytes that the transport held when it asked for a pause; 0 while it does not.
@@ -225,7 +244,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._closing = True
         slots, self._slots = self._slots, deque()
         self._delivered.clear()
-        self._queued_bytes = 0
+        self._queued_bytes = self._queued_requests = 0
         self._set_unsent(0)
         if self._login is not None:
             self._login.on_close()
@@ -317,7 +336,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             or self._writing_paused
             or self._silent
             or self._queued_bytes > self._limits.queued_bytes
-            or len(self._slots) >= self._limits.requests
+            or self._queued_requests >= self._limits.requests
         )
 
     def _serve(self) -> None:
@@ -337,9 +356,8 @@ class ClientConnection(asyncio.BufferedProtocol):
         position, end, view = 0, received.end, received.view
         limits = self._limits
         size_max = limits.request_bytes
-        size_min, dispatch = 1, self._dispatch
-        if self._login is not None and self._login.takes_bare_tokens:
-            size_min, dispatch = 0, self._take_token
+        takes_tokens = self._login is not None and self._login.takes_bare_tokens
+        size_min = 0 if takes_tokens else 1
         need = 0
         try:
             # Who logs in may send longer frames from then on, and other ones.
@@ -350,8 +368,11 @@ class ClientConnection(asyncio.BufferedProtocol):
                     break
                 if self._quotas.limits and self._has_to_wait(view[frame.start : frame.end]):
                     break
-                position = frame.end
-                dispatch(view[frame.start : frame.end])
+                if takes_tokens:
+                    self._take_token(view[frame.start : frame.end])
+                    position = frame.end
+                else:
+                    position += self._dispatch(view[frame.start : frame.end], position)
         except (FrameError, DecodeError, CloseConnection) as error:
             self._refuse(str(error))
         except Exception:
@@ -376,7 +397,9 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     # Dispatching.
 
-    def _dispatch(self, frame: memoryview) -> None:
+    def _dispatch(self, frame: memoryview, position: int) -> int:
+        """Serve the request that was received at `position`, or the burst that it begins; returns the bytes taken."""
+        size = SIZE_SIZE + len(frame)
         api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
         route = self._table.get(api_key)
         if route is None or version not in route.versions:
@@ -385,7 +408,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             if route is None or route.unsupported is None:
                 raise CloseConnection(f"{api_name(api_key)} version {version} is not served")
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
-            return
+            return size
         request, end = read_message(route.request, version, frame, body_offset)
         # Bytes behind a request are let pass, as Kafka does: librdkafka's question about all topics has three of them.
         if end > len(frame):
@@ -398,12 +421,46 @@ class ClientConnection(asyncio.BufferedProtocol):
         allowance = None
         if self._quotas.limits:
             allowance, answer = self._handle_within_quotas(route, request, context, len(frame))
+        elif position + size < self._received.end and (
+            taken := self._try_burst(route, request, context, position, body_offset)
+        ):
+            return taken
         else:
             answer = route.handle(request, context)
-        if answer is None:
-            return
-        slot = self._append_slot(correlation_id, version, len(frame))
-        slot.allowance = allowance
+        if answer is not None:
+            slot = self._append_slot(correlation_id, version, len(frame))
+            slot.allowance = allowance
+            self._expect(slot, route, answer)
+        return size
+
+    def _try_burst(
+        self, route: Route, first: Request[Any], context: RequestContext, position: int, body_offset: int
+    ) -> int:
+        """Serve the burst that begins with `first`; returns its bytes, or 0 if `first` is to be served alone."""
+        if self._refused_requests:
+            self._refused_requests -= 1
+            return 0
+        if not isinstance(first, ProduceRequest):
+            return 0
+        limits, version = self._limits, context.api_version
+        end = min(self._received.end, position + limits.queued_bytes - self._queued_bytes)
+        room = limits.requests - self._queued_requests
+        found = find_burst(self._received.view[position:end], first, version, body_offset, limits.request_bytes, room)
+        if found is None:
+            return 0
+        burst, request = found
+        try:
+            answer = route.handle(request, context)
+        except BurstRefused:
+            self._refused_requests = len(burst.correlation_ids) - 1
+            return 0
+        if answer is not None:
+            self._expect(self._append_slot(0, version, burst.size, burst), route, answer)
+        return burst.size
+
+    def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
+        """Fill `slot` with `answer`, now or when it has come."""
+        assert answer is not None, "a request without an answer has no slot"
         if isinstance(answer, Later):
             slot.later = answer
             answer.deliver_to(slot.deliver)
@@ -463,16 +520,25 @@ class ClientConnection(asyncio.BufferedProtocol):
             return
         slot.deliver(response)
 
-    def _append_slot(self, correlation_id: int, version: int, size: int) -> _Slot:
+    def _append_slot(self, correlation_id: int, version: int, size: int, burst: Burst | None = None) -> _Slot:
         slot = _Slot(self, correlation_id, version, size)
+        slot.burst = burst
         self._slots.append(slot)
         self._queued_bytes += size
+        self._queued_requests += slot.requests
         return slot
+
+    def _pop_slot(self) -> None:
+        slot = self._slots.popleft()
+        self._queued_bytes -= slot.size
+        self._queued_requests -= slot.requests
 
     def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request is answered once"
         if isinstance(response, Encoded):
             slot.buffers = [response.frame(slot.correlation_id)]
+        elif slot.burst is not None:
+            slot.buffers = [slot.burst.responses(cast(ProduceResponse, response), slot.version)]
         else:
             if slot.allowance is not None:
                 self._toll.on_response(response, slot.allowance, self._clock.now_ms())
@@ -529,7 +595,7 @@ class ClientConnection(asyncio.BufferedProtocol):
                 self._send_with_files(slots[0].buffers, transport)
                 if slots[0].buffers or transport.is_closing():
                     return
-                self._queued_bytes -= slots.popleft().size
+                self._pop_slot()
                 continue
             batch: list[Buffer] = []
             size = 0
@@ -538,8 +604,7 @@ class ClientConnection(asyncio.BufferedProtocol):
                 buffers = slot.buffers
                 if not isinstance(buffers, list):
                     break
-                slots.popleft()
-                self._queued_bytes -= slot.size
+                self._pop_slot()
                 size += sum(map(len, buffers))
                 batch += buffers
             if len(batch) == 1:

@@ -120,3 +120,11 @@ async def settled(answer: Answer[ResponseT]) -> ResponseT:
 
 class CloseConnection(Exception):
     """Raised by a handler that can only close the connection; the text says why."""
+
+
+class BurstBatches(bytearray):
+    """The records field of a request that stands for several: the batch of each of them. See `bursts`."""
+
+
+class BurstRefused(Exception):
+    """Raised by a handler that has appended nothing of a burst: its requests are to be served one by one."""

@@ -29,6 +29,8 @@ class AppendOrigin(Enum):
     """Who wants to append: a producer, or a coordinator of this broker, which may also write control batches."""
 
     CLIENT = "client"
+    #: Several requests of a client together, whose batches have no producer id.
+    BURST = "burst"
     COORDINATOR = "coordinator"
 
 
@@ -62,8 +64,8 @@ def check_batches(
 ) -> CheckedBatches:
     """Check everything that can be checked without the log. `buffer` must be writable; `now_ms` is wall time.
 
-    A client sends exactly one batch. Raises KafkaError, or RecordsRejected when single records are at fault: without a
-    key on a compacted topic, or with a timestamp out of range.
+    A client's request has exactly one batch. Raises KafkaError, or RecordsRejected when single records are at fault:
+    without a key on a compacted topic, or with a timestamp out of range.
     """
     size = len(buffer)
     if size == 0:
@@ -99,7 +101,7 @@ def check_batches(
 def _check_whole(
     buffer: bytearray | memoryview, position: int, header: BatchHeader, config: LogConfig, origin: AppendOrigin
 ) -> None:
-    if header.base_offset != 0 and origin is AppendOrigin.CLIENT:
+    if header.base_offset != 0 and origin is not AppendOrigin.COORDINATOR:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
     if header.size > config.max_message_bytes:
         raise KafkaError(
@@ -118,7 +120,7 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
     attributes = header.attributes
     if attributes & batch.COMPRESSION_MASK > _CODEC_MAX:
         raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"unknown codec {header.compression}")
-    if origin is not AppendOrigin.CLIENT:
+    if origin is AppendOrigin.COORDINATOR:
         return
     if attributes & batch.CONTROL_BIT:
         raise KafkaError(ErrorCode.INVALID_RECORD, "clients must not write control batches")

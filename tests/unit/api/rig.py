@@ -180,8 +180,9 @@ class Replicas:
         wall_ms: int,
         *,
         transaction_verified: bool = False,
+        origin: AppendOrigin = AppendOrigin.CLIENT,
     ) -> AppendInfo:
-        return partition.append(records, acks, wall_ms, transaction_verified=transaction_verified)
+        return partition.append(records, acks, wall_ms, transaction_verified=transaction_verified, origin=origin)
 
     def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
         return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)

@@ -191,7 +191,12 @@ class Client:
     """The other end: sends requests, and reads which responses came."""
 
     def __init__(
-        self, limits: ConnectionLimits = LIMITS, *, full: bool = False, receive: Receive | None = None
+        self,
+        limits: ConnectionLimits = LIMITS,
+        *,
+        full: bool = False,
+        receive: Receive | None = None,
+        table: ApiTable | None = None,
     ) -> None:
         self.transport = Transport()
         self.owner = Owner()
@@ -201,7 +206,7 @@ class Client:
         self.allowances = Allowances()
         self.handlers = Handlers()
         handlers = [self.handlers, SaslApi()]
-        table = ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
+        table = table or ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
         self.connection = ClientConnection(
             listener="PLAINTEXT",
             table=table,
