@@ -9,6 +9,7 @@ import uvloop
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.net import http2
 from cluster.net.grpc_net import GrpcNet
@@ -333,5 +334,23 @@ def test_an_answer_that_is_too_long_is_refused_in_words(monkeypatch) -> None:
             await client.call(peer, "t.T/Double", bytes(600), 10_000)
         await client.stop()
         await server.stop()
+
+    run(scenario)
+
+
+def test_all_that_a_leader_sends_ahead_fits_the_window_whenever_that_was_last_renewed():
+    """A frame that does not fit cannot go from its file to the socket, and is put together again by the follower."""
+    defaults = BrokerProperties.of({})
+    frame = bytes(defaults.integer("replica.fetch.max.bytes"))
+    ahead = defaults.integer("blumfeld.replica.in.flight.max.bytes") + 2 * len(frame)
+
+    async def scenario():
+        pair = Pair()
+        follower, leader = pair.talk()
+        for _ in range(http2.WINDOW_BYTES // len(frame)):
+            assert pair.server.room(leader) >= ahead
+            await leader.send(frame)
+            pair.carry()
+            await follower.recv()
 
     run(scenario)
