@@ -31,7 +31,6 @@ _WATCHED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 
 def prepare_to_fork() -> None:
     """Call once, after the imports and before the first fork: what exists now is never collected, and stays shared."""
-    gc.collect()
     gc.freeze()
     _allow_open_files()
 

@@ -1,6 +1,7 @@
 """Runs one node: reads its configuration, takes its folder, imports everything once, and forks its roles."""
 
 import errno
+import gc
 import importlib
 import logging
 import os
@@ -51,7 +52,13 @@ def serve_settings(settings: Settings) -> int:
 
 def load_roles() -> None:
     """Import what the children will need, so that they share it."""
-    importlib.import_module(f"{__package__}.roles")
+    # Imports leave little garbage, and looking for it takes a sixth of their time. What is frozen is not looked at.
+    gc.disable()
+    try:
+        importlib.import_module(f"{__package__}.roles")
+    finally:
+        gc.freeze()
+        gc.enable()
     # Python loads it when an address is looked up for the first time, and that takes as long as half a broker's start.
     importlib.import_module("encodings.idna")
 
