@@ -61,6 +61,25 @@ def _wait_for_progress(load: Load) -> None:
     wait_for(lambda: len(load.times) > before + load.per_second // 2 or None, "progress without the killed node", 60)
 
 
+def test_records_sent_one_a_request_are_where_their_answers_said_after_a_kill(cluster: Cluster) -> None:
+    """Hundreds of requests are under way, so leaders take them in bursts."""
+    cluster.create_topic("bursts", partitions=1)
+    cluster.wait_full_isr("bursts")
+    leader = cluster.leader("bursts")
+    unbatched = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 500, "acks": "all"}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **unbatched})
+    answers = []
+    for number in range(30_000):
+        producer.produce("bursts", b"%d" % number, on_delivery=lambda error, message: answers.append((error, message)))
+    assert producer.poll(30)
+    cluster.kill(leader)
+    assert producer.flush(60) == 0
+    cluster.start(leader)
+    assert [error for error, _ in answers] == [None] * 30_000
+    told = {(message.offset(), message.value()) for _, message in answers}
+    assert told <= set(read_all(cluster.bootstrap, "bursts", 1)[0])
+
+
 def test_a_paused_leader_acknowledges_nothing_and_is_cut_to_the_truth(cluster: Cluster) -> None:
     cluster.create_topic("paused", partitions=1)
     with Load(cluster.bootstrap, "paused", 1) as load:
