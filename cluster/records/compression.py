@@ -52,9 +52,11 @@ _LZ4_CONTENT_CHECKSUM: Final = 0x04
 _LZ4_UNPORTABLE: Final = 0x03  # a dictionary, and a bit that nobody uses
 _ZSTD_BLOCK_SIZE: Final = 128 * 1024
 _ZSTD_REPEATED_BYTE: Final = 1
-#: No size is guessed from more blocks than these: they need not be full, and the error would be large.
-_ZSTD_BLOCKS_GUESSED: Final = 16
-_FIRST_GUESS_MIN: Final = 16 * 1024
+_ZSTD_COMPRESSED: Final = 2
+#: Blocks need not be full, so only a size between these is guessed from their number.
+_GUESS_MIN: Final = 128 * 1024
+_GUESS_MAX: Final = 2 * 2**20
+_CAPACITY_MIN: Final = 16 * 1024
 # What cramjam says when the output buffer is too small; everything else it says means that the input is not valid.
 _OUTPUT_FULL: Final = "whole buffer"
 
@@ -103,12 +105,8 @@ def decompress_portable(compression: CompressionType, data: Buffer, size_bytes_m
     Java's reader of LZ4 knows independent blocks only, and stops at the end of the first frame.
     """
     if compression is CompressionType.LZ4:
-        size, blocks = _independent_lz4_frame(data)
-        # Most clients fill blocks of the same size as ours, which the sixth byte says. A single one may hold little.
-        guess = blocks * _LZ4_BLOCK_SIZE if blocks > 1 and data[5] == _LZ4_FRAME_HEADER[5] else 0
-        return _decompress_growing(
-            compression, memoryview(data)[:size], size_bytes_max, min(guess, _LZ4_RATIO_MAX * size)
-        )
+        size, guess = _independent_lz4_frame(data)
+        return _decompress_growing(compression, memoryview(data)[:size], size_bytes_max, guess)
     return decompress(compression, data, size_bytes_max)
 
 
@@ -210,7 +208,10 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
 
 
 def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
-    """(bytes, blocks) of the frame that `data` starts with. Raises KafkaError if it is none or has linked blocks."""
+    """The bytes of the frame that `data` starts with, and what its blocks hold if they are full and as large as ours.
+
+    Raises KafkaError when it is no frame, or its blocks are linked.
+    """
     if len(data) < len(_LZ4_FRAME_HEADER) or bytes(data[:4]) != _LZ4_MAGIC:
         raise _corrupt(CompressionType.LZ4, "it does not start with a frame")
     flags = data[4]
@@ -220,29 +221,31 @@ def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
         raise _corrupt(CompressionType.LZ4, "its blocks are linked, which Java's clients cannot read")
     position = len(_LZ4_FRAME_HEADER) + (8 if flags & _LZ4_CONTENT_SIZE else 0)
     behind_block = 4 if flags & _LZ4_BLOCK_CHECKSUMS else 0
-    blocks = 0
+    guess = 0
     while position + 4 <= len(data):
         length = int.from_bytes(data[position : position + 4], "little") & ~_LZ4_STORED
         position += 4
         if length == 0:
-            return position + (4 if flags & _LZ4_CONTENT_CHECKSUM else 0), blocks
-        blocks += 1
+            return position + (4 if flags & _LZ4_CONTENT_CHECKSUM else 0), guess
+        guess += min(_LZ4_BLOCK_SIZE, _LZ4_RATIO_MAX * length)
         position += length + behind_block
     raise _corrupt(CompressionType.LZ4, "it ends too early")
 
 
 def _guess_zstd_size(data: Buffer) -> int:
-    """What the blocks of a frame hold if they are full; 0 for a single one, which may hold little. Source: RFC 8878."""
+    """What the blocks of a frame hold if they are full; 0 where there are too many. Source: RFC 8878."""
     flags = data[4] if len(data) > 4 else 0
     has_window = not flags & 0x20
     dictionary_id_size = (0, 1, 2, 4)[flags & 0x03]
     content_size_size = (0 if has_window else 1, 2, 4, 8)[flags >> 6]
     position = 5 + has_window + dictionary_id_size + content_size_size
-    for blocks in range(1, _ZSTD_BLOCKS_GUESSED + 1):
+    guess = 0
+    for _ in range(_GUESS_MAX // _ZSTD_BLOCK_SIZE):
         header = int.from_bytes(data[position : position + 3], "little")
         is_last, kind, size = header & 1, header >> 1 & 3, header >> 3
+        guess += _ZSTD_BLOCK_SIZE if kind == _ZSTD_COMPRESSED else size
         if is_last:
-            return blocks * _ZSTD_BLOCK_SIZE if blocks > 1 else 0
+            return guess
         position += 3 + (1 if kind == _ZSTD_REPEATED_BYTE else size)
     return 0
 
@@ -250,7 +253,9 @@ def _guess_zstd_size(data: Buffer) -> int:
 def _decompress_growing(compression: CompressionType, data: Buffer, size_bytes_max: int, guess: int = 0) -> bytearray:
     """Neither format has to say how long its content is: try a guess, raise it until it fits or is not allowed."""
     codec = cramjam.lz4 if compression is CompressionType.LZ4 else cramjam.zstd
-    capacity = min(size_bytes_max, max(guess or 4 * len(data), _FIRST_GUESS_MIN))
+    if not _GUESS_MIN < guess <= _GUESS_MAX or guess < len(data):
+        guess = max(4 * len(data), _CAPACITY_MIN)
+    capacity = min(size_bytes_max, guess)
     while True:
         out = bytearray(capacity)
         try:

@@ -19,7 +19,7 @@ _PAUSE: Final = 32
 #: Records among which a run is looked for; four times as many after each that held them all.
 _REACH: Final = 64
 
-#: In the first byte of a number.
+#: The bits of a number's first byte that say that another byte follows, and that it is negative.
 _LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
 _DELTA_MAX: Final = (1 << 63) - 1

@@ -102,10 +102,20 @@ def test_the_names_are_those_of_the_topic_setting() -> None:
 def test_a_leader_needs_no_more_memory_than_the_blocks_of_a_payload_hold(codec):
     """A guess that is too small costs another decompression, and a buffer four times as large."""
     data = b"very much alike " * 70_000
-    packed = compress(codec, data)
+    assert peak_memory(codec, compress(codec, data), data) < 1.1 * len(data)
+
+
+def test_many_short_blocks_are_not_taken_for_full_ones():
+    piece = bytes(range(256))
+    frame = compress(CompressionType.LZ4, piece)
+    packed = frame[:7] + frame[7:-4] * 2000 + frame[-4:]
+    assert peak_memory(CompressionType.LZ4, packed, piece * 2000) < 6 * len(packed)
+
+
+def peak_memory(codec, packed, data):
     tracemalloc.start()
     try:
         assert decompress_portable(codec, packed, 2**27) == data
-        assert tracemalloc.get_traced_memory()[1] < 1.1 * len(data)
+        return tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
