@@ -2,8 +2,9 @@
 
 A producer that does not batch its records sends request after request that differ only in correlation id and batch.
 Only the first of them is decoded. Their batches are checked one by one, and appended with one write. The one response
-is copied for each request, with the offset of its batch. If anything is wrong with a burst nothing of it is appended,
-and its requests are served one by one, so that each gets its own error.
+is copied for each request, with the offset of its batch. If one batch is refused none is appended, and the requests
+are served one by one, so that each gets its own error. Once appended they share their outcome: if the leader is deposed
+before the last one is committed, all are told so.
 
 Batches are never part of a burst if they are compressed, as together they could decompress to any size, or if they have
 a producer id: at most five of those are under way, and each needs its sequence checked against the one before. Pure.
@@ -22,8 +23,10 @@ from cluster.wire.produce import PartitionProduceData, ProduceRequest, ProduceRe
 
 #: Fewer requests are served as fast one by one.
 REQUESTS_MIN: Final = 3
+#: Larger batches gain nothing either. In flexible versions, their length takes at most two bytes up to here.
+BATCH_SIZE_MAX: Final = 8 * 1024
 
-#: What a request begins with: its size, API key and version as one number, and the correlation id.
+#: What a request begins with: its size; one number for API key and version; the correlation id.
 _HEAD: Final = Struct(">iii")
 _HEAD_SIZE: Final = 12
 #: Of a batch's header: length, attributes, producer id, number of records.
@@ -51,7 +54,7 @@ class Burst:
         result = response.responses[0].partition_responses[0]
         offset: int = result.base_offset
         first = b"".join(encode_response(response, version, 0))
-        # The offset stands where a response with another one begins to differ.
+        # Encoded again with another offset, the response first differs where that field begins.
         result.base_offset = ~offset
         other = b"".join(encode_response(response, version, 0))
         result.base_offset = offset
@@ -83,22 +86,23 @@ def find_burst(
     tail = _NO_TAGS if flexible else b""
     first_size, first_api, _ = _HEAD.unpack_from(received)
     # All that a request says between its correlation id and its batch: client, acks, timeout, topic, partition.
-    said_end: int = SIZE_SIZE + first_size - len(tail) - len(records) - len(_length_field(len(records), flexible))
-    said = bytes(received[_HEAD_SIZE:said_end])
-    second = SIZE_SIZE + first_size
-    if received[second + _HEAD_SIZE : second + said_end] != said:
+    shared_end: int = SIZE_SIZE + first_size - len(tail) - len(records) - len(_length_field(len(records), flexible))
+    shared = bytes(received[_HEAD_SIZE:shared_end])
+    if not _enough_requests_share(received, shared):
+        return None
+    if body_offset + len(encode_message(first, version)) != first_size:
+        # It has unknown tagged fields or trailing bytes, so its batch does not stand where it would be looked for.
         return None
     data = bytes(received)
     burst = Burst()
     batches: list[bytes] = []
     position = 0
-    while len(batches) < requests_max and data.startswith(said, position + _HEAD_SIZE):
+    while len(batches) < requests_max and data.startswith(shared, position + _HEAD_SIZE):
         size, api, correlation_id = _HEAD.unpack_from(data, position)
-        length_at = position + said_end
+        length_at = position + shared_end
         end: int = position + SIZE_SIZE + size
         if api != first_api or size > size_max or not length_at + HEADER_SIZE < end <= len(data):
             break
-        # Batches whose length takes more than two bytes are large enough to be served alone.
         batch_at = length_at + (4 if not flexible else 1 if data[length_at] < 0x80 else 2)
         batch_end = end - len(tail)
         batch = data[batch_at:batch_end]
@@ -109,8 +113,7 @@ def find_burst(
         burst.correlation_ids.append(correlation_id)
         burst.record_counts.append(count)
         position = end
-    # With unknown tagged fields or trailing bytes, the first batch would not stand where it was looked for.
-    if len(batches) < REQUESTS_MIN or body_offset + len(encode_message(first, version)) != first_size:
+    if len(batches) < REQUESTS_MIN:
         return None
     burst.size = position
     partition = PartitionProduceData(index=topic.partition_data[0].index, records=BurstBatches(b"".join(batches)))
@@ -118,9 +121,19 @@ def find_burst(
     return burst, ProduceRequest(acks=first.acks, timeout_ms=first.timeout_ms, topic_data=topics)
 
 
+def _enough_requests_share(received: memoryview, shared: bytes) -> bool:
+    """A quick look, which spares most requests that begin no burst the rest."""
+    position = 0
+    for _ in range(REQUESTS_MIN - 1):
+        position += SIZE_SIZE + int.from_bytes(received[position : position + SIZE_SIZE], "big")
+        if received[position + _HEAD_SIZE : position + _HEAD_SIZE + len(shared)] != shared:
+            return False
+    return True
+
+
 def _plain_records(batch: bytes | memoryview) -> int:
     """How many records `batch` claims to have, if it is exactly one batch that may be part of a burst; else 0."""
-    if len(batch) < HEADER_SIZE:
+    if not HEADER_SIZE <= len(batch) <= BATCH_SIZE_MAX:
         return 0
     fields: tuple[int, int, int, int] = _BATCH.unpack_from(batch)
     length, attributes, producer_id, count = fields

@@ -25,7 +25,8 @@ from cluster.seams import Buffer, Payload, Stream, StreamBroken
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 MAX_MESSAGE_BYTES: Final = 64 * 2**20
 #: Unread bytes of a stream, from which the other side is not told to send more; and what it may send unasked.
-#: Half of it is more than a leader sends ahead by default: a message that does not fit is copied on both sides.
+#: It is renewed when half is used. The other half should hold `blumfeld.replica.in.flight.max.bytes`, as a message that
+#: does not fit is copied on both sides.
 WINDOW_BYTES: Final = 32 * 2**20
 #: Streams that a client may have at the same time.
 STREAMS_MAX: Final = 1000

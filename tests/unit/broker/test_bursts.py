@@ -1,4 +1,4 @@
-"""Produce requests that arrive together are appended together, and no client can tell."""
+"""Requests that arrive together are appended together, with the answers and the log that they would have had alone."""
 
 import asyncio
 import tempfile
@@ -13,6 +13,7 @@ from broker.log.config import CleanupPolicy, LogConfig
 from cluster.errors import ErrorCode
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
+from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.headers import decode_response
 from cluster.wire.produce import PRODUCE, PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -150,7 +151,7 @@ def pipelines(draw):
 
 
 def stored(folder):
-    return b"".join(path.read_bytes() for path in sorted(Path(folder).rglob("*.log")))
+    return {path.relative_to(folder): path.read_bytes() for path in Path(folder).rglob("*.log")}
 
 
 async def outcome(pieces, config=None):
@@ -177,3 +178,10 @@ async def test_bytes_behind_a_request_are_not_taken_for_its_batch():
     content = request(1, batch("a"), version=7)[4:] + len(other).to_bytes(4) + other
     requests = [len(content).to_bytes(4) + content] * 5
     assert await outcome([b"".join(requests)]) == await outcome(requests)
+
+
+@on_loop
+async def test_segments_end_by_time_within_a_burst_too():
+    requests = [request(number, build_batch([NewRecord(None, b"a", 2000 * number)])) for number in range(5)]
+    config = LogConfig(segment_ms=1000)
+    assert await outcome([b"".join(requests)], config) == await outcome(requests, config)
