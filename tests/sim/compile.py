@@ -20,6 +20,7 @@ MODULES = [
     *(f"tests/sim/{name}.py" for name in _SIMULATOR),
 ]
 _OPTIONS = (
+    "--config-file=",
     "--no-site-packages",
     "--ignore-missing-imports",
     "--follow-imports=silent",
