@@ -45,20 +45,22 @@ def _few_records_may_stay_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize("first_cut", [7, 5])
 @pytest.mark.parametrize("rolls", [False, True])
-def test_reads_stay_right_after_a_truncation(tmp_path: Path, first_cut: int, rolls: bool) -> None:
+@pytest.mark.parametrize("kept", [3, 0])
+def test_reads_stay_right_after_a_truncation(tmp_path: Path, first_cut: int, rolls: bool, kept: int) -> None:
+    """A segment of which nothing is kept is written to again; behind any other a new one begins."""
     broker = Broker(tmp_path)
     for number in range(8):
         broker.log.append_as_leader(plain(b"%d" % number), 0, NOW)
     # Behind a truncation the positions of what is left are found by walking, and remembered for the next read.
     broker.log.truncate_to(first_cut)
     read_everywhere(broker.log)
-    broker.log.truncate_to(3)
+    broker.log.truncate_to(kept)
     for number in range(6):
         broker.log.append_as_leader(plain(b"longer than before: %d" % number), 1, NOW)
     if rolls:
         broker.log.roll()
     read_everywhere(broker.log)
-    assert read_values(broker.log) == [b"0", b"1", b"2", *(b"longer than before: %d" % n for n in range(6))]
+    assert read_values(broker.log) == [b"0", b"1", b"2"][:kept] + [b"longer than before: %d" % n for n in range(6)]
 
 
 @pytest.mark.parametrize("seed", range(12))
