@@ -301,18 +301,25 @@ class Observer:
             mirror = watched.mirror
             # A process that dies in the middle of a step may have cut its log in that step.
             keep = self._kept(mirror, mirror.end)
-            places = range(len(mirror.batches))
-            if not power:
-                given_up = next((place for place in places if mirror.is_given_up(place)), None)
-                if given_up is not None:
-                    keep = min(keep, mirror.batches[given_up].header.base_offset)
-                    self.count("tails lost to a failed sync")
-            else:
+            if power:
+                places = range(len(mirror.batches))
                 lost = next((place for place in places if not mirror.is_durable(place)), None)
                 if lost is not None:
                     keep = mirror.batches[lost].header.base_offset
                     self.count("unsynced tails lost to power")
             self._left[node, key] = Left(mirror, keep, power)
+        if not power:
+            self._excuse_failed_syncs(node)
+
+    def _excuse_failed_syncs(self, node: int) -> None:
+        """Also in logs that an earlier process left: a sync may fail at a start, before any replica is watched."""
+        for (left_node, _), left in self._left.items():
+            if left_node == node:
+                places = range(left.mirror.index_of(left.keep - 1) + 1 if left.keep else 0)
+                given_up = next((place for place in places if left.mirror.is_given_up(place)), None)
+                if given_up is not None:
+                    left.keep = left.mirror.batches[given_up].header.base_offset
+                    self.count("tails lost to a failed sync")
 
     def on_power_loss_of_the_dead(self, node: int) -> None:
         """The machine of a broker that was down already lost power."""

@@ -2,11 +2,13 @@
 
 import logging
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 
 from tests.sim.run import run
 from tests.sim.scenario import draw
+from tests.sim.schedule import parse_schedule
 
 #: Simulated seconds with faults.
 DURATION_S = 15.0
@@ -25,6 +27,15 @@ def test_nothing_acknowledged_is_lost_whatever_happens(seed: int) -> None:
     result = run(draw(seed, DURATION_S))
     assert result.violation is None, f"make sim SEED={seed} DURATION={DURATION_S}: {result.violation}"
     assert result.acknowledged > 0
+
+
+def test_a_sync_that_fails_at_a_start_loses_only_what_was_never_acknowledged() -> None:
+    faults = parse_schedule(
+        "at 26.189 slow disk leader for 6.0 s\nat 27.546 kill all for 3.0 s\nat 28.307 sync error leader for 6.0 s\n"
+    )
+    result = run(replace(draw(15085, 40.0), faults=faults))
+    assert result.violation is None
+    assert result.coverage["tails lost to a failed sync"]
 
 
 def test_a_seed_runs_the_same_way_twice() -> None:
