@@ -73,6 +73,15 @@ class Left:
     #: Whether there are bytes on the medium behind the last whole batch.
     torn: bool = False
 
+    def excuse(self, is_lost: Callable[[Mirror, int], bool]) -> bool:
+        """Nothing must come back from the first lost batch on; returns whether there is one."""
+        mirror = self.mirror
+        for place in range(mirror.index_of(self.keep - 1) + 1 if self.keep else 0):
+            if is_lost(mirror, place):
+                self.keep = mirror.batches[place].header.base_offset
+                return True
+        return False
+
 
 class ObservedMachine:
     """Tells the observer what a voter applied."""
@@ -314,22 +323,15 @@ class Observer:
     def _excuse_failed_syncs(self, node: int) -> None:
         """Also in logs that an earlier process left: a sync may fail at a start, before any replica is watched."""
         for (left_node, _), left in self._left.items():
-            if left_node == node:
-                places = range(left.mirror.index_of(left.keep - 1) + 1 if left.keep else 0)
-                given_up = next((place for place in places if left.mirror.is_given_up(place)), None)
-                if given_up is not None:
-                    left.keep = left.mirror.batches[given_up].header.base_offset
-                    self.count("tails lost to a failed sync")
+            if left_node == node and left.excuse(Mirror.is_given_up):
+                self.count("tails lost to a failed sync")
 
     def on_power_loss_of_the_dead(self, node: int) -> None:
         """The machine of a broker that was down already lost power."""
         for (left_node, _), left in self._left.items():
             if left_node == node:
                 left.power = True
-                places = range(left.mirror.index_of(left.keep - 1) + 1 if left.keep else 0)
-                lost = next((place for place in places if not left.mirror.is_durable(place)), None)
-                if lost is not None:
-                    left.keep = left.mirror.batches[lost].header.base_offset
+                left.excuse(lambda mirror, place: not mirror.is_durable(place))
 
     def on_medium_back(self, node: int) -> None:
         """What a power cut has left on the medium is there to be looked at."""
