@@ -94,6 +94,8 @@ class LinkSettings:
     silence_ms: int = 2500
     #: How long a broker finds no controller before it says so.
     complaint_ms: int = 3000
+    #: How long a starting broker waits for the controller of its own node to join the quorum.
+    join_timeout_ms: int = 10_000
 
 
 class _Bell:
@@ -127,16 +129,20 @@ class _Bell:
             self._waiters.pop(waiter, None)
 
 
+async def _status_of(net: Net, controller: Endpoint, timeout_ms: int) -> StatusResponse:
+    """Raises Unavailable and ValueError."""
+    question = codec(StatusRequest).encode(StatusRequest())
+    return codec(StatusResponse).decode(await net.call(controller, STATUS, question, timeout_ms))
+
+
 async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpoint], settings: LinkSettings) -> str:
     """The id of the cluster that the controllers make up; asks until one of them knows it."""
-    question = codec(StatusRequest).encode(StatusRequest())
     outage = Reminder(settings.complaint_ms)
     while True:
         unreached: dict[int, str] = {}
         for controller_id, endpoint in voters.items():
             try:
-                answer = await net.call(endpoint, STATUS, question, settings.status_timeout_ms)
-                status = codec(StatusResponse).decode(answer)
+                status = await _status_of(net, endpoint, settings.status_timeout_ms)
             except (Unavailable, ValueError) as error:
                 unreached[controller_id] = str(error)
                 continue
@@ -146,6 +152,31 @@ async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpo
         if lasts_ms is not None:
             log.warning("no cluster to join: %s", describe_outage(voters, unreached, lasts_ms))
         await clock.sleep_ms(settings.retry_min_ms)
+
+
+async def wait_until_joined(net: Net, clock: Clock, controller: Endpoint, settings: LinkSettings) -> None:
+    """Return when `controller`, the one of this broker's node, is a full member of the quorum; or warn and give up.
+
+    Whoever sees all brokers in service expects that any one node may die. But a controller with an empty disk that
+    missed the first election has no vote until a majority of the others has admitted it.
+    """
+    deadline_ms = clock.now_ms() + settings.join_timeout_ms
+    while True:
+        try:
+            if not (await _status_of(net, controller, settings.status_timeout_ms)).joining:
+                return
+            reason = "it has no vote yet"
+        except (Unavailable, ValueError) as error:
+            reason = str(error)
+        if clock.now_ms() >= deadline_ms:
+            break
+        await clock.sleep_ms(settings.retry_min_ms)
+    log.warning(
+        "this broker starts although its node's controller has not joined the quorum (%s): "
+        "check that the controllers reach %s, and stop no other node until they do",
+        reason,
+        controller,
+    )
 
 
 class ControllerLink:
@@ -282,12 +313,11 @@ class ControllerLink:
 
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
         """What the active controller says of the quorum. Raises KafkaError REQUEST_TIMED_OUT."""
-        question = codec(StatusRequest).encode(StatusRequest())
 
         async def attempt(controller_id: int, attempt_ms: int) -> StatusResponse | None:
             endpoint = self._voters[controller_id]
             try:
-                status = codec(StatusResponse).decode(await self._net.call(endpoint, STATUS, question, attempt_ms))
+                status = await _status_of(self._net, endpoint, attempt_ms)
             except (Unavailable, ValueError) as error:
                 log.info("controller %d did not tell its status: %s", controller_id, error)
                 self._forget(controller_id)
@@ -409,10 +439,8 @@ class ControllerLink:
             await asyncio.wait(questions)
 
     async def _is_active(self, controller_id: int, endpoint: Endpoint) -> int | None:
-        question = codec(StatusRequest).encode(StatusRequest())
         try:
-            answer = await self._net.call(endpoint, STATUS, question, self._settings.status_timeout_ms)
-            status = codec(StatusResponse).decode(answer)
+            status = await _status_of(self._net, endpoint, self._settings.status_timeout_ms)
         except (Unavailable, ValueError) as error:
             self._unreached[controller_id] = str(error)
             return None

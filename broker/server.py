@@ -1,8 +1,8 @@
 """A whole broker: log directory, replicas, link to the controllers, client listeners, put together and started.
 
-Owns the wiring and the order of starting and stopping, nothing else. On the way up: take the log directory, recover it,
-hear what the cluster is, register, act on the metadata, and only then let clients in. On the way down: move leaderships
-away, let clients go, write everything out, and say so.
+Owns the wiring and the order of starting and stopping, nothing else. On the way up: hear what the cluster is, wait for
+the node's own controller, take the log directory, recover it, register, act on the metadata, and only then let clients
+in. On the way down: move leaderships away, let clients go, write everything out, and say so.
 """
 
 import logging
@@ -13,7 +13,7 @@ from broker.api.assembly import build_apis
 from broker.api.guards.gate import gate_of
 from broker.api.registry import ApiTable
 from broker.connection import ConnectionLimits
-from broker.controller_link import BrokerIdentity, ControllerLink, LinkSettings, discover_cluster_id
+from broker.controller_link import BrokerIdentity, ControllerLink, LinkSettings, discover_cluster_id, wait_until_joined
 from broker.coordinators import BrokerCoordinators
 from broker.departures import Departures
 from broker.listener import ClientListener, Connections, ListenerLimits, SecurePort
@@ -145,6 +145,9 @@ class BrokerServer:
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
             raise StartRefused(f"the controllers are of cluster {cluster_id}, this node of {self._config.cluster_id}")
+        if self._config.is_controller:
+            own_controller = self._config.voters[self._config.node_id]
+            await wait_until_joined(self._net, self._clock, own_controller, self._link_settings)
         try:
             logs = open_log_dir(
                 self._disk, cluster_id=cluster_id, node_id=self._config.node_id, new_directory_id=self._rng.uuid()

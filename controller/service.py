@@ -226,6 +226,7 @@ class ControllerService:
                 metadata_offset=image.offset,
                 cluster_id=image.cluster_id,
                 voters=tuple(self._voter_status(state) for state in quorum.voter_states()),
+                joining=quorum.is_joining,
             )
         )
 

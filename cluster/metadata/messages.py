@@ -136,6 +136,8 @@ class StatusResponse:
     cluster_id: str
     #: By their id; only the leader tells.
     voters: tuple[VoterStatus, ...] = ()
+    #: See `Quorum.is_joining`.
+    joining: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -1209,7 +1209,7 @@ class VoterStatus(_message.Message):
     def __init__(self, voter_id: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., heard_ms: _Optional[int] = ..., caught_up_ms: _Optional[int] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters")
+    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ACTIVE_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1218,6 +1218,7 @@ class StatusResponse(_message.Message):
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     VOTERS_FIELD_NUMBER: _ClassVar[int]
+    JOINING_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     active: bool
     leader_id: int
@@ -1226,7 +1227,8 @@ class StatusResponse(_message.Message):
     metadata_offset: int
     cluster_id: str
     voters: _containers.RepeatedCompositeFieldContainer[VoterStatus]
-    def __init__(self, node_id: _Optional[int] = ..., active: _Optional[bool] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ...) -> None: ...
+    joining: bool
+    def __init__(self, node_id: _Optional[int] = ..., active: _Optional[bool] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: _Optional[bool] = ...) -> None: ...
 
 class HistoryRequest(_message.Message):
     __slots__ = ("topic", "partition")

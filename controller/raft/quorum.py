@@ -68,7 +68,8 @@ class PySyncObjQuorum:
             wake=self._wake.set,
         )
         self._role = self._voter.role
-        self._standing = Standing.VOTER
+        #: As of the last round, so it is on the disk.
+        self._standing = Standing.BLANK
         self._role_callbacks: list[Callable[[], None]] = []
         self._voters = dict(sorted(voters.items()))
         self._outage = Reminder()
@@ -86,6 +87,10 @@ class PySyncObjQuorum:
     @property
     def is_leader(self) -> bool:
         return self._role.is_leader
+
+    @property
+    def is_joining(self) -> bool:
+        return self._standing is not Standing.VOTER
 
     @property
     def applied_index(self) -> int:

@@ -10,7 +10,10 @@ import gc
 import time
 import traceback
 import warnings
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
+from typing import Any
 
 from cluster.ids import TopicIdPartition
 from tests.sim.bounds import IDLE_TASKS_MAX, running_tasks
@@ -56,6 +59,21 @@ class Result:
 
 def run(scenario: Scenario) -> Result:
     """Run one scenario to its end or to its first violation."""
+    with _undisturbed():
+        return _run(scenario)
+
+
+def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
+    """Run the steps that a test has written instead of those of a scenario. Raises Violation."""
+    with _undisturbed():
+        try:
+            world.loop.run_until_complete(story)
+        finally:
+            world.loop.dispose()
+
+
+@contextmanager
+def _undisturbed() -> Iterator[None]:
     with warnings.catch_warnings():
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
@@ -63,7 +81,7 @@ def run(scenario: Scenario) -> Result:
         collects = gc.isenabled()
         gc.disable()
         try:
-            return _run(scenario)
+            yield
         finally:
             if collects:
                 gc.collect()

@@ -1,10 +1,6 @@
 """Committed offsets under the faults of a few seeds: what was acknowledged is read back (S19)."""
 
 import asyncio
-import gc
-import logging
-import warnings
-from collections.abc import Coroutine, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -16,6 +12,7 @@ from tests.sim.committers import Committer
 from tests.sim.coordinators import STALE_ANSWERS, coordinates
 from tests.sim.faults import Injector
 from tests.sim.loop import Process, Violation
+from tests.sim.run import run_story
 from tests.sim.scenario import Scenario, draw
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
@@ -33,13 +30,6 @@ PROPERTIES = {
 }
 
 
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
-
-
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_an_acknowledged_commit_is_read_back_whatever_happens(seed: int) -> None:
     drawn = draw(seed, DURATION_S)
@@ -51,7 +41,7 @@ def test_a_coordinator_that_slept_through_its_deposition_answers_from_what_it_kn
     """As Kafka's do. What was acknowledged is with the new one; an old answer of that one is a violation."""
     drawn = draw(3, DURATION_S)
     world = World(replace(drawn, properties={**drawn.properties, **PROPERTIES}, weather=Weather(), faults=()))
-    _run_story(world, _deposition(world, Workload(world)))
+    run_story(world, _deposition(world, Workload(world)))
     assert world.observer.coverage[STALE_ANSWERS] == 1
 
 
@@ -101,20 +91,8 @@ def run(scenario: Scenario) -> int:
     """Commits that were acknowledged. Raises Violation."""
     world = World(scenario)
     committers: list[Committer] = []
-    _run_story(world, _story(world, Workload(world), committers))
+    run_story(world, _story(world, Workload(world), committers))
     return sum(committer.commits for committer in committers)
-
-
-def _run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
-    gc.disable()
-    try:
-        world.loop.run_until_complete(story)
-    finally:
-        gc.enable()
-        with warnings.catch_warnings():
-            # Of coroutines that were never begun, because their process died first.
-            warnings.simplefilter("ignore", RuntimeWarning)
-            world.loop.dispose()
 
 
 async def _story(world: World, workload: Workload, committers: list[Committer]) -> None:

@@ -1,21 +1,11 @@
 """Transactions under the faults of a few seeds: what is copied is there once, in order (T1 to T3)."""
 
-import logging
-from collections.abc import Iterator
-
 import pytest
 
 from tests.sim.run import run
 from tests.sim.scenario import draw_with_copiers
 
 DURATION_S = 12.0
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
 
 
 @pytest.mark.parametrize("seed", range(201, 205))

@@ -1,7 +1,5 @@
 """Groups with members under the faults of a few seeds: one owner a partition, and no commit is lost (S19, L5)."""
 
-import logging
-from collections.abc import Iterator
 from contextlib import nullcontext
 
 import pytest
@@ -14,13 +12,6 @@ from tests.sim.scenario import draw_with_groups
 
 DURATION_S = 12.0
 P0 = TopicPartition("orders", 0)
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
 
 
 @pytest.mark.parametrize("seed", range(101, 105))

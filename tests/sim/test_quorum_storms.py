@@ -1,8 +1,5 @@
 """The storms have teeth: what ours stands breaks the library alone, with the same seeds, and with a better disk."""
 
-import logging
-from collections.abc import Iterator
-
 import pytest
 
 from tests.sim.stock_quorum import violation_of
@@ -10,13 +7,6 @@ from tests.unit.raft.storm import storm
 
 #: Of the first twenty; some of the others only keep a voter from ever catching up.
 SEEDS = (3, 11, 13, 17, 18, 19)
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
 
 
 def test_storms_make_voters_of_the_library_alone_apply_different_commands() -> None:

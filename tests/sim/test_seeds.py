@@ -1,7 +1,5 @@
 """A few seeds of the simulation, on every run of the tests. `make sim SEED=n` runs others, or one of these alone."""
 
-import logging
-from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
@@ -12,13 +10,6 @@ from tests.sim.schedule import parse_schedule
 
 #: Simulated seconds with faults.
 DURATION_S = 15.0
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
 
 
 @pytest.mark.parametrize("seed", range(1, 11))

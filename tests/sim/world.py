@@ -328,13 +328,13 @@ class World:
         task.add_done_callback(done)
         return task
 
-    async def wait_for(self, condition: Callable[[], bool], timeout_s: float) -> bool:
+    async def wait_for(self, condition: Callable[[], bool], timeout_s: float, every_s: float = 0.1) -> bool:
         """Whether `condition` came true within `timeout_s`."""
         deadline_s = self.loop.time() + timeout_s
         while not condition():
             if self.loop.time() >= deadline_s:
                 return False
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(every_s)
         return True
 
 

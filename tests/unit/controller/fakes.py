@@ -258,6 +258,8 @@ class Group:
 
 
 class FakeQuorum:
+    is_joining = False
+
     def __init__(self, group: Group, node_id: int, machine: StateMachine) -> None:
         self._group = group
         self.node_id = node_id
