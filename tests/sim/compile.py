@@ -15,18 +15,10 @@ from setuptools import setup
 ROOT = Path(__file__).resolve().parents[2]
 _PACKAGES = ("broker", "client", "cluster", "controller", "node", "tests")
 _SIMULATOR = ("bounds", "disk", "history_checker", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
-MODULES = [
-    *tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]["compiled"],
-    *(f"tests/sim/{name}.py" for name in _SIMULATOR),
-]
-_OPTIONS = (
-    "--config-file=",
-    "--no-site-packages",
-    "--ignore-missing-imports",
-    "--follow-imports=silent",
-    # The simulated loop returns steps of its own where asyncio's returns handles.
-    "--disable-error-code=override",
-)
+_BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]
+MODULES = [*_BUILD["compiled"], *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
+#: The simulated loop returns steps of its own where asyncio's returns handles.
+_OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 
 
 def main(folder: Path) -> None:
