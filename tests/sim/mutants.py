@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import pytest
 
+from broker.api.bursts import Burst
 from broker.api.enlisting import Enlisting
 from broker.api.refused_batches import RefusedBatches, Way
 from broker.coordinator.effects import Effects, Now
@@ -44,6 +45,7 @@ from cluster.metadata.results import AlteredPartition
 from cluster.records.batch import BatchHeader
 from cluster.wire.groups import SyncGroupRequest
 from cluster.wire.internal_records import GroupMetadataValue
+from cluster.wire.produce import ProduceResponse
 from controller import brokers, isr
 from controller.clients import ClientTable
 from controller.raft import quorum
@@ -470,7 +472,24 @@ def transactions_may_stay_open_for_ever(patch: Patch) -> None:
 
 _PARTITION: Final = "tests/unit/replication/test_partition.py"
 
+
+def a_burst_counts_batches_for_records(patch: Patch) -> None:
+    responses = Burst.responses
+
+    def miscounted(self: Burst, response: ProduceResponse, version: int) -> bytes:
+        self.record_counts = [1] * len(self.record_counts)
+        return responses(self, response, version)
+
+    patch.setattr(Burst, "responses", miscounted)
+
+
+def a_controller_without_a_vote_says_that_it_has_joined(patch: Patch) -> None:
+    patch.setattr(quorum.PySyncObjQuorum, "is_joining", False)
+
+
 MUTANTS: Final = (
+    Mutant(a_burst_counts_batches_for_records, ("inconsistent-offsets",)),
+    Mutant(a_controller_without_a_vote_says_that_it_has_joined, test="tests/sim/test_start.py"),
     Mutant(syncs_do_nothing, ("S14",)),
     Mutant(
         a_start_believes_what_is_in_memory,

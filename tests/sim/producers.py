@@ -9,6 +9,7 @@ their order, once nothing is under way, and takes a batch for written when a lat
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, Final
@@ -32,8 +33,10 @@ from tests.sim.loop import Violation
 PATIENCE_S: Final = 8.0
 BATCH_RECORDS_MAX: Final = 5
 #: A producer rests after so many writes. Only fast ones come to that: most of what their writes meet, they met by then.
-BURST_WRITES: Final = 200
+WRITES_BEFORE_REST: Final = 200
 REST_S: Final = (3.0, 12.0)
+#: Requests that a producer without idempotence sends at once. Brokers serve those that arrive together as a burst.
+AT_ONCE: Final = (1, 1, 1, 1, 1, 1, 1, 1, 1, 5)
 #: Batches that an idempotent producer has for one partition, one soon after the other.
 SALVO: Final = (1, 1, 1, 1, 1, 8)
 SALVO_GAP_S: Final = (0.0, 0.01)
@@ -58,7 +61,7 @@ _SEQUENCE_LOST: Final = (
 
 
 class Producer:
-    """Writes until it is told to stop; one batch at a time."""
+    """Writes until it is told to stop; mostly one batch at a time."""
 
     def __init__(self, client: Client, history: History, partitions: list[TopicPartition]) -> None:
         self._client = client
@@ -71,15 +74,19 @@ class Producer:
 
     async def run(self) -> None:
         async for partition in self._occasions():
-            write = self._begin(partition)
-            self._finish(write, *await self._write(write))
+            writes = [self._begin(partition) for _ in range(self._client.random.choice(AT_ONCE))]
+            answers = await self._send_once(partition, writes)
+            for write, waiting in zip(writes, answers, strict=False):
+                self._finish(write, *await self._judge(partition, waiting))
+            for write in writes[len(answers) :]:
+                self._finish(write, Kind.FAIL, None)
 
     async def _occasions(self) -> AsyncIterator[TopicPartition]:
         """Whenever something is to be written: to which partition."""
         client = self._client
         pause_s = client.world.scenario.pause_s
         for number in count(1):
-            await asyncio.sleep(client.random.uniform(*(pause_s if number % BURST_WRITES else REST_S)))
+            await asyncio.sleep(client.random.uniform(*(pause_s if number % WRITES_BEFORE_REST else REST_S)))
             if self.stopping:
                 return
             yield client.random.choice(self._partitions)
@@ -91,16 +98,18 @@ class Producer:
         client.world.loop.note(client.name, "write", write.values)
         return write
 
-    async def _write(self, write: Write) -> tuple[Kind, int | None]:
-        """What is known of a write that was sent once, and its offset."""
+    async def _send_once(
+        self, partition: TopicPartition, writes: list[Write]
+    ) -> "list[asyncio.Future[ProduceResponse]]":
+        """The answers to come, for as many of `writes` as could be sent."""
         client = self._client
-        try:
-            connection, _ = await client.leader(write.partition)
-            padding, now_ms = client.random.randrange(VALUE_PADDING_MAX), client.clock.wall_ms()
-            waiting = connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY)
-        except ClientError:
-            return Kind.FAIL, None
-        return await self._judge(write.partition, waiting)
+        answers = []
+        with suppress(ClientError):
+            connection, _ = await client.leader(partition)
+            for write in writes:
+                padding, now_ms = client.random.randrange(VALUE_PADDING_MAX), client.clock.wall_ms()
+                answers.append(connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY))
+        return answers
 
     async def _judge(
         self, partition: TopicPartition, waiting: "asyncio.Future[ProduceResponse]"

@@ -1,10 +1,10 @@
 """TCP of clients on the simulated network: what asyncio's `create_server` and `create_connection` give.
 
-Bytes in order, cut anywhere, with flow control. No keepalive: a silent peer is not noticed here, as by default in life.
+Bytes in order, cut anywhere and read together when several writes have arrived, with flow control. No keepalive: a
+silent peer is not noticed here, as by default in life.
 """
 
 import asyncio
-from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -18,6 +18,8 @@ _KERNEL_BYTES: Final = 128 * 1024
 _ESTABLISHED: Final = object()
 #: Of arriving in two pieces.
 _CUT: Final = 0.1
+#: Until a process reads what has arrived. What arrives meanwhile is read with it.
+_WAKE_S: Final = 0.00005
 
 
 class SimTransport(asyncio.Transport):
@@ -32,7 +34,7 @@ class SimTransport(asyncio.Transport):
         #: Of the server's side.
         self.order: ResponseOrder | None = None
         self._protocol: asyncio.BufferedProtocol | None = None
-        self._inbox: deque[bytes] = deque()
+        self._inbox = b""
         #: How the other side ended it: "" is the polite way.
         self._broken: str | None = "reset" if end.broken else None
         self._closing = False
@@ -106,7 +108,7 @@ class SimTransport(asyncio.Transport):
     # What the network calls, on nobody's behalf
 
     def _on_data(self, payload: bytes, _size: int) -> None:
-        self._inbox.append(payload)
+        self._inbox += payload
         self._schedule()
 
     def _on_broken(self, reason: str) -> None:
@@ -122,7 +124,7 @@ class SimTransport(asyncio.Transport):
     def _schedule(self) -> None:
         if not self._feeding and self._protocol is not None:
             self._feeding = True
-            self._soon(self._feed)
+            self._loop.call_later(_WAKE_S, self._feed, context=self._process.context())
 
     def _soon(self, callback: Callable[..., None], *arguments: Any) -> None:
         self._loop.call_soon(callback, *arguments, context=self._process.context())
@@ -142,16 +144,14 @@ class SimTransport(asyncio.Transport):
             self._lose(ConnectionResetError(104, self._broken))
             return
         while self._inbox and self._reading and not self._closing:
-            chunk = self._inbox.popleft()
-            buffer = memoryview(protocol.get_buffer(len(chunk)))
-            size = min(len(buffer), len(chunk))
+            buffer = memoryview(protocol.get_buffer(len(self._inbox)))
+            size = min(len(buffer), len(self._inbox))
             assert size, "a protocol has room"
-            buffer[:size] = chunk[:size]
-            if size < len(chunk):
-                self._inbox.appendleft(chunk[size:])
+            chunk, self._inbox = self._inbox[:size], self._inbox[size:]
+            buffer[:size] = chunk
             self._end.consumed(size)
             if self.order is not None:
-                self.order.on_request_bytes(chunk[:size])
+                self.order.on_request_bytes(chunk)
             protocol.buffer_updated(size)
         if self._broken is not None and not self._inbox and not self._closing and not protocol.eof_received():
             self._closing = True

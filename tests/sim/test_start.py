@@ -57,7 +57,7 @@ def test_a_controller_missed_the_first_election(seed, late_s, victim):
 
 @pytest.mark.parametrize("victim", [1, 2])
 @pytest.mark.parametrize("late_s", [0.0, 1.0])
-def test_a_controller_came_back_with_an_empty_disk(late_s, victim):
+def test_a_controller_came_back_with_an_empty_and_slow_disk(late_s, victim):
     world = calm_world(1)
 
     async def story():
@@ -65,7 +65,9 @@ def test_a_controller_came_back_with_an_empty_disk(late_s, victim):
         await until_in_service(world, NODES)
         kill_for_good(world, 3)
         await until_in_service(world, (1, 2))
-        world.machines[3].media["controller"] = Medium(1)
+        disk = world.machines[3].media["controller"] = Medium(1)
+        # It answers questions long before it has a vote.
+        disk.health.sync_s = (0.3, 0.3)
         start_with_a_late_controller(world, late_s)
         await until_in_service(world, NODES)
         kill_for_good(world, victim)
