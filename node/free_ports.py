@@ -1,6 +1,7 @@
 """Ports of this machine for clusters that are started beside each other, as tests do."""
 
 import socket
+from collections import deque
 from functools import cache
 
 from node.local_cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError
@@ -12,18 +13,24 @@ _END = 32_000
 _BLOCK = 2 * CONTROLLER_PORT_OFFSET
 #: Open until the process ends.
 _CLAIMS: list[socket.socket] = []
+#: The brokers' ports, counted from the start of the block, in the order in which they are tried.
+_TURNS = deque(range(CONTROLLER_PORT_OFFSET))
 
 
 def free_ports(nodes: int) -> int:
     """A port for the first of `nodes` nodes: the others, and the controllers' ports, are free too.
 
+    Ports are given out in turn, because a node that is starting, or was killed, does not listen on its own.
     Raises ClusterError.
     """
     block = _own_block()
-    for first in range(block, block + CONTROLLER_PORT_OFFSET - nodes):
-        ports = range(first, first + nodes)
+    for skipped, turn in enumerate(list(_TURNS)):
+        if turn + nodes >= CONTROLLER_PORT_OFFSET:
+            continue
+        ports = range(block + turn, block + turn + nodes)
         if all(_is_free(port) and _is_free(port + CONTROLLER_PORT_OFFSET) for port in ports):
-            return first
+            _TURNS.rotate(-(skipped + nodes))
+            return ports.start
     raise ClusterError(f"no {nodes} ports in a row are free from {block} on; end clusters that are not needed any more")
 
 
