@@ -7,7 +7,7 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -107,6 +107,15 @@ class Worker:
             return None
 
 
+def worker_of(connector: str, workers: Iterable[Worker]) -> Worker | None:
+    """The one of `workers` that runs the connector's task."""
+    for worker in workers:
+        for task in worker.ask(f"/connectors/{connector}/status")["tasks"]:
+            if (task["state"], task["worker_id"]) == ("RUNNING", f"127.0.0.1:{worker.port}"):
+                return worker
+    return None
+
+
 def lines_of(bootstrap: str, topic: str) -> Iterator[str]:
     """What is committed in a topic, and what comes; ends never."""
     consumer = committed_consumer(bootstrap, topic, 1)
@@ -143,22 +152,24 @@ def test_a_file_becomes_a_topic_once_and_the_topic_a_file(cluster: Cluster, tmp_
     admin.create_topics([NewTopic("lines", 1, 3)])["lines"].result(20)
     first, second = Worker(cluster, tmp_path, 1), Worker(cluster, tmp_path, 2)
     lines, found = lines_of(cluster.bootstrap, "lines"), []
-    with second.running():
-        with first.running():
-            wait_for(lambda: (first.is_ready() and second.is_ready()) or None, "the workers", PATIENCE_S)
-            for name, kind, settings in (
-                ("reader", "Source", {"topic": "lines", "file": str(source), "exactly.once.support": "required"}),
-                ("writer", "Sink", {"topics": "lines", "file": str(target)}),
-            ):
-                config = {"connector.class": f"FileStream{kind}", "tasks.max": "1", **settings}
-                first.ask("/connectors", {"name": name, "config": config})
-            gather(lines, found, len(parts[0]))
-            write(parts[1])
-        # The first worker is dead; whatever it did is with the second one.
+    with first.running() as first_process, second.running() as second_process:
+        processes = {first: first_process, second: second_process}
+        wait_for(lambda: (first.is_ready() and second.is_ready()) or None, "the workers", PATIENCE_S)
+        for name, kind, settings in (
+            ("reader", "Source", {"topic": "lines", "file": str(source), "exactly.once.support": "required"}),
+            ("writer", "Sink", {"topics": "lines", "file": str(target)}),
+        ):
+            config = {"connector.class": f"FileStream{kind}", "tasks.max": "1", **settings}
+            first.ask("/connectors", {"name": name, "config": config})
+        gather(lines, found, len(parts[0]))
+        victim = wait_for(lambda: worker_of("reader", processes), "worker that reads the file", PATIENCE_S)
+        write(parts[1])
+        processes.pop(victim).kill()
+        wait_for(lambda: worker_of("reader", processes), "takeover by the other worker", PATIENCE_S)
         gather(lines, found, len(parts[0]) + len(parts[1]))
         write(parts[2])
         cluster.kill(1)
-        with first.running():
+        with victim.running():
             time.sleep(1.0)
             cluster.start(1)
             gather(lines, found, LINES)
