@@ -107,6 +107,7 @@ def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], 
             numbers = range(part * RECORDS // 4, (part + 1) * RECORDS // 4)
             feed(cluster, ((topic, key_of(number), value_of(number)) for number in numbers for topic in topics[:-1]))
             found.wait_for(total * part // 4 + 1)
+            assert [worker.poll() for worker in crew.running] == [None, None], "a worker ended by itself"
             if part % 2:
                 crew.kill_one()
                 crew.start()
