@@ -144,6 +144,8 @@ async def _copy_with_aiokafka(
         isolation_level="read_committed",
         auto_offset_reset="earliest",
         enable_auto_commit=False,
+        # aiokafka 0.14 keeps asking a former leader for a partition's first offset until its metadata expires.
+        metadata_max_age_ms=5000,
     )
     await consumer.start()
     while True:
