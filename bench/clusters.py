@@ -3,7 +3,6 @@
 Owns their processes and folders. Never measures.
 """
 
-import base64
 import json
 import os
 import signal
@@ -12,7 +11,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import uuid
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
@@ -27,6 +25,8 @@ NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)
 #: Both clusters give their controllers the ports that are so far above those of the brokers.
 _CONTROLLERS = 100
+#: A random one may begin with "-", which Apache Kafka's tools take for an option.
+_CLUSTER_ID = "Ymx1bWZlbGQtYmVuY2gtMQ"
 _START_S = 90.0
 
 #: As Kafka's own start scripts run it.
@@ -97,12 +97,11 @@ class Kafka:
     def start(self) -> None:
         """Format the storage and start all nodes. Returns when their ports are open."""
         began = time.monotonic()
-        cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         for node in NODES:
             self._properties(node).write_text("".join(f"{key}={value}\n" for key, value in self._settings(node)))
         formatting = [
             subprocess.Popen(
-                [*_JAVA, "kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", str(self._properties(node))],
+                [*_JAVA, "kafka.tools.StorageTool", "format", "-t", _CLUSTER_ID, "-c", str(self._properties(node))],
                 stdout=subprocess.DEVNULL,
             )
             for node in NODES
