@@ -19,6 +19,7 @@ from broker.security.toll import Toll
 from cluster.config.node import BoundListener
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
+from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.seams import Clock, Spawner, Timer
 from cluster.value_class import value_class
 
@@ -212,6 +213,8 @@ class ClientListener:
         self._server = await loop.create_server(
             self._connection, bind.host or None, bind.port, backlog=_BACKLOG, start_serving=False
         )
+        for listening in self._server.sockets:
+            stop_pacing_on_loopback(listening)
         port = self._server.sockets[0].getsockname()[1]
         return Endpoint(bind.host, port)
 

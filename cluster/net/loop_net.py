@@ -16,6 +16,7 @@ from urllib.parse import quote
 from cluster.ids import Endpoint
 from cluster.net.grpc_net import PEER_KEY, GrpcNet
 from cluster.net.http2 import MAX_MESSAGE_BYTES, HeaderList, Headers, Http2Connection, Http2Stream
+from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)
@@ -98,6 +99,7 @@ class LoopNet:
             raise OSError(
                 error.errno or errno.EADDRINUSE, f"cannot listen on {listen} for other nodes: {error}"
             ) from None
+        stop_pacing_on_loopback(listening)
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(lambda: self._connection(self), sock=listening, backlog=_BACKLOG)
         port: int = listening.getsockname()[1]

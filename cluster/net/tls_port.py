@@ -21,6 +21,7 @@ from cluster.ids import Endpoint
 from cluster.net.certificates import RenewableCertificates
 from cluster.net.identity import CertificateSource, NodeCertificates
 from cluster.net.key_stores import read_key_pair, trust
+from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.security.distinguished_names import distinguished_name
 from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS, user
@@ -111,6 +112,7 @@ class TlsPort:
         self._sockets = [socket.socket(fileno=os.dup(each.fileno())) for each in server.sockets]
         for each in self._sockets:
             each.setblocking(False)
+            stop_pacing_on_loopback(each)
         self._backlog = backlog
         port: int = self._sockets[0].getsockname()[1]
         return port

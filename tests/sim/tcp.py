@@ -168,7 +168,8 @@ class _Socket:
         self._endpoint = endpoint
 
     def getsockname(self) -> tuple[str, int]:
-        return self._endpoint.host, self._endpoint.port
+        # A real socket tells an IP address. Simulated machines have only names.
+        return "0.0.0.0", self._endpoint.port
 
 
 class SimServer:
