@@ -7,7 +7,15 @@ an acknowledgement for each partition that grew. Never waits; never sends.
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from broker.replication.frames import FrameError, decode_leader_frame, encode_frame
+from broker.replication.frames import (
+    FrameError,
+    PartitionPart,
+    decode_leader_frame,
+    decode_short_leader_frame,
+    encode_frame,
+    encode_short_follower_frame,
+    is_short,
+)
 from broker.replication.partition import FollowerRole, Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
@@ -51,7 +59,11 @@ class FollowerSession:
         self._next_handle = 1
         self._by_handle: dict[int, _Followed] = {}
         self._by_key: dict[TopicIdPartition, _Followed] = {}
-        self._hello: Hello | None = Hello(broker_id=broker_id, broker_epoch=broker_epoch, echoes=True)
+        self._hello: Hello | None = Hello(
+            broker_id=broker_id, broker_epoch=broker_epoch, echoes=True, reads_short_frames=True
+        )
+        #: One of an earlier release does not.
+        self._leader_reads_short_frames = False
         self._subscribe: list[Subscribe] = []
         self._unsubscribe: list[int] = []
         #: Handle -> end offset, the acknowledgements that are due.
@@ -107,16 +119,23 @@ class FollowerSession:
 
     def on_frame(self, frame: Buffer) -> None:
         """What the leader sent; nothing of it is kept. Raises FrameError and OSError."""
-        header, parts = decode_leader_frame(frame)
+        if is_short(frame):
+            self._leader_reads_short_frames = True
+            self._on_parts(decode_short_leader_frame(frame))
+        else:
+            header, parts = decode_leader_frame(frame)
+            self._on_parts(parts)
+            for refusal in header.refusals:
+                self._on_refusal(refusal)
+            self._echo = header.echo or self._echo
+        if self._acknowledge or self._unsynced or self._echo:
+            self._wake()
+
+    def _on_parts(self, parts: list[PartitionPart]) -> None:
         for handle, high_watermark, log_start, batches in parts:
             followed = self._by_handle.get(handle)
             if followed is not None and self._is_current(followed):
                 self._append(followed, batches, high_watermark, log_start)
-        for refusal in header.refusals:
-            self._on_refusal(refusal)
-        self._echo = header.echo or self._echo
-        if self._acknowledge or self._unsynced or self._echo:
-            self._wake()
 
     def _append(self, followed: _Followed, batches: memoryview, high_watermark: int, log_start: int) -> None:
         partition = followed.partition
@@ -134,18 +153,20 @@ class FollowerSession:
         """All that is to be said; None when nothing is due."""
         hello, self._hello = self._hello, None
         acknowledge, self._acknowledge = self._acknowledge, {}
-        if hello is None and not (acknowledge or self._subscribe or self._unsubscribe or self._echo):
-            return None
-        frame = FollowerFrame(hello=hello)
-        if self._subscribe or self._unsubscribe or self._echo:
-            frame.subscribe.extend(self._subscribe)
-            frame.unsubscribe.extend(self._unsubscribe)
-            frame.echo = self._echo
-            self._subscribe, self._unsubscribe, self._echo = [], [], 0
-        handles, end_offsets = frame.ack_handles, frame.ack_offsets
-        for handle, end_offset in acknowledge.items():
-            handles.append(handle)
-            end_offsets.append(end_offset)
+        if hello is None and not (self._subscribe or self._unsubscribe or self._echo):
+            if not acknowledge:
+                return None
+            if self._leader_reads_short_frames:
+                return encode_short_follower_frame(acknowledge)
+        frame = FollowerFrame(
+            hello=hello,
+            subscribe=self._subscribe,
+            unsubscribe=self._unsubscribe,
+            ack_handles=acknowledge.keys(),
+            ack_offsets=acknowledge.values(),
+            echo=self._echo,
+        )
+        self._subscribe, self._unsubscribe, self._echo = [], [], 0
         return encode_frame(frame)
 
     def take_unsynced(self) -> list[Partition]:

@@ -1,11 +1,11 @@
-"""Frames of the replication stream: a protobuf header, and behind it record batches that are never copied into it.
+"""Frames of the replication stream: a header, and behind it record batches that are never copied into it.
 
 The layout is described in `replication.proto`. Bytes come from another node, so lengths are checked before use.
 """
 
 from collections.abc import Sequence
 from struct import Struct
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
@@ -14,11 +14,23 @@ from cluster.seams import Buffer
 
 FOLLOW_METHOD = "replication.Replication/Follow"
 
-_LENGTH = Struct(">I")
+_LENGTH: Final = Struct(">I")
+_LENGTH_SIZE: Final = 4
+#: Set in the first number of a short frame.
+_SHORT: Final = 1 << 31
+_LEADER_ROW: Final = Struct(">IqqI")
+_LEADER_ROW_SIZE: Final = 24
+_FOLLOWER_ROW: Final = Struct(">Iq")
+_FOLLOWER_ROW_SIZE: Final = 12
+
 _Header = TypeVar("_Header", bound=Message)
 #: What a leader says of one partition: its handle, the high watermark, the start of the log, and batches, a view into
 #: the frame.
 PartitionPart = tuple[int, int, int, memoryview]
+#: The same with the length of the batches.
+LeaderRow = tuple[int, int, int, int]
+#: A handle, and the offset below which the follower has everything.
+Acknowledgement = tuple[int, int]
 
 
 class FrameError(ValueError):
@@ -38,32 +50,91 @@ def decode_follower_frame(frame: Buffer) -> FollowerFrame:
     return header
 
 
+def encode_leader_header(header: LeaderFrame, rows: list[LeaderRow]) -> bytes:
+    """Add `rows` to `header`; returns what stands before their batches."""
+    for handle, high_watermark, log_start, length in rows:
+        header.handles.append(handle)
+        header.high_watermarks.append(high_watermark)
+        header.log_start_offsets.append(log_start)
+        header.lengths.append(length)
+    return encode_frame(header)
+
+
 def decode_leader_frame(frame: Buffer) -> tuple[LeaderFrame, list[PartitionPart]]:
     """The header, and what it says of partitions taken together. Raises FrameError."""
     header, payload = _split(frame, LeaderFrame)
-    # Each use of a column costs as much as a copy of it.
-    handles, high_watermarks = header.handles[:], header.high_watermarks[:]
-    log_starts, lengths = header.log_start_offsets[:], header.lengths[:]
-    if not len(handles) == len(high_watermarks) == len(log_starts) == len(lengths):
-        raise FrameError("a leader frame whose columns differ in length")
-    if sum(lengths) != len(payload):
-        raise FrameError(f"a leader frame with {len(payload)} bytes of batches announced {sum(lengths)}")
+    try:
+        rows = list(zip(header.handles, header.high_watermarks, header.log_start_offsets, header.lengths, strict=True))
+    except ValueError:
+        raise FrameError("a leader frame whose columns differ in length") from None
+    return header, _with_batches(rows, payload, 0)
+
+
+def is_short(frame: Buffer) -> bool:
+    """Whether it has rows instead of a protobuf header."""
+    return len(frame) >= _LENGTH_SIZE and frame[0] >= 0x80
+
+
+def encode_short_leader_header(rows: list[LeaderRow]) -> bytes:
+    """What stands before the batches."""
+    pieces = [_LENGTH.pack(_SHORT | len(rows))]
+    for handle, high_watermark, log_start, length in rows:
+        pieces.append(_LEADER_ROW.pack(handle, high_watermark, log_start, length))
+    return b"".join(pieces)
+
+
+def decode_short_leader_frame(frame: Buffer) -> list[PartitionPart]:
+    """Raises FrameError."""
+    end = _end_of_rows(frame, _LEADER_ROW_SIZE)
+    rows = [_LEADER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _LEADER_ROW_SIZE)]
+    return _with_batches(rows, memoryview(frame), end)
+
+
+def encode_short_follower_frame(offsets_by_handle: dict[int, int]) -> bytes:
+    pieces = [_LENGTH.pack(_SHORT | len(offsets_by_handle))]
+    for handle, end_offset in offsets_by_handle.items():
+        pieces.append(_FOLLOWER_ROW.pack(handle, end_offset))
+    return b"".join(pieces)
+
+
+def decode_short_follower_frame(frame: Buffer) -> list[Acknowledgement]:
+    """Raises FrameError."""
+    end = _end_of_rows(frame, _FOLLOWER_ROW_SIZE)
+    if end != len(frame):
+        raise FrameError("a follower frame with a payload")
+    return [_FOLLOWER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _FOLLOWER_ROW_SIZE)]
+
+
+def _end_of_rows(frame: Buffer, row_size: int) -> int:
+    first: int = _LENGTH.unpack_from(frame)[0]
+    count = first ^ _SHORT
+    end = _LENGTH_SIZE + count * row_size
+    if end > len(frame):
+        raise FrameError(f"{count} rows in a frame of {len(frame)} bytes")
+    return end
+
+
+def _with_batches(rows: list[LeaderRow], view: memoryview, start: int) -> list[PartitionPart]:
+    """The batches must fill `view` from `start` on."""
     parts = []
-    position = 0
-    for handle, high_watermark, log_start, length in zip(handles, high_watermarks, log_starts, lengths, strict=True):
-        parts.append((handle, high_watermark, log_start, payload[position : position + length]))
+    position = start
+    for handle, high_watermark, log_start, length in rows:
+        parts.append((handle, high_watermark, log_start, view[position : position + length]))
         position += length
-    return header, parts
+    if position != len(view):
+        raise FrameError(f"a leader frame with {len(view) - start} bytes of batches announced {position - start}")
+    return parts
 
 
 def _split(frame: Buffer, kind: type[_Header]) -> tuple[_Header, memoryview]:
     view = memoryview(frame)
-    if len(view) < 4:
+    if len(view) < _LENGTH_SIZE:
         raise FrameError(f"a frame of {len(view)} bytes")
     (length,) = _LENGTH.unpack_from(view)
-    if length > len(view) - 4:
+    end = _LENGTH_SIZE + length
+    if end > len(view):
         raise FrameError(f"a header of {length} bytes in a frame of {len(view)}")
     try:
-        return kind.FromString(bytes(view[4 : 4 + length])), view[4 + length :]
+        return kind.FromString(bytes(view[_LENGTH_SIZE:end])), view[end:]
     except DecodeError as error:
         raise FrameError(str(error)) from None

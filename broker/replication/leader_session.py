@@ -9,7 +9,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from broker.log.unread import records_to_send
-from broker.replication.frames import FrameError, encode_frame
+from broker.replication.frames import (
+    Acknowledgement,
+    FrameError,
+    LeaderRow,
+    decode_follower_frame,
+    decode_short_follower_frame,
+    encode_leader_header,
+    encode_short_leader_header,
+    is_short,
+)
 from broker.replication.partition import Partition
 from broker.share import Share
 from cluster.errors import ErrorCode, KafkaError
@@ -130,8 +139,9 @@ class LeaderSession:
         self._wake_after = wake_after
         self._shares = shares
         self._subscriptions: dict[int, Subscription] = {}
-        #: Whether the follower sends back what it is asked to. One of an earlier release does not.
+        #: What the follower's Hello says that it can do. One of an earlier release may do neither.
         self._echoes = False
+        self._reads_short_frames = False
         #: The latest number that it was, or is to be, asked to send back, and whether that is still due.
         self._echo = 0
         self._echo_due = False
@@ -144,24 +154,28 @@ class LeaderSession:
         #: 0 <= in_flight; data is held back while it is at the limit.
         self._in_flight_bytes = 0
 
+    def receive(self, frame: Buffer, now_ms: int) -> None:
+        """A frame of either kind, as it was received. Raises FrameError."""
+        if is_short(frame):
+            self._on_acknowledgements(decode_short_follower_frame(frame), now_ms)
+        else:
+            self.on_frame(decode_follower_frame(frame), now_ms)
+
     def on_frame(self, frame: FollowerFrame, now_ms: int) -> None:
         """What the follower says. Raises FrameError when it breaks the protocol, or asks and does not take answers."""
         if len(self._refusals) > self._limits.refusals:
             raise FrameError(f"{len(self._refusals)} refusals wait to be taken")
         self._echoes |= frame.hello.echoes
-        held_back = self._in_flight_bytes >= self._limits.in_flight_bytes
+        self._reads_short_frames |= frame.hello.reads_short_frames
         for handle in frame.unsubscribe:
             self._end(handle, now_ms)
         for request in frame.subscribe:
             self._subscribe(request, now_ms)
-        if frame.ack_handles:
-            self._on_acknowledgements(frame, now_ms)
+        self._on_acknowledgements(list(zip(frame.ack_handles, frame.ack_offsets, strict=True)), now_ms)
         while self._asked and self._asked[0][0] <= frame.echo:
             number, subscription = self._asked.popleft()
             if subscription.handle in self._subscriptions:
                 subscription.partition.on_echo(self.broker_id, number)
-        if held_back and self._queue:
-            self._wake()
 
     def close(self, now_ms: int) -> None:
         """The stream ended."""
@@ -268,22 +282,29 @@ class LeaderSession:
             return None
         subscription.partition.watchers.pop(subscription, None)
         subscription.partition.on_unfollowed(self.broker_id, subscription.ask_echo)
-        self._in_flight_bytes -= subscription.unacknowledged_bytes()
         if subscription.queued:
             self._queue.remove(subscription)
+        self._release(subscription.unacknowledged_bytes())
         return subscription
 
     # Acknowledgements.
 
-    def _on_acknowledgements(self, frame: FollowerFrame, now_ms: int) -> None:
-        for handle, end_offset in zip(frame.ack_handles[:], frame.ack_offsets[:], strict=True):
+    def _on_acknowledgements(self, acknowledgements: list[Acknowledgement], now_ms: int) -> None:
+        for handle, end_offset in acknowledgements:
             subscription = self._subscriptions.get(handle)
             if subscription is None:
                 continue
             if end_offset > subscription.next_offset:
                 raise FrameError(f"offset {end_offset} is acknowledged, {subscription.next_offset} was not sent yet")
-            self._in_flight_bytes -= subscription.acknowledged(end_offset)
+            self._release(subscription.acknowledged(end_offset))
             subscription.partition.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
+
+    def _release(self, size: int) -> None:
+        """So many bytes are no longer in flight."""
+        held_back = self._in_flight_bytes >= self._limits.in_flight_bytes
+        self._in_flight_bytes -= size
+        if held_back and self._queue:
+            self._wake()
 
     # Sending.
 
@@ -295,29 +316,33 @@ class LeaderSession:
         limits = self._limits
         if self._in_flight_bytes >= limits.in_flight_bytes and not (self._refusals or self._echo_due):
             return None
-        frame = LeaderFrame()
+        rows: list[LeaderRow] = []
         payload: list[Payload] = []
         room = limits.frame_bytes
         for _ in range(len(self._queue)):
             if room <= 0:
                 break
-            room -= self._add(frame, payload, self._queue.popleft(), room, now_ms)
-        if not frame.handles and not self._refusals and not self._echo_due:
+            room -= self._add(rows, payload, self._queue.popleft(), room, now_ms)
+        if not rows and not self._refusals and not self._echo_due:
             return None
-        if self._echo_due:
-            frame.echo, self._echo_due = self._echo, False
-        if self._refusals:
-            frame.refusals.extend(self._refusals)
-            self._refusals.clear()
         if self._queue:
             self._wake()
-        whole = [piece for piece in payload if isinstance(piece, Buffer)]
-        return encode_frame(frame, whole) if len(whole) == len(payload) else (encode_frame(frame), *payload)
+        payload.insert(0, self._header(rows))
+        whole = [piece for piece in payload if isinstance(piece, bytes)]
+        return b"".join(whole) if len(whole) == len(payload) else payload
+
+    def _header(self, rows: list[LeaderRow]) -> bytes:
+        """With the refusals and the echo that are due."""
+        if self._reads_short_frames and not (self._refusals or self._echo_due):
+            return encode_short_leader_header(rows)
+        header = LeaderFrame(refusals=self._refusals, echo=self._echo if self._echo_due else 0)
+        self._refusals, self._echo_due = [], False
+        return encode_leader_header(header, rows)
 
     def _add(
-        self, frame: LeaderFrame, payload: list[Payload], subscription: Subscription, room: int, now_ms: int
+        self, rows: list[LeaderRow], payload: list[Payload], subscription: Subscription, room: int, now_ms: int
     ) -> int:
-        """Put what `subscription` is due into `frame`; returns its bytes. Queues it again when something is left."""
+        """Add what `subscription` is due; returns its bytes. Queues it again when something is left."""
         subscription.queued = False
         partition = subscription.partition
         log = partition.log
@@ -352,10 +377,7 @@ class LeaderSession:
         high_watermark = partition.high_watermark
         log_start = log.log_start_offset
         if size or (high_watermark, log_start) != (subscription.high_watermark_sent, subscription.log_start_sent):
-            frame.handles.append(subscription.handle)
-            frame.high_watermarks.append(high_watermark)
-            frame.log_start_offsets.append(log_start)
-            frame.lengths.append(size)
+            rows.append((subscription.handle, high_watermark, log_start, size))
             subscription.high_watermark_sent = high_watermark
             subscription.log_start_sent = log_start
         return size

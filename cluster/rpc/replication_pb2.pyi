@@ -23,14 +23,16 @@ class FollowerFrame(_message.Message):
     def __init__(self, hello: _Optional[_Union[Hello, _Mapping]] = ..., subscribe: _Optional[_Iterable[_Union[Subscribe, _Mapping]]] = ..., unsubscribe: _Optional[_Iterable[int]] = ..., ack_handles: _Optional[_Iterable[int]] = ..., ack_offsets: _Optional[_Iterable[int]] = ..., echo: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "echoes")
+    __slots__ = ("broker_id", "broker_epoch", "echoes", "reads_short_frames")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     ECHOES_FIELD_NUMBER: _ClassVar[int]
+    READS_SHORT_FRAMES_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     echoes: bool
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: _Optional[bool] = ...) -> None: ...
+    reads_short_frames: bool
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: _Optional[bool] = ..., reads_short_frames: _Optional[bool] = ...) -> None: ...
 
 class Subscribe(_message.Message):
     __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset")

@@ -6,7 +6,6 @@ from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.recovery import create_log
 from broker.replication.follower_session import FollowerSession
-from broker.replication.frames import decode_follower_frame
 from broker.replication.leader_session import LeaderSession, SessionLimits
 from broker.replication.partition import Partition, ReplicationConfig
 from broker.share import Share
@@ -128,7 +127,7 @@ class Stream:
         frame = self.follower_session.next_frame()
         if frame is None:
             return False
-        self.leader_session.on_frame(decode_follower_frame(frame), self.now_ms)
+        self.leader_session.receive(frame, self.now_ms)
         return True
 
     def to_follower(self) -> bool:
