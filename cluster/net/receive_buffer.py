@@ -46,7 +46,8 @@ class ReceiveBuffer:
             self._limit = min(max(RECEIVE_SIZE, rest), size)
             return
         if rest == size:
-            size = min(need, size * _GROWTH)
+            # In whole steps, as the next frame is often a little longer.
+            size = min(need + -need % RECEIVE_SIZE, size * _GROWTH)
             self.resize(size)
         self._limit = min(need, size)
 
