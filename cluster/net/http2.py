@@ -45,18 +45,19 @@ _WINDOW_MAX: Final = 2**31 - 1
 _FIRST_WINDOW: Final = 65535
 _FIRST_FRAME_SIZE: Final = 16384
 
-_DATA, _HEADERS, _PRIORITY, _RST_STREAM, _SETTINGS, _PUSH_PROMISE, _PING, _GOAWAY, _WINDOW_UPDATE, _CONTINUATION = (
-    range(10)
-)
-_END_STREAM = _ACK = 0x1
-_END_HEADERS = 0x4
-_PADDED = 0x8
-_WITH_PRIORITY = 0x20
+_DATA: Final = 0
+_HEADERS, _PRIORITY, _RST_STREAM, _SETTINGS, _PUSH_PROMISE, _PING, _GOAWAY, _WINDOW_UPDATE, _CONTINUATION = range(1, 10)
+_END_STREAM: Final = 0x1
+_ACK: Final = 0x1
+_END_HEADERS: Final = 0x4
+_PADDED: Final = 0x8
+_WITH_PRIORITY: Final = 0x20
 _HEADER_TABLE_SIZE, _MAX_CONCURRENT_STREAMS, _INITIAL_WINDOW_SIZE, _MAX_FRAME_SIZE = 0x1, 0x3, 0x4, 0x5
 _NO_ERROR, _PROTOCOL_ERROR, _REFUSED_STREAM, _CANCEL = 0x0, 0x1, 0x7, 0x8
 
 #: Length (24 bits) and type, flags, stream.
 _FRAME: Final = Struct(">IBI")
+_FRAME_HEAD_SIZE: Final = 9
 #: A frame of data, and the prefix of the message in it: whether it is compressed, and its length.
 _MESSAGE: Final = Struct(">IBIBI")
 _PREFIX_SIZE: Final = 5
@@ -253,7 +254,7 @@ class Http2Stream:
         position, end = 0, len(data)
         self._wanted = _PREFIX_SIZE
         while end - position >= _PREFIX_SIZE:
-            (size,) = _NUMBER.unpack_from(data, position + 1)
+            size: int = _NUMBER.unpack_from(data, position + 1)[0]
             if data[position] or size > MAX_MESSAGE_BYTES:
                 raise ProtocolError(f"a message of {size} bytes, compressed: {data[position]}")
             start = position + _PREFIX_SIZE
@@ -505,11 +506,12 @@ class Http2Connection(asyncio.BufferedProtocol):
             self._expects_preface = False
             position = len(PREFACE)
         need = 0
-        while end - position >= _FRAME.size:
-            head, flags, stream_id = _FRAME.unpack_from(view, position)
-            start = position + _FRAME.size
+        while end - position >= _FRAME_HEAD_SIZE:
+            fields: tuple[int, int, int] = _FRAME.unpack_from(view, position)
+            head, flags, stream_id = fields
+            start = position + _FRAME_HEAD_SIZE
             if end - start < head >> 8:
-                need = (head >> 8) + _FRAME.size
+                need = (head >> 8) + _FRAME_HEAD_SIZE
                 break
             position = start + (head >> 8)
             self._on_frame(head & 0xFF, flags, stream_id & _WINDOW_MAX, view[start:position])

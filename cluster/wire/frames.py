@@ -62,7 +62,7 @@ def find_frame(buffer: Buffer, position: int, end: int, size_max: int, size_min:
     if available < SIZE_SIZE:
         return NeedMore(SIZE_SIZE)
     start = position + SIZE_SIZE
-    (size,) = _SIZE.unpack_from(buffer, position)
+    size: int = _SIZE.unpack_from(buffer, position)[0]
     if not size_min <= size <= size_max:
         raise FrameError(_explain(bytes(buffer[position:start]), size, size_max))
     if available < SIZE_SIZE + size:
