@@ -8,7 +8,7 @@ COMPILED_SIM   := build/sim
 SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke proto docs format clean
+.PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs format clean
 
 help:            ## this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -101,6 +101,9 @@ bench: $(VENV)/development $(if $(COMPILED),$(COMPILED_BUILD)/ready) ## beside A
 
 bench-smoke: $(VENV)/development $(if $(COMPILED),$(COMPILED_BUILD)/ready) ## a first look at throughput; COMPILED=1
 	$(BIN)/python bench/smoke.py
+
+profile: $(VENV)/development $(COMPILED_BUILD)/ready ## where the compiled build spends its time (perf, root); PICK=write
+	@COMPILED=1 $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))
 
 proto: $(VENV)/development     ## generate cluster/rpc from proto/
 	@# The names of the installed files: Python keeps one list of such names for all libraries.

@@ -74,7 +74,7 @@ class Write:
     partitions: int
     settings: Settings
     #: Cluster -> as many records as kept it busy for a run.
-    _counts: dict[str, int] = field(default_factory=dict)
+    counts: dict[str, int] = field(default_factory=dict)
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, self.partitions) as topic:
@@ -83,7 +83,7 @@ class Write:
                 records = Records(count, self.size)
                 return load.produce(cluster.bootstrap, topic, self.partitions, records, self.settings)
 
-            count = min(self._counts.get(cluster.name, 1000), self._most)
+            count = min(self.counts.get(cluster.name, 1000), self._most)
             for _ in range(_TRIALS):
                 short_s = produce(count // 4)
                 used = Used(cluster)
@@ -94,7 +94,7 @@ class Write:
                 measured = Records(count - count // 4, self.size)
                 count = min(int(count * min(20, seconds / max(took_s, 0.001))) + 4, self._most)
                 if enough:
-                    self._counts[cluster.name] = count
+                    self.counts[cluster.name] = count
                     return {**_rate(measured, took_s), **cost}
             raise RuntimeError(f"{_TRIALS} runs were over too soon to tell how fast they were")
 
