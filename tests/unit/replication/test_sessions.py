@@ -54,6 +54,8 @@ def test_no_more_is_sent_than_may_be_in_flight(tmp_path: Path) -> None:
     assert stream.to_follower()
     leader.append(records("b"), ACKS_ALL, WALL_MS)
     assert not stream.to_follower(), "the first is not acknowledged yet"
+    # Only the acknowledgement can wake it.
+    stream.leader_awake = False
     stream.pump()
     assert content(leader) == content(follower)
 
