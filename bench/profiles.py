@@ -1,4 +1,4 @@
-"""Where the processor's time goes in each workload whose throughput has a goal; see bench/README.md.
+"""Where the processor's time goes in the writes and reads that have a goal; see bench/README.md.
 
     make profile                  all of them, about three minutes
     make profile PICK=one-in      those whose names begin like this

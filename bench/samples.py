@@ -33,7 +33,7 @@ def part_of(stack: Sequence[str]) -> str:
     for name in stack:
         if call := _SYSTEM_CALL.fullmatch(name):
             return f"new pages for `{call[1]}`" if _NEW_PAGES in stack else f"`{call[1]}`"
-        if function := _COMPILED.fullmatch(name):
+        if function := _COMPILED.match(name):
             return f"`{'.'.join(function[1].split('___')[-2:])}`"
     return "event loop and plain Python"
 
@@ -47,4 +47,4 @@ def table_row(about: str, samples: Sequence[Sample]) -> str:
 
 
 def _percent(part: int, whole: int) -> str:
-    return f"{100 * part / whole:.0f} %"
+    return f"{100 * part / whole:.0f} %" if whole else "no samples"
