@@ -62,7 +62,7 @@ class FollowerSession:
         self._hello: Hello | None = Hello(
             broker_id=broker_id, broker_epoch=broker_epoch, echoes=True, reads_short_frames=True
         )
-        #: One of an earlier release does not.
+        #: Known once the leader has sent one. Leaders of earlier releases never do.
         self._leader_reads_short_frames = False
         self._subscribe: list[Subscribe] = []
         self._unsubscribe: list[int] = []
