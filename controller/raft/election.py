@@ -80,6 +80,10 @@ class Election:
             self._won = True
             self._raft.set_election_deadline(now_ms - 1)
 
+    def give_way(self) -> None:
+        """Drop the pre-vote that is under way, if any. The next one follows at its usual time."""
+        self._granted = None
+
     def after_tick(self, now_ms: int) -> None:
         """If the library began an election in the tick: it may take as long as the pace of attempts says."""
         self._won = False

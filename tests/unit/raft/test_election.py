@@ -26,6 +26,20 @@ def test_the_death_of_the_leaders_process_is_followed_by_an_election_at_once(see
     rig.elect(500)
 
 
+@pytest.mark.parametrize("seed", range(10))
+def test_two_voters_that_miss_the_leader_at_the_same_moment_do_not_split_their_votes(seed: int) -> None:
+    rig = Rig(seed)
+    old = rig.elect()
+    rig.run(500)
+    term = rig.voter(old).role.term
+    rig.crash(old)
+    rig.run(10)
+    for node_id in rig.nodes:
+        rig.voter(node_id)._raft.set_election_deadline(rig.clock.at_ms)
+        rig.reset_link(*rig.nodes)
+    assert rig.voter(rig.elect(40)).role.term == term + 1
+
+
 def test_a_silent_partition_is_noticed_by_the_timeouts() -> None:
     rig = Rig(2)
     old = rig.elect()
