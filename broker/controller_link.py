@@ -51,6 +51,8 @@ R = TypeVar("R")
 UPDATE_BYTES_MAX = 2**30
 #: From here on an update is of thousands of partitions.
 LARGE_UPDATE_BYTES = 2**17
+#: Searches for the active controller before their pauses grow: they span an ordinary election.
+_QUICK_SEARCHES = 10
 #: Of registering, after which the process gives up: waiting does not cure these.
 _HOPELESS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
 
@@ -418,7 +420,7 @@ class ControllerLink:
             if lasts_ms is not None:
                 words = describe_outage(self._voters, dict(sorted(self._unreached.items())), lasts_ms)
                 log.warning("broker %d: %s", self._identity.broker_id, words)
-            await self._clock.sleep_ms(self._backoff_ms(min(attempts, 2)))
+            await self._clock.sleep_ms(self._backoff_ms(min(attempts // _QUICK_SEARCHES, 2)))
             attempts += 1
 
     async def _ask_all(self) -> int | None:

@@ -3,8 +3,8 @@
 - A heartbeat renews a broker's lease. When the lease runs out, the broker is fenced.
 - A broken session makes a broker suspect at once: it is probed at its endpoint, and fenced when nobody or another
   incarnation answers. When the same incarnation answers, the lease goes on, and so do the probes until it is back.
-- A controller that has just become active grants every unfenced broker a fresh lease, and soon probes those that did
-  not open a session.
+- A controller that has just become active grants every unfenced broker a fresh lease, and probes those that have
+  no session with it after `connect_grace_ms`.
 - Leases do not run while this process itself is late: it cannot tell who was silent from what it did not hear.
 - A fenced broker that heartbeats is unfenced when it holds the metadata of its own fencing or registration.
 

@@ -219,13 +219,26 @@ def test_brokers_follow_the_controller_and_none_is_fenced() -> None:
     story(scenario)
 
 
-def test_a_broker_that_dies_with_its_controller_is_fenced_soon_by_the_next_one() -> None:
+def test_brokers_find_a_controller_soon_after_a_quick_election() -> None:
+    async def scenario(controllers: Controllers) -> None:
+        brokers = await _three(controllers)
+        await controllers.kill(100)
+        await asyncio.sleep(0.1)
+        controllers.group.elect(101)
+        assert await controllers.until(lambda: all(broker.link.controller_id == 101 for broker in brokers)) <= 30
+        for broker in brokers:
+            await broker.kill()
+
+    story(scenario)
+
+
+def test_a_broker_that_dies_with_its_controller_is_fenced_at_once_by_the_next_one() -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         await controllers.kill(100)
         await brokers[0].kill()
         controllers.group.elect(101)
-        assert await controllers.until(lambda: _fenced(controllers, 1)) < 600
+        assert await controllers.until(lambda: _fenced(controllers, 1)) < 20
         assert not _fenced(controllers, 2)
         for broker in brokers:
             await broker.kill()
