@@ -1,11 +1,14 @@
 """Brokers that left a moment ago, and what clients that ask for metadata just then are told of them.
 
-Owns three measures that let clients follow a failover at once. A client asks for metadata as soon as the connection to
-its leader breaks, which may be before the controllers have decided who leads now. Told of the dead leader, it would try
-that one until its next regular question, for a second and more: so the answer waits for the decision. The client may
-even ask before the death shows here: so one who would be told the same again waits a moment for that, now and then.
-And librdkafka forgets a broker that metadata does not list, together with the partitions that it is just moving away
-from there: so a broker that was fenced stays in the list for a while.
+Owns three measures that let clients follow a failover at once:
+
+- A client asks for metadata as soon as the connection to its leader breaks, which may be before the controllers have
+  decided who leads now. If told of the dead leader, it would keep trying that one for a second or more. So the answer
+  waits for the decision.
+- The client may even ask before the death shows here. So an answer first waits a moment for that if the client has
+  just connected, or asks again although nothing is new.
+- librdkafka forgets a broker that metadata does not list, together with the partitions that it is just moving away
+  from there. So a broker that was fenced stays in the list for a while.
 """
 
 from collections.abc import Awaitable, Callable
@@ -20,6 +23,8 @@ DECISION_MS: Final = 500
 LOOK_MS: Final = 50
 #: How long it takes at most until the death of a process shows on all of its connections.
 SHOWS_MS: Final = 20
+#: The same for a client that has just connected: it has spent part of that time on connecting.
+SHOWS_TO_NEW_MS: Final = 5
 #: A client waits for that once in so long: programs that ask in a loop are not slowed down.
 WAITS_EVERY_MS: Final = 1000
 #: Of so many clients it is known what they were told.
@@ -80,6 +85,10 @@ class Departures:
                 del self._lost[broker_id]
         return bool(self._lost)
 
+    def may_have_switched(self, client: str) -> bool:
+        """Whether that client was told nothing yet, and so may have come here because another broker died."""
+        return client not in self._told and len(self._metadata.image.brokers) > 1
+
     def should_wait(self, client: str, answer: bytes) -> bool:
         """Whether that client would be told the same as the last time, and did not wait for signs a moment ago."""
         checksum, now_ms = hash(answer), self._clock.now_ms()
@@ -93,25 +102,29 @@ class Departures:
         self._told[client] = checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS
         return is_same
 
-    def wait_for_signs(self) -> Awaitable[object]:
+    def wait_for_signs(self, timeout_ms: int = SHOWS_MS) -> Awaitable[object]:
         """Wait until a death that a client has noticed shows here, too."""
-        return self._next_change(SHOWS_MS)
+        return self._next_change(timeout_ms)
 
     def news(self) -> Awaitable[object]:
         """Wait until it is worth while to ask again whether something is undecided."""
         return self._next_change(LOOK_MS)
 
-    def still_listed(self) -> tuple[int, ...]:
-        """Brokers that are fenced, and were not a moment ago."""
-        image = self._metadata.image
-        if image is not self._seen:
-            before, self._seen = self._seen, image
+    def on_image(self, image: MetadataImage) -> None:
+        """Note who was fenced just now. Needs every image: a broker may come and go between two questions."""
+        before, self._seen = self._seen, image
+        if image.brokers is not before.brokers:
             for broker_id, broker in image.brokers.items():
                 known = before.brokers.get(broker_id)
                 if not broker.fenced:
                     self._fenced_ms.pop(broker_id, None)
                 elif known is not None and not known.fenced:
                     self._fenced_ms[broker_id] = self._clock.now_ms()
+
+    def still_listed(self) -> tuple[int, ...]:
+        """Brokers that are fenced, and were not a moment ago."""
+        image = self._metadata.image
+        self.on_image(image)
         if not self._fenced_ms:
             return ()
         now_ms = self._clock.now_ms()

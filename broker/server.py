@@ -235,7 +235,7 @@ class BrokerServer:
             voters=config.voters,
             identity=identity,
             settings=self._link_settings,
-            on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, identity),
+            on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, departures, identity),
         )
         departures = Departures(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
         followers.watch(departures)
@@ -302,6 +302,7 @@ class BrokerServer:
         logs: LogDir,
         replicas: ReplicaManager,
         coordinators: BrokerCoordinators,
+        departures: Departures,
         identity: BrokerIdentity,
     ) -> None:
         """Act on an image that knows this incarnation.
@@ -316,6 +317,7 @@ class BrokerServer:
                 logs.remember_founding(image.founding_id)
             replicas.on_image(image)
             coordinators.on_image(image)
+            departures.on_image(image)
             self._throttles.on_image(image)
             self._allowances.follow(image.client_quotas)
 

@@ -21,7 +21,7 @@ from broker.api.cluster_view import Images, controller_id, fenced_brokers, leade
 from broker.api.mutation_quota import MutationQuota
 from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from broker.api.registry import serves
-from broker.departures import Departures
+from broker.departures import SHOWS_MS, SHOWS_TO_NEW_MS, Departures
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -89,22 +89,29 @@ class MetadataApi:
             missing, _ = self._quota.split(context, missing, lambda _: self._default_partitions, strict=True)
             if missing:
                 return self._create_and_answer(self._creator, missing, request, references, context)
-        if self._departures is not None and self._departures.is_undecided:
-            return self._answer_when_decided(self._departures, request, references, context)
+        departures = self._departures
+        if departures is None:
+            return self._answer(image, request, references, context)
+        if departures.is_undecided:
+            return self._answer_when_decided(departures, request, references, context)
         answer = self._answer(image, request, references, context)
-        if self._departures is not None and self._departures.should_wait(context.client_address, answer.body):
-            return self._answer_with_care(self._departures, request, references, context)
+        may_have_switched = departures.may_have_switched(context.client_address)
+        if departures.should_wait(context.client_address, answer.body):
+            return self._answer_with_care(departures, SHOWS_MS, request, references, context)
+        if may_have_switched:
+            return self._answer_with_care(departures, SHOWS_TO_NEW_MS, request, references, context)
         return answer
 
     async def _answer_with_care(
         self,
         departures: Departures,
+        wait_ms: int,
         request: MetadataRequest,
         references: tuple[Reference, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse | Encoded:
-        """For a client that asks again although nothing is new: perhaps its leader has just died."""
-        await departures.wait_for_signs()
+        """For a client whose leader may have just died."""
+        await departures.wait_for_signs(wait_ms)
         if departures.is_undecided:
             return await self._answer_when_decided(departures, request, references, context)
         return self._answer(self._images.image, request, references, context)

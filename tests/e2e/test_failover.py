@@ -11,7 +11,11 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
+from cluster.wire.metadata import MetadataRequest
+from node.local_cluster import HOST
+from node.readiness import brokers_seen_by
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
+from tests.e2e.raw import Raw
 
 ROUNDS = 30
 PARTITIONS = 3
@@ -78,6 +82,15 @@ def test_records_sent_one_a_request_are_where_their_answers_said_after_a_kill(cl
     assert [error for error, _ in answers] == [None] * 30_000
     told = {(message.offset(), message.value()) for _, message in answers}
     assert told <= set(read_all(cluster.bootstrap, "bursts", 1)[0])
+
+
+def test_a_killed_broker_stays_listed_also_where_nobody_asked_for_metadata_while_it_lived(tmp_path: Path) -> None:
+    with running_cluster(tmp_path) as cluster:
+        port = cluster.node(1).port
+        cluster.kill(3)
+        wait_for(lambda: brokers_seen_by(HOST, port) == {1, 2} or None, "fencing of broker 3")
+        with Raw(port) as raw:
+            assert {broker.node_id for broker in raw.ask(MetadataRequest(topics=[]), 9).brokers} == {1, 2, 3}
 
 
 def test_a_paused_leader_acknowledges_nothing_and_is_cut_to_the_truth(cluster: Cluster) -> None:

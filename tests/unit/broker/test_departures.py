@@ -84,6 +84,30 @@ def test_a_client_that_knows_of_a_death_first_is_told_of_the_new_leader() -> Non
     run(main)
 
 
+def test_a_client_that_connects_because_its_leader_died_is_told_of_the_new_leader() -> None:
+    async def main() -> None:
+        case = Case()
+        asking = asyncio.ensure_future(case.ask())
+        await asyncio.sleep(0.002)
+        case.departures.on_stream_broken(2)
+        await asyncio.sleep(0.1)
+        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
+        assert await asking == ([1, 2, 3], 3)
+
+    run(main)
+
+
+def test_a_lone_broker_answers_a_new_client_at_once() -> None:
+    async def main() -> None:
+        case = Case()
+        case.metadata.image = cluster_image({"t": [partition_image(leader=1)]}, brokers=[broker_image(1)])
+        began = asyncio.get_running_loop().time()
+        assert await case.ask() == ([1], 1)
+        assert asyncio.get_running_loop().time() == began
+
+    run(main)
+
+
 def test_two_questions_of_a_client_that_knows_of_a_death_first_are_answered_alike() -> None:
     async def main() -> None:
         case = Case()
@@ -102,6 +126,7 @@ def test_a_client_that_asks_often_waits_for_signs_once_in_a_while() -> None:
     async def main() -> None:
         case = Case()
         loop = asyncio.get_running_loop()
+        await asyncio.gather(case.ask(), asyncio.sleep(1))
         for _ in range(3):
             began = loop.time()
             for _ in range(10):
