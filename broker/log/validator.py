@@ -137,7 +137,7 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
 
 def _open_records(buffer: bytearray | memoryview, position: int, header: BatchHeader) -> Buffer:
     """The records of a batch, decompressed. Raises KafkaError when some client could not do that."""
-    payload = memoryview(buffer)[position + batch.HEADER_SIZE : position + header.size]
+    payload = batch.records_of(buffer, header, position)
     if not header.attributes & batch.COMPRESSION_MASK:
         return payload
     try:

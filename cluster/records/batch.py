@@ -4,8 +4,9 @@ Owns the layout of the first 61 bytes of a batch of magic 2 and the arithmetic o
 copies the bytes it is given. Source: KIP-98; the record batch section of the protocol guide.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import IntEnum
+from functools import partial
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -129,6 +130,11 @@ class BatchHeader(NamedTuple):
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
+# `BatchHeader._make` and `HEADER.unpack_from` without a look-up or a call in Python: each replica parses every batch.
+_make_header: Final[Callable[[tuple[int, ...]], BatchHeader]] = partial(tuple.__new__, BatchHeader)
+_unpack_header: Final = HEADER.unpack_from
+
+
 def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     """The header of the batch that starts at `position`.
 
@@ -142,8 +148,7 @@ def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         if remaining > 16 and buffer[position + 16] != MAGIC:
             raise _wrong_magic(position, buffer[position + 16])
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"{remaining} bytes at byte {position} hold no batch header")
-    # What `_make` does, without a call of its own.
-    header = tuple.__new__(BatchHeader, HEADER.unpack_from(buffer, position))
+    header = _make_header(_unpack_header(buffer, position))
     if header.magic != MAGIC:
         raise _wrong_magic(position, header.magic)
     if not BATCH_LENGTH_MIN <= header.batch_length <= remaining - LOG_OVERHEAD:
@@ -175,8 +180,18 @@ def iterate_batches(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
 
 def checksum_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
     """Whether the CRC-32C of the batch at `position` is the one in its header. The batch must be whole."""
-    view = memoryview(buffer)
-    return crc32c(view[position + CRC_START : position + LOG_OVERHEAD + header.batch_length]) == header.crc
+    return crc32c(_view_to_end(buffer, header, position, CRC_START)) == header.crc
+
+
+def records_of(buffer: Buffer, header: BatchHeader, position: int = 0) -> memoryview:
+    """What follows the header of the batch at `position`, compressed or not."""
+    return _view_to_end(buffer, header, position, HEADER_SIZE)
+
+
+def _view_to_end(buffer: Buffer, header: BatchHeader, position: int, start: int) -> memoryview:
+    """The batch at `position` from its byte `start` on."""
+    view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
+    return view[position + start : position + LOG_OVERHEAD + header.batch_length]
 
 
 def stamp(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int, position: int = 0) -> None:
