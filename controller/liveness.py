@@ -3,8 +3,8 @@
 - A heartbeat renews a broker's lease. When the lease runs out, the broker is fenced.
 - A broken session makes a broker suspect at once: it is probed at its endpoint, and fenced when nobody or another
   incarnation answers. When the same incarnation answers, the lease goes on, and so do the probes until it is back.
-- A controller that has just become active grants every unfenced broker a fresh lease, and probes those that have
-  no session with it after `connect_grace_ms`.
+- A controller that has just become active grants every unfenced broker a fresh lease, and soon probes those that did
+  not open a session. The broker on the node of the former controller is probed at once: the two often die together.
 - Leases do not run while this process itself is late: it cannot tell who was silent from what it did not hear.
 - A fenced broker that heartbeats is unfenced when it holds the metadata of its own fencing or registration.
 
@@ -107,6 +107,11 @@ class Liveness:
         for watched in self._watched.values():
             watched.probe_at_ms = now_ms + self._settings.connect_grace_ms
             watched.suspicion = "it opened no session with the new controller"
+
+    def on_controller_replaced(self, node_id: int, now_ms: int) -> list[Effect]:
+        """This controller has just taken over from the one of that node, which may have a broker as well."""
+        watched = self._watched.get(node_id)
+        return [] if watched is None or watched.broker.fenced else self._probe(watched, now_ms)
 
     def deactivate(self) -> None:
         self._active = False

@@ -130,8 +130,8 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
 def liveness_settings(config: NodeConfig) -> LivenessSettings:
     return LivenessSettings(
         session_timeout_ms=config.properties.integer("broker.session.timeout.ms"),
-        # A broker often dies together with the active controller, on one node. Probing harms no broker that lives.
-        connect_grace_ms=0,
+        # Brokers find a new controller in less. To probe one that does not costs nothing: if it lives, it answers.
+        connect_grace_ms=50,
     )
 
 

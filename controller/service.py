@@ -111,6 +111,8 @@ class ControllerService:
         self._rebalancer = rebalancer
         self._founding = founding
         self._active_term: int | None = None
+        #: The last leader of the quorum that was not this controller.
+        self._former_leader: int | None = None
         self._role_changed = asyncio.Event()
         quorum.on_role_change(self._on_role_change)
         net.serve_call(SUBMIT, self._submit)
@@ -136,6 +138,8 @@ class ControllerService:
                     self._role_changed.set()
 
     def _on_role_change(self) -> None:
+        if self._quorum.leader_id not in (None, self._quorum.node_id):
+            self._former_leader = self._quorum.leader_id
         if not self._quorum.is_leader or self._quorum.term != self._active_term:
             self._deactivate()
         self._role_changed.set()
@@ -154,7 +158,7 @@ class ControllerService:
         if not self._quorum.is_leader or self._quorum.term != term:
             return False
         self._active_term = term
-        self._sessions.activate(self._log.image)
+        self._sessions.activate(self._log.image, self._former_leader)
         self._rebalancer.activate(self._log.image)
         log.info("controller %d -> active: it leads term %d", self._quorum.node_id, term)
         return True

@@ -232,13 +232,32 @@ def test_brokers_find_a_controller_soon_after_a_quick_election() -> None:
     story(scenario)
 
 
-def test_a_broker_that_dies_with_its_controller_is_fenced_at_once_by_the_next_one() -> None:
+def test_only_the_broker_on_the_node_of_the_former_controller_is_probed_at_once() -> None:
+    async def scenario(controllers: Controllers) -> None:
+        brokers = await _three(controllers)
+        beside = await Broker(controllers, 100).start()
+        assert await beside.link.wait_unfenced(5000)
+        # It reaches the controllers, but they do not reach it.
+        del controllers.hub.nets[brokers[0].endpoint]
+        await controllers.kill(100)
+        await beside.kill()
+        controllers.group.elect(101)
+        assert await controllers.until(lambda: _fenced(controllers, 100)) < 20
+        await asyncio.sleep(1)
+        assert not any(new.brokers[1].fenced for new, _ in brokers[1].images if 100 in new.brokers)
+        for broker in brokers:
+            await broker.kill()
+
+    story(scenario)
+
+
+def test_a_broker_that_dies_with_its_controller_is_fenced_soon_by_the_next_one() -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         await controllers.kill(100)
         await brokers[0].kill()
         controllers.group.elect(101)
-        assert await controllers.until(lambda: _fenced(controllers, 1)) < 20
+        assert await controllers.until(lambda: _fenced(controllers, 1)) < 600
         assert not _fenced(controllers, 2)
         for broker in brokers:
             await broker.kill()
