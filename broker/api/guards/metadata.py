@@ -1,6 +1,6 @@
 """Guards of the APIs that tell what there is: topics that a client may not describe do not exist for it."""
 
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from typing import Any, Final
 
 from broker.api.answers import Answer, RequestContext
@@ -47,7 +47,8 @@ def topics(gate: Gate, handle: Handle, request: MetadataRequest, context: Reques
     if request.topics is None or (version < _FIRST_VERSION_WITH_NONE and not request.topics):
         names = _visible(gate, gate.subject(context))
         if len(names) == len(gate.image.topic_ids):
-            return handle(request, context)
+            answer = handle(request, context)
+            return _without_hidden_topics(gate, answer, request, context) if isinstance(answer, Coroutine) else answer
         request.topics = [MetadataRequestTopic(name=name) for name in sorted(names)]
         request.allow_auto_topic_creation = False
     else:
@@ -70,6 +71,21 @@ def topics(gate: Gate, handle: Handle, request: MetadataRequest, context: Reques
         response.topics = [*response.topics, *refused]
 
     return changed(answer, add, request, version)
+
+
+async def _without_hidden_topics(
+    gate: Gate, answer: Coroutine[Any, Any, Any], request: MetadataRequest, context: RequestContext
+) -> Any:
+    """An answer about all topics that has to wait may get some that the client must not know of."""
+    response = await answer
+    visible = set(_visible(gate, gate.subject(context)))
+    if len(visible) == len(gate.image.topic_ids):
+        return response
+
+    def hide(response: MetadataResponse) -> None:
+        response.topics = [topic for topic in response.topics if topic.name in visible]
+
+    return changed(response, hide, request, context.api_version)
 
 
 def _refusal(

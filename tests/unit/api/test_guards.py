@@ -1,6 +1,7 @@
 """What users may do: every API, asked by those who have nothing, the right to read, to write, and all rights."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -8,6 +9,7 @@ from typing import Any
 import pytest
 
 from broker.api.answers import CloseConnection, RequestContext, settled
+from broker.api.guards import metadata
 from broker.api.guards.table import GUARDS
 from broker.api.operations import GROUP_OPERATIONS, NOT_ASKED
 from broker.security.authorizer import bits_of
@@ -16,12 +18,12 @@ from cluster.ids import Uuid
 from cluster.metadata.results import CreatedTopic, TopicsCreated
 from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import CLUSTER_NAME, Acl, AclOperation, AclResourceType, PatternType, Permission
-from cluster.security.principals import node
+from cluster.security.principals import node, user
 from cluster.wire.cluster_admin import DescribeClusterRequest
 from cluster.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
 from cluster.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from cluster.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from cluster.wire.offsets import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -123,6 +125,22 @@ async def test_a_list_of_all_topics_has_those_that_the_client_may_know_of(tmp_pa
     assert names_of(page.topics) == [TOPIC]
     whole = await broker.answer("admin", MetadataRequest(topics=None), 12)
     assert {TOPIC, SECRET} < set(names_of(whole.topics))
+
+
+@on_loop
+async def test_a_list_of_all_topics_that_waits_hides_those_made_meanwhile(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path)
+    known = list(broker.controller.image.topic_ids)
+    broker.allow(*(entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in known))
+
+    async def answer_later(request: MetadataRequest, context: RequestContext) -> MetadataResponse:
+        image = broker.controller.image
+        broker.show(replace(image, topic_ids={**image.topic_ids, "new": topic_id("new")}))
+        return MetadataResponse(topics=[MetadataResponseTopic(name=name) for name in (*known, "new")])
+
+    context = RequestContext(12, "test", "PLAINTEXT", "here", principal=user("alice"))
+    answer = await settled(metadata.topics(broker.gate, answer_later, MetadataRequest(topics=None), context))
+    assert sorted(names_of(answer.topics)) == sorted(known)
 
 
 @on_loop
