@@ -12,7 +12,7 @@ Owns three measures that let clients follow a failover at once:
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
@@ -40,6 +40,16 @@ class Images(Protocol):
     def image(self) -> MetadataImage: ...
 
 
+class _Told(NamedTuple):
+    """What is remembered of one client."""
+
+    #: Of its last answer.
+    checksum: int
+    #: When it last began to wait, and when it first asked.
+    waited_ms: int
+    first_ms: int
+
+
 class Departures:
     """What is known here of brokers that may be dead, or were alive until a moment ago.
 
@@ -53,8 +63,7 @@ class Departures:
         #: Brokers to which a stream broke, with the time and the broker epoch that they had.
         self._lost: dict[int, tuple[int, int]] = {}
         self._seen = metadata.image
-        #: A checksum of what each client was told last, and when it last began to wait.
-        self._told: dict[str, tuple[int, int]] = {}
+        self._told: dict[str, _Told] = {}
         #: When brokers that were alive turned out to be fenced.
         self._fenced_ms: dict[int, int] = {}
 
@@ -86,20 +95,22 @@ class Departures:
         return bool(self._lost)
 
     def may_have_switched(self, client: str) -> bool:
-        """Whether that client was told nothing yet, and so may have come here because another broker died."""
-        return client not in self._told and len(self._metadata.image.brokers) > 1
+        """Whether that client has only just begun to ask, and so may have come here because another broker died."""
+        told = self._told.get(client)
+        is_new = told is None or self._clock.now_ms() - told.first_ms < SHOWS_TO_NEW_MS
+        return is_new and len(self._metadata.image.brokers) > 1
 
     def should_wait(self, client: str, answer: bytes) -> bool:
         """Whether that client would be told the same as the last time, and did not wait for signs a moment ago."""
         checksum, now_ms = hash(answer), self._clock.now_ms()
-        told, waited_ms = self._told.get(client, (None, 0))
+        told, waited_ms, first_ms = self._told.get(client, (None, 0, now_ms))
         is_same = told == checksum
         if is_same and now_ms - waited_ms < WAITS_EVERY_MS:
             # Who asks twice at once must not be told of the dead leader after the new one.
             return now_ms - waited_ms < SHOWS_MS
         if len(self._told) >= TOLD_MAX and client not in self._told:
             del self._told[next(iter(self._told))]
-        self._told[client] = checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS
+        self._told[client] = _Told(checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS, first_ms)
         return is_same
 
     def wait_for_signs(self, timeout_ms: int = SHOWS_MS) -> Awaitable[object]:

@@ -13,7 +13,7 @@ from broker.departures import DECISION_MS, LISTED_MS, SHOWS_MS, WAITS_EVERY_MS, 
 from broker.security.allowances import Allowances
 from cluster.metadata.image import MetadataImage
 from cluster.wire.headers import decode_response
-from cluster.wire.metadata import MetadataRequest, MetadataResponse
+from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.unit.api.rig import broker_image, cluster_image, partition_image
 from tests.unit.controller.fakes import LoopClock, run
 
@@ -41,10 +41,10 @@ class Case:
             departures=self.departures,
         )
 
-    async def ask(self) -> tuple[list[int], int]:
+    async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
         """Whom a client is told of: brokers, and the leader."""
         context = RequestContext(9, None, "PLAINTEXT", "here")
-        answer = self.api.metadata(MetadataRequest(topics=None), context)
+        answer = self.api.metadata(MetadataRequest(topics=topics), context)
         if not isinstance(answer, Encoded):
             answer = await cast("asyncio.Future[MetadataResponse | Encoded]", answer)
         response = answer
@@ -93,6 +93,17 @@ def test_a_client_that_connects_because_its_leader_died_is_told_of_the_new_leade
         await asyncio.sleep(0.1)
         case.metadata.image = with_leader(3, fenced=(2,), offset=2)
         assert await asking == ([1, 2, 3], 3)
+
+    run(main)
+
+
+def test_a_new_client_that_asks_two_things_at_once_is_told_of_the_new_leader_twice() -> None:
+    async def main() -> None:
+        case = Case()
+        asking = asyncio.gather(case.ask(), case.ask([MetadataRequestTopic(name=name) for name in "tu"]))
+        await asyncio.sleep(0.002)
+        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
+        assert await asking == [([1, 2, 3], 3)] * 2
 
     run(main)
 
