@@ -25,7 +25,7 @@ LOOK_MS: Final = 50
 SHOWS_MS: Final = 20
 #: The same for a client that has just connected: it has spent part of that time on connecting.
 SHOWS_TO_NEW_MS: Final = 5
-#: A client waits for that once in so long: programs that ask in a loop are not slowed down.
+#: A client that asks again waits once in so long: programs that ask in a loop are not slowed down.
 WAITS_EVERY_MS: Final = 1000
 #: Of so many clients it is known what they were told.
 TOLD_MAX: Final = 10_000
