@@ -156,6 +156,21 @@ def test_an_answer_that_was_lost_is_given_again() -> None:
     assert rig.beat("m1", 2).error_code == ErrorCode.FENCED_MEMBER_EPOCH
 
 
+def test_partitions_given_within_an_epoch_are_told_until_the_member_has_them() -> None:
+    """The answer that first names them goes to a late request, on a connection that the member has left."""
+    rig = one_member()
+    epoch = rig.join("m2", "a").member_epoch
+    rig.beat("m1", 2, owned=ALL)
+    rig.beat("m1", 2, owned=holding(a=[0, 1, 2]))
+    unheard = rig.beat("m2", epoch)
+    assert unheard.member_epoch == epoch
+    assert unheard.assignment.topic_partitions
+    assert rig.beat("m2", epoch).assignment == unheard.assignment
+    assert rig.beat("m2", epoch).assignment == unheard.assignment
+    rig.beat("m2", epoch, owned=holding(a=unheard.assignment.topic_partitions[0].partitions))
+    assert rig.beat("m2", epoch).assignment is None
+
+
 def test_an_answer_that_takes_more_partitions_away_may_be_lost_too() -> None:
     """The member gave up what it was told to, and meanwhile another one has joined."""
     rig = Rig({"a": 6})
