@@ -87,7 +87,7 @@ def records_payload(
         compression = CompressionType(header.compression)
     except ValueError as error:
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"unknown compression codec {header.compression}") from error
-    payload = memoryview(buffer)[position + batch.HEADER_SIZE : position + header.size]
+    payload = batch.records_of(buffer, header, position)
     return decompress(compression, payload, size_bytes_max)
 
 
