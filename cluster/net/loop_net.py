@@ -70,7 +70,7 @@ class LoopNet:
                         (PEER_KEY, self._name),
                     )
                 )
-                # The handler runs.
+                # An empty message says that the stream is accepted.
                 await stream.recv()
         except TimeoutError:
             reason = f"no answer in {timeout_ms} ms"
@@ -162,7 +162,6 @@ class LoopNet:
     async def _converse(self, handler: StreamHandler, peer: str, stream: Http2Stream) -> None:
         stream.begin(_BEGIN)
         try:
-            # It has its handler.
             await stream.send(b"")
         except StreamBroken:
             return

@@ -1,7 +1,7 @@
 """The Net seam on the simulated network.
 
 As over gRPC: a call is one question and one answer, its handler is cancelled when the caller gives up; a stream exists
-when the other side's handler runs, has a window of unread bytes, and breaks as a whole. Keepalive notices a silent
+when the other side has accepted it, has a window of unread bytes, and breaks as a whole. Keepalive notices a silent
 peer within about two seconds.
 """
 

@@ -202,6 +202,7 @@ def test_abort_on_either_side_breaks_both(run: Run) -> None:
             try:
                 if await stream.recv() == b"end it":
                     stream.abort()
+                await stream.send(b"listening")
                 await stream.recv()
             except StreamBroken:
                 ended.put_nowait("broken")
@@ -215,6 +216,7 @@ def test_abort_on_either_side_breaks_both(run: Run) -> None:
         assert await ended.get() == "broken"
         by_client = await client.open(endpoint, "t.T/Listen", PATIENCE_MS)
         await by_client.send(b"go on")
+        assert await by_client.recv() == b"listening"
         waiting = asyncio.ensure_future(by_client.recv())
         await asyncio.sleep(0)
         by_client.abort()
