@@ -53,7 +53,9 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
 
     `parent_death_signal` is sent to the child when this process dies, however it dies (Linux; elsewhere nothing is).
     `new_group` makes the child the leader of a process group of its own, so that it and its children are signalled
-    together.
+    together. If it is to outlive this process, it gets a session of its own, too: Linux shares the processors between
+    sessions first, so the busy threads of a client in ours would crowd it out. Any other child stays in our session,
+    because only there does the system wake a paused process when its parent dies.
     """
     parent = os.getpid()
     sys.stdout.flush()
@@ -63,7 +65,9 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
         return pid
     code = 70
     try:
-        if new_group:
+        if new_group and parent_death_signal is None:
+            os.setsid()
+        elif new_group:
             os.setpgid(0, 0)
         signal.set_wakeup_fd(-1)
         for watched in _WATCHED:

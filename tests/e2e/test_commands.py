@@ -11,6 +11,12 @@ from pathlib import Path
 from tests.e2e.harness import Cluster, blumfeld, free_ports, wait_for
 
 
+def test_each_node_that_is_left_running_has_a_session_of_its_own(cluster: Cluster) -> None:
+    """Linux shares the processors between sessions, so busy clients in the caller's cannot crowd the nodes out."""
+    pids = [node.pid for node in cluster.local.nodes]
+    assert [os.getsid(pid) for pid in pids] == pids
+
+
 def test_a_topic_moves_forgets_and_says_how_it_is(cluster: Cluster) -> None:
     where = ("-b", cluster.bootstrap)
     blumfeld("topic", "create", "moving", "-p", "1", "-r", "1", *where)
