@@ -47,6 +47,12 @@ class Election:
         self._granted = None
         self._won = False
 
+    def on_connected(self, connected: int, now_ms: int) -> None:
+        """This voter reaches `connected` peers now. A new quorum that is complete has nobody to wait for."""
+        if connected == self._peers and self._raft.term() == 0:
+            soon = now_ms + self._rng.randint(0, self._settings.founding_election_max_ms)
+            self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), soon))
+
     def on_connection_lost(self, peer: int, now_ms: int) -> None:
         """A stream to or from `peer` broke. If it was the leader's, it is probably dead."""
         if peer == self._raft.leader_id() and not self._raft.is_leader():

@@ -23,6 +23,8 @@ class RaftSettings:
     #: The first election after the start, drawn from this range.
     boot_election_min_ms: int = 50
     boot_election_max_ms: int = 200
+    #: The very first election of a quorum, from the moment at which a voter reaches all others.
+    founding_election_max_ms: int = 20
     #: The election after a stream of the leader broke. Doubles with every attempt that fails, up to the timeouts above.
     suspicion_min_ms: int = 50
     suspicion_max_ms: int = 150

@@ -3,14 +3,15 @@
 import pytest
 
 from cluster.rpc.raft_pb2 import Message, NextNodeIdx, PreVote, PreVoteResponse, RequestVote, ResponseVote, TimeoutNow
+from controller.raft.settings import RaftSettings
 from controller.raft.voter import HandOver
 from tests.unit.raft.rig import Rig
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_fresh_quorum_elects_within_half_a_second(seed: int) -> None:
+def test_a_fresh_quorum_elects_as_soon_as_all_voters_are_there(seed: int) -> None:
     rig = Rig(seed)
-    rig.elect(500)
+    assert rig.voter(rig.elect(RaftSettings().boot_election_min_ms)).role.term == 1
 
 
 def test_a_lone_voter_leads_at_once() -> None:
