@@ -28,7 +28,9 @@ import load
 import plots
 import results
 import tools
+import usage
 from clusters import OPENERS, Cluster
+from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from goals import GOALS
 from load import Records
 from local import COMPILED
@@ -42,6 +44,9 @@ RESULTS = FOLDER / "results.json"
 
 #: How long a run takes; shorter ones are for a quick look.
 FULL_S, QUICK_S = 2.5, 1.5
+#: Rates vary most from round to round, so those that are held against a goal get more rounds.
+ROUNDS, ROUNDS_OF_RATES = 3, 7
+_RATES = frozenset(workload for workload, figure in GOALS if figure in ("mb_s", "records_s"))
 
 #: Java compiles its code while it runs: nothing counts before it has seen each kind of work for a while.
 _WARM_UPS = (
@@ -93,7 +98,8 @@ class Arena:
 class Session:
     """One call of this program: what is measured, and what was found so far."""
 
-    def __init__(self, names: Sequence[str], rounds: int, seconds: float) -> None:
+    def __init__(self, names: Sequence[str], rounds: int | None, seconds: float) -> None:
+        """Without `rounds`, each workload gets its usual number."""
         self._names = names
         self._rounds = rounds
         self._seconds = seconds
@@ -117,15 +123,27 @@ class Session:
 
     def _measure(self, workload: str, run: Callable[[str], Figures], awake: str = "") -> None:
         """All rounds on all clusters. A run that fails is told of, and the others go on."""
-        for name in turns(self._names, self._rounds, awake):
+        rounds = self._rounds or (ROUNDS_OF_RATES if workload in _RATES else ROUNDS)
+        for name in turns(self._names, rounds, awake):
+            title = f"{workload:18} {name:14}"
             try:
-                figures = run(name)
+                figures = least_disturbed(partial(_watched, title, partial(run, name)))
             except Exception as error:
                 self.found.failures.append(f"{workload}, {name}: {error}")
-                say(f"{workload:18} {name:14} FAILED: {error}")
+                say(f"{title} FAILED: {error}")
             else:
                 self.found.add(workload, name, figures)
-                say(f"{workload:18} {name:14} {results.glance(figures)}")
+
+
+def _watched(title: str, run: Callable[[], Figures]) -> Figures:
+    """Run and tell of it. The figures include how much the machine's host disturbed it."""
+    before = usage.machine_ticks()
+    figures = run()
+    after = usage.machine_ticks()
+    stolen = (after.stolen - before.stolen) / max(1, after.wanted - before.wanted)
+    remark = f" (disturbed: the host took {stolen:.0%} of the processor time)" if stolen > STOLEN_MAX else ""
+    say(f"{title} {results.glance(figures)}{remark}")
+    return {**figures, STOLEN: stolen}
 
 
 def say(text: str) -> None:
@@ -133,9 +151,11 @@ def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {text}", file=sys.stderr, flush=True)
 
 
-def made(rounds: int, seconds: float) -> str:
+def made(rounds: int | None, seconds: float) -> str:
     """How, on what, by what and when."""
-    how = f"{rounds} round{'s' * (rounds > 1)} of about {seconds:g} s"
+    usual = f"{ROUNDS} rounds ({ROUNDS_OF_RATES} for writes and reads with a goal)"
+    how_often = usual if rounds is None else f"{rounds} round{'s' * (rounds > 1)}"
+    how = f"{how_often} of about {seconds:g} s"
     processor = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     cores = f"{os.cpu_count()} cores ({processor[1].strip() if processor else platform.machine()})"
     memory_gb = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
@@ -149,7 +169,7 @@ def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     """The options, with `picked`: the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    parser.add_argument("--rounds", type=int, help="how often each is measured (3)")
+    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS} or {ROUNDS_OF_RATES})")
     parser.add_argument("--quick", action="store_true", help="one short round of what has a goal, or of what is picked")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
     parser.add_argument("--add", action="store_true", help="keep earlier results of what is not measured now")
@@ -196,7 +216,7 @@ def main() -> None:
         sys.exit(f"cannot measure: {missing}")
     os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
     began = time.monotonic()
-    rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds or 3, FULL_S)
+    rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds, FULL_S)
     session = Session(chosen, rounds, seconds)
     session.found.made = made(rounds, seconds)
     try:

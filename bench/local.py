@@ -43,7 +43,8 @@ def local_cluster(port: int, *options: str) -> Iterator[LocalCluster]:
     """A cluster whose first node listens on `port`; `options` are of `blumfeld up`. Tells of errors that nodes had."""
     with tempfile.TemporaryDirectory() as folder:
         up = [*BLUMFELD, "up", "--dir", folder, "--port", str(port), "--detach", *options]
-        subprocess.run(up, check=True, timeout=_TIMEOUT_S)
+        # The end of the output tells at once that it is done. Without any, Python would look only every 50 ms.
+        subprocess.run(up, check=True, stdout=subprocess.PIPE, timeout=_TIMEOUT_S)
         try:
             content = json.loads((Path(folder) / "cluster.json").read_text())
             nodes = tuple(LocalNode(node["id"], node["pid"], node["port"]) for node in content["nodes"])

@@ -21,6 +21,14 @@ class Stat(NamedTuple):
     cpu_s: float
 
 
+class Ticks(NamedTuple):
+    """Processor time of a machine."""
+
+    wanted: int
+    #: The part of it that the host of a virtual machine gave to others.
+    stolen: int
+
+
 def processes_of(groups: Iterable[int]) -> tuple[int, ...]:
     """Every process that belongs to one of the process groups, or has one of the ids."""
     wanted = set(groups)
@@ -36,6 +44,13 @@ def processes_of(groups: Iterable[int]) -> tuple[int, ...]:
 def cpu_s(pids: Iterable[int]) -> float:
     """User and system time that the processes have used so far, in seconds."""
     return sum(stat.cpu_s for stat in map(_stat, pids) if stat is not None)
+
+
+def machine_ticks() -> Ticks:
+    """Of all processors, so far."""
+    all_processors = (_PROC / "stat").read_text().partition("\n")[0]
+    user, nice, system, _idle, _waiting, interrupts, soft_interrupts, stolen = map(int, all_processors.split()[1:9])
+    return Ticks(user + nice + system + interrupts + soft_interrupts + stolen, stolen)
 
 
 def memory_mb(pids: Iterable[int]) -> float:
