@@ -45,12 +45,14 @@ class PreVote(_message.Message):
     def __init__(self, term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., last_log_term: _Optional[int] = ...) -> None: ...
 
 class PreVoteResponse(_message.Message):
-    __slots__ = ("term", "granted")
+    __slots__ = ("term", "granted", "last_log_index")
     TERM_FIELD_NUMBER: _ClassVar[int]
     GRANTED_FIELD_NUMBER: _ClassVar[int]
+    LAST_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
     term: int
     granted: bool
-    def __init__(self, term: _Optional[int] = ..., granted: _Optional[bool] = ...) -> None: ...
+    last_log_index: int
+    def __init__(self, term: _Optional[int] = ..., granted: _Optional[bool] = ..., last_log_index: _Optional[int] = ...) -> None: ...
 
 class RequestVote(_message.Message):
     __slots__ = ("term", "last_log_index", "last_log_term")

@@ -17,6 +17,9 @@ from controller.raft.settings import RaftSettings
 
 #: How often the pace of attempts doubles at most; by then it has reached the ordinary election timeout.
 _DOUBLINGS_MAX: Final = 10
+#: For so many attempts, a voter with an empty disk waits for all peers that it reaches. Then a majority will do, so
+#: that a peer which never answers cannot keep a quorum from being founded.
+_PATIENT_ATTEMPTS: Final = 4
 
 
 class Election:
@@ -28,6 +31,8 @@ class Election:
         self._rng = rng
         self._settings = settings
         self._peers = len(list(raft.peers()))
+        #: How many of them make a majority together with this voter.
+        self._majority_of_peers = (self._peers + 1) // 2
         #: When a leader was last heard on a stream that is not known to be broken, and in which term.
         self._heard_ms: int | None = None
         self._heard_term = 0
@@ -35,6 +40,8 @@ class Election:
         self._attempts = 0
         #: Who answered the pre-vote that is under way; None when none is.
         self._granted: set[int] | None = None
+        #: How many of them it takes.
+        self._needed = 0
         self._won = False
         self._term_before_tick = raft.term()
         first = 0 if not self._peers else rng.randint(settings.boot_election_min_ms, settings.boot_election_max_ms)
@@ -71,17 +78,20 @@ class Election:
         raft.forget_leader()
         # The library stands in the first tick after the deadline, so it must not lie in the past during one.
         raft.set_election_deadline(now_ms + self._pace_ms())
-        if self._journal.standing is Standing.OBSERVER or not self._is_majority(connected):
+        if self._journal.standing is Standing.OBSERVER or connected < self._majority_of_peers:
             return False
         self._attempts += 1
         self._granted = set()
+        # Two empty disks are a majority of three, but the third voter may have the log of a quorum that exists already.
+        is_patient = self._journal.standing is Standing.BLANK and self._attempts <= _PATIENT_ATTEMPTS
+        self._needed = connected if is_patient else self._majority_of_peers
         return True
 
     def on_pre_vote_granted(self, peer: int, term: int, now_ms: int) -> None:
         if self._granted is None or term != self._raft.term() or self._raft.is_leader():
             return
         self._granted.add(peer)
-        if self._is_majority(len(self._granted)):
+        if len(self._granted) >= self._needed and self._journal.standing is not Standing.OBSERVER:
             self._granted = None
             self._won = True
             self._raft.set_election_deadline(now_ms - 1)
@@ -114,10 +124,6 @@ class Election:
         if self._heard_ms is None or self._heard_term != self._raft.term():
             return False
         return now_ms - self._heard_ms < self._settings.election_timeout_min_ms
-
-    def _is_majority(self, others: int) -> bool:
-        """Whether this voter and `others` more are one."""
-        return 2 * (others + 1) > self._peers + 1
 
     def _pace_ms(self) -> int:
         """Time for one attempt: short at first, then as long as an election timeout, and never the same twice."""

@@ -3,6 +3,7 @@
 import pytest
 
 from cluster.rpc.raft_pb2 import Message, NextNodeIdx, PreVote, PreVoteResponse, RequestVote, ResponseVote, TimeoutNow
+from controller.raft.journal import Standing
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import HandOver
 from tests.unit.raft.rig import Rig
@@ -249,3 +250,25 @@ def test_an_observer_gives_no_vote_whoever_asks() -> None:
     rig.run(100)
     assert rig.sent_messages == sent
     assert rig.voter(wiped)._journal.voted_for is None
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_two_empty_disks_do_not_begin_anew_beside_a_voter_that_has_the_log(seed: int) -> None:
+    """They start together with it, and nothing on their nodes tells them that there was a quorum before."""
+    rig = Rig(seed)
+    rig.propose(rig.elect(), b"x")
+    rig.run(300)
+    for node_id in rig.ids:
+        rig.crash(node_id)
+    for node_id in (2, 3):
+        rig.disks[node_id].wipe()
+    for node_id in rig.ids:
+        rig.start(node_id)
+    assert not rig.run(3000, lambda: rig.leader() is not None)
+    assert [rig.standing(node_id) for node_id in rig.ids] == [Standing.VOTER, Standing.OBSERVER, Standing.OBSERVER]
+
+
+def test_a_quorum_is_founded_although_a_voter_that_is_reached_never_answers() -> None:
+    rig = Rig(1)
+    rig.drop = lambda source, _target, _message: source == 3
+    assert rig.run(5000, lambda: rig.leader() is not None)

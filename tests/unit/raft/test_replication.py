@@ -164,6 +164,8 @@ def test_a_lone_voter_acknowledges_only_what_is_on_its_disk() -> None:
 def test_a_failed_sync_ends_the_round_before_anything_leaves() -> None:
     rig = Rig()
     leader = rig.elect()
+    # Until the followers have answered all that the election brought.
+    rig.run(30)
     rig.propose(leader, b"x")
     rig.disks[leader].sync_error = OSError(5, "input/output error")
     sent = rig.sent_messages
