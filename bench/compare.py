@@ -44,7 +44,7 @@ RESULTS = FOLDER / "results.json"
 
 #: How long a run takes; shorter ones are for a quick look.
 FULL_S, QUICK_S = 2.5, 1.5
-#: Rates vary most from round to round, so those that are held against a goal get more rounds.
+#: Rates of writing and reading vary most from round to round, so those that have a goal get more rounds.
 ROUNDS, ROUNDS_OF_RATES = 3, 7
 _RATES = frozenset(workload for workload, figure in GOALS if figure in ("mb_s", "records_s"))
 

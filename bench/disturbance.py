@@ -13,8 +13,11 @@ TRIES_MAX = 3
 
 
 def least_disturbed(run: Callable[[], Figures]) -> Figures:
-    """The first run that was not disturbed, or else the least disturbed one. What a run measured plays no part."""
+    """The first run that was not disturbed, or else the least disturbed one, with the number of `tries`.
+
+    What a run measured plays no part.
+    """
     tries = [run()]
     while tries[-1][STOLEN] > STOLEN_MAX and len(tries) < TRIES_MAX:
         tries.append(run())
-    return min(tries, key=itemgetter(STOLEN))
+    return {**min(tries, key=itemgetter(STOLEN)), "tries": len(tries)}

@@ -13,5 +13,5 @@ from disturbance import STOLEN, least_disturbed
 def test_a_disturbed_run_is_made_again_twice_at_most(shares, made, kept, trend) -> None:
     runs = [{STOLEN: share, "mb_s": 100 + trend * number} for number, share in enumerate(shares)]
     left = iter(runs)
-    assert least_disturbed(lambda: next(left)) is runs[kept]
+    assert least_disturbed(lambda: next(left)) == {**runs[kept], "tries": made}
     assert list(left) == runs[made:]
