@@ -1,6 +1,6 @@
 """Blumfeld beside Apache Kafka: the same clients on the same machine, in turns.
 
-    make bench                                    everything, about 25 minutes
+    make bench                                    everything, about 40 minutes
     make bench QUICK=1                            one short round of what has a goal, about five minutes
     make bench PICK=write,latency ROUNDS=1        the workloads whose names begin so, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
