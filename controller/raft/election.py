@@ -10,6 +10,7 @@ voter carries its term, for a voter with the better log may be behind in terms.
 
 from typing import Final
 
+from cluster.outage import majority
 from cluster.seams import Rng
 from controller.raft.journal import Journal, Standing
 from controller.raft.overlay import ControllerRaft
@@ -32,7 +33,7 @@ class Election:
         self._settings = settings
         self._peers = len(list(raft.peers()))
         #: How many of them make a majority together with this voter.
-        self._majority_of_peers = (self._peers + 1) // 2
+        self._majority_of_peers = majority(self._peers + 1) - 1
         #: When a leader was last heard on a stream that is not known to be broken, and in which term.
         self._heard_ms: int | None = None
         self._heard_term = 0
