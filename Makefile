@@ -5,6 +5,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
+PROTOC         := build/protoc
 SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py')
 
 .DEFAULT_GOAL := help
@@ -39,6 +40,13 @@ $(COMPILED_SIM)/ready: $(VENV)/development $(SOURCES) $(wildcard tests/sim/*.py)
 	@$(BIN)/python -m tests.sim.compile $(COMPILED_SIM)
 	@$(TRACES) > $(COMPILED_SIM)/traces
 	@cd $(COMPILED_SIM) && $(TRACES) | diff traces -
+	@touch $@
+
+# Generated code needs a protobuf at least as new as its generator, so the generator is old (protoc 25.1). It would hold
+# protobuf back in $(VENV), and has an environment of its own. There are wheels of it for Python 3.11 and 3.12.
+$(PROTOC)/ready: Makefile
+	@$(PYTHON) -m venv $(PROTOC)
+	@$(PROTOC)/bin/pip install --quiet --disable-pip-version-check grpcio-tools==1.62.3
 	@touch $@
 
 demo: $(VENV)/runtime          ## three nodes, a leader killed under load, nothing lost
@@ -105,11 +113,11 @@ bench-smoke: $(VENV)/development $(if $(COMPILED),$(COMPILED_BUILD)/ready) ## a 
 profile: $(VENV)/development $(COMPILED_BUILD)/ready ## where the compiled build spends its time (perf, root); PICK=write
 	@COMPILED=1 $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))
 
-proto: $(VENV)/development     ## generate cluster/rpc from proto/
+proto: $(PROTOC)/ready         ## generate cluster/rpc from proto/
 	@# The names of the installed files: Python keeps one list of such names for all libraries.
-	$(BIN)/python -m grpc_tools.protoc -I blumfeld/cluster/rpc=proto --python_out=$(VENV) --pyi_out=$(VENV) \
+	$(PROTOC)/bin/python -m grpc_tools.protoc -I blumfeld/cluster/rpc=proto --python_out=$(PROTOC) --pyi_out=$(PROTOC) \
 		$(patsubst proto/%,blumfeld/cluster/rpc/%,$(wildcard proto/*.proto))
-	mv $(VENV)/blumfeld/cluster/rpc/* cluster/rpc/
+	mv $(PROTOC)/blumfeld/cluster/rpc/* cluster/rpc/
 
 docs: $(VENV)/development      ## write docs/cli.md anew, after a change of commands or their help
 	$(BIN)/python -P -m node.reference > docs/cli.md

@@ -1,8 +1,7 @@
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from collections.abc import Iterable as _Iterable, Mapping as _Mapping
-from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -104,7 +103,7 @@ class BrokerRegistrationChangeRecord(_message.Message):
     broker_epoch: int
     fenced: bool
     in_controlled_shutdown: bool
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: _Optional[bool] = ..., in_controlled_shutdown: _Optional[bool] = ...) -> None: ...
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ...) -> None: ...
 
 class UnregisterBrokerRecord(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
@@ -254,7 +253,7 @@ class QuotaPart(_message.Message):
     kind: str
     name: str
     is_default: bool
-    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., is_default: _Optional[bool] = ...) -> None: ...
+    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., is_default: bool = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("parts",)
@@ -350,7 +349,7 @@ class BrokerImage(_message.Message):
     in_controlled_shutdown: bool
     directory_id: bytes
     directory_epoch: int
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: _Optional[bool] = ..., in_controlled_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ...) -> None: ...
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ...) -> None: ...
 
 class PartitionImage(_message.Message):
     __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state")
@@ -564,7 +563,7 @@ class CreateTopics(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[NewTopic]
     validate_only: bool
-    def __init__(self, topics: _Optional[_Iterable[_Union[NewTopic, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, topics: _Optional[_Iterable[_Union[NewTopic, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class TopicReference(_message.Message):
     __slots__ = ("name", "topic_id")
@@ -596,7 +595,7 @@ class CreatePartitions(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[NewPartitions]
     validate_only: bool
-    def __init__(self, topics: _Optional[_Iterable[_Union[NewPartitions, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, topics: _Optional[_Iterable[_Union[NewPartitions, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class IsrMember(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
@@ -658,7 +657,7 @@ class IncrementalAlterConfigs(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     resources: _containers.RepeatedCompositeFieldContainer[ConfigChanges]
     validate_only: bool
-    def __init__(self, resources: _Optional[_Iterable[_Union[ConfigChanges, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, resources: _Optional[_Iterable[_Union[ConfigChanges, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class ConfigReplacement(_message.Message):
     __slots__ = ("resource_type", "resource_name", "configs")
@@ -676,7 +675,7 @@ class ReplaceConfigs(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     resources: _containers.RepeatedCompositeFieldContainer[ConfigReplacement]
     validate_only: bool
-    def __init__(self, resources: _Optional[_Iterable[_Union[ConfigReplacement, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, resources: _Optional[_Iterable[_Union[ConfigReplacement, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class ElectLeaders(_message.Message):
     __slots__ = ("election", "partitions", "all_partitions", "reason")
@@ -688,7 +687,7 @@ class ElectLeaders(_message.Message):
     partitions: _containers.RepeatedCompositeFieldContainer[TopicPartition]
     all_partitions: bool
     reason: str
-    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: _Optional[bool] = ..., reason: _Optional[str] = ...) -> None: ...
+    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ...) -> None: ...
 
 class PartitionReassignment(_message.Message):
     __slots__ = ("topic", "partition", "replicas")
@@ -706,7 +705,7 @@ class AlterPartitionReassignments(_message.Message):
     ALLOW_REPLICATION_FACTOR_CHANGE_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[PartitionReassignment]
     allow_replication_factor_change: bool
-    def __init__(self, partitions: _Optional[_Iterable[_Union[PartitionReassignment, _Mapping]]] = ..., allow_replication_factor_change: _Optional[bool] = ...) -> None: ...
+    def __init__(self, partitions: _Optional[_Iterable[_Union[PartitionReassignment, _Mapping]]] = ..., allow_replication_factor_change: bool = ...) -> None: ...
 
 class AllocateProducerIds(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
@@ -726,7 +725,7 @@ class UpdateFeature(_message.Message):
     level: int
     downgrade: bool
     validate_only: bool
-    def __init__(self, name: _Optional[str] = ..., level: _Optional[int] = ..., downgrade: _Optional[bool] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., level: _Optional[int] = ..., downgrade: bool = ..., validate_only: bool = ...) -> None: ...
 
 class CreateAcls(_message.Message):
     __slots__ = ("acls",)
@@ -786,7 +785,7 @@ class AlterClientQuotas(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     entities: _containers.RepeatedCompositeFieldContainer[QuotaChanges]
     validate_only: bool
-    def __init__(self, entities: _Optional[_Iterable[_Union[QuotaChanges, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    def __init__(self, entities: _Optional[_Iterable[_Union[QuotaChanges, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas")
@@ -848,7 +847,7 @@ class Stamp(_message.Message):
     min_insync_replicas: int
     unclean_leader_election_enable: bool
     rules: int
-    def __init__(self, wall_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., num_partitions: _Optional[int] = ..., default_replication_factor: _Optional[int] = ..., min_insync_replicas: _Optional[int] = ..., unclean_leader_election_enable: _Optional[bool] = ..., rules: _Optional[int] = ...) -> None: ...
+    def __init__(self, wall_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., num_partitions: _Optional[int] = ..., default_replication_factor: _Optional[int] = ..., min_insync_replicas: _Optional[int] = ..., unclean_leader_election_enable: bool = ..., rules: _Optional[int] = ...) -> None: ...
 
 class CommandEnvelope(_message.Message):
     __slots__ = ("stamp", "command", "client", "sequence", "settled_below")
@@ -1166,7 +1165,7 @@ class WatchChunk(_message.Message):
     LAST_FIELD_NUMBER: _ClassVar[int]
     data: bytes
     last: bool
-    def __init__(self, data: _Optional[bytes] = ..., last: _Optional[bool] = ...) -> None: ...
+    def __init__(self, data: _Optional[bytes] = ..., last: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
     __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown")
@@ -1180,7 +1179,7 @@ class Heartbeat(_message.Message):
     broker_epoch: int
     applied_offset: int
     wants_shutdown: bool
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: _Optional[bool] = ...) -> None: ...
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ...) -> None: ...
 
 class HeartbeatAnswer(_message.Message):
     __slots__ = ("registered", "fenced", "shutdown_allowed")
@@ -1190,7 +1189,7 @@ class HeartbeatAnswer(_message.Message):
     registered: bool
     fenced: bool
     shutdown_allowed: bool
-    def __init__(self, registered: _Optional[bool] = ..., fenced: _Optional[bool] = ..., shutdown_allowed: _Optional[bool] = ...) -> None: ...
+    def __init__(self, registered: bool = ..., fenced: bool = ..., shutdown_allowed: bool = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ()
@@ -1228,7 +1227,7 @@ class StatusResponse(_message.Message):
     cluster_id: str
     voters: _containers.RepeatedCompositeFieldContainer[VoterStatus]
     joining: bool
-    def __init__(self, node_id: _Optional[int] = ..., active: _Optional[bool] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: _Optional[bool] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ...) -> None: ...
 
 class HistoryRequest(_message.Message):
     __slots__ = ("topic", "partition")

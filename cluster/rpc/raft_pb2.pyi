@@ -1,8 +1,7 @@
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from collections.abc import Iterable as _Iterable, Mapping as _Mapping
-from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -52,7 +51,7 @@ class PreVoteResponse(_message.Message):
     term: int
     granted: bool
     last_log_index: int
-    def __init__(self, term: _Optional[int] = ..., granted: _Optional[bool] = ..., last_log_index: _Optional[int] = ...) -> None: ...
+    def __init__(self, term: _Optional[int] = ..., granted: bool = ..., last_log_index: _Optional[int] = ...) -> None: ...
 
 class RequestVote(_message.Message):
     __slots__ = ("term", "last_log_index", "last_log_term")
@@ -126,7 +125,7 @@ class NextNodeIdx(_message.Message):
     reset: bool
     observer: bool
     restart_snapshot: bool
-    def __init__(self, term: _Optional[int] = ..., next_index: _Optional[int] = ..., success: _Optional[bool] = ..., reset: _Optional[bool] = ..., observer: _Optional[bool] = ..., restart_snapshot: _Optional[bool] = ...) -> None: ...
+    def __init__(self, term: _Optional[int] = ..., next_index: _Optional[int] = ..., success: bool = ..., reset: bool = ..., observer: bool = ..., restart_snapshot: bool = ...) -> None: ...
 
 class TimeoutNow(_message.Message):
     __slots__ = ("term",)
