@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from cluster.security.scram import ScramMechanism as ScramMechanism
 
 #: Of this library, as it introduces itself to brokers (KIP-511), and of the whole distribution.
-VERSION = "0.1.0"
+VERSION = "0.3.0"
 
 #: Name -> the module of this package that has it.
 _HOMES = {
