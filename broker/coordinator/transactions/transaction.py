@@ -97,10 +97,11 @@ class Transaction:
 def initialized(
     known: Transaction | None, expected: Producer | None, timeout_ms: int, now_ms: int, fresh_id: FreshId
 ) -> Transaction:
-    """A producer begins, or goes on after an error: then it says who it is (`expected`). Everybody before it is fenced.
+    """Give a producer its epoch and fence all earlier ones. `expected` is the id and epoch that a producer sends when
+    it recovers from an error (KIP-360), and None for a new producer.
 
-    In the answer the transaction is EMPTY; or, if one was open, aborted: the producer has to come again.
-    Raises PRODUCER_FENCED, and CONCURRENT_TRANSACTIONS while one is being ended.
+    The result is EMPTY, or PREPARE_ABORT if a transaction was open: then the request is repeated after the markers.
+    Raises PRODUCER_FENCED, and CONCURRENT_TRANSACTIONS while a transaction is being ended.
     """
     if known is None:
         return Transaction(producer_id=fresh_id(), producer_epoch=0, timeout_ms=timeout_ms, updated_ms=now_ms)
@@ -109,12 +110,14 @@ def initialized(
     if known.state.is_prepared:
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is being ended")
     if known.state is State.ONGOING:
-        return replace(timed_out(known, now_ms, fresh_id), last_epoch=NO_PRODUCER_EPOCH)
+        aborted = timed_out(known, now_ms, fresh_id)
+        # Only a producer that aborts its own transaction may claim the new epoch with the old one.
+        return replace(aborted, last_epoch=NO_PRODUCER_EPOCH) if expected is None else aborted
     fresh = replace(
         known, state=State.EMPTY, timeout_ms=timeout_ms, updated_ms=now_ms, started_ms=NO_TIME, next_id=NO_PRODUCER_ID
     )
     if expected is not None and expected != known.producer:
-        # It has that epoch already, and did not hear of it.
+        # The epoch was raised already: by an abort, or by this request, whose response was lost.
         return fresh
     last_epoch = NO_PRODUCER_EPOCH if expected is None else known.producer_epoch
     if known.is_exhausted:
@@ -125,10 +128,10 @@ def initialized(
 
 
 def _may_go_on(known: Transaction, expected: Producer) -> bool:
-    """Whether `expected` is the latest producer, also if it has not heard yet what it is called now."""
+    """Whether `expected` is the latest producer, with its present epoch or with the one before."""
     if expected == known.producer:
         return True
-    # Differs from Kafka: who was replaced does not end the transaction of its successor by asking.
+    # Differs from Kafka: a request with a stale epoch does not abort the open transaction of a later epoch.
     return known.state is not State.ONGOING and _had_last_epoch(known, expected)
 
 
@@ -212,13 +215,12 @@ def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
 
 
 def timed_out(known: Transaction, now_ms: int, fresh_id: FreshId) -> Transaction:
-    """An open transaction took too long and is aborted. What its producer has under way is not written any more.
+    """Abort an open transaction in the next epoch, so that the producer's requests in flight are refused.
 
-    By the second protocol the producer may go on after it has aborted as well; by the first it is fenced.
+    The producer gets that epoch with InitProducerId (KIP-360), or in the second protocol with an abort of its own.
     """
     assert known.state is State.ONGOING, "nothing else is to be aborted"
-    decided = _in_next_epoch(replace(known, state=State.PREPARE_ABORT, updated_ms=now_ms), fresh_id)
-    return decided if known.version >= VERSION_2 else replace(decided, last_epoch=NO_PRODUCER_EPOCH)
+    return _in_next_epoch(replace(known, state=State.PREPARE_ABORT, updated_ms=now_ms), fresh_id)
 
 
 def _in_next_epoch(known: Transaction, fresh_id: FreshId) -> Transaction:

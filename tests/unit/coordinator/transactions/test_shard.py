@@ -98,16 +98,16 @@ class Log:
             asker.refuse(error.code)
         return asker
 
-    def init(self, timeout_ms: int = TIMEOUT_MS) -> Asker:
-        request = InitProducerIdRequest(transactional_id=ID, transaction_timeout_ms=timeout_ms)
+    def init(self, timeout_ms: int = TIMEOUT_MS, **own) -> Asker:
+        request = InitProducerIdRequest(transactional_id=ID, transaction_timeout_ms=timeout_ms, **own)
         return self.ask(lambda asker: self.shard.init_producer_id(self.now, request, asker))
 
     def begin(self) -> Producer:
         response = self.init().response
         return Producer(response.producer_id, response.producer_epoch)
 
-    def join(self, producer: Producer, *partitions: TopicPartition) -> Asker:
-        joining = Joining(ID, producer, partitions, version=2)
+    def join(self, producer: Producer, *partitions: TopicPartition, version: int = 2) -> Asker:
+        joining = Joining(ID, producer, partitions, version)
         return self.ask(lambda asker: self.shard.join(self.now, joining, "joined", asker))
 
     def end(self, producer: Producer, *, commit: bool, version: int = 2) -> Asker:
@@ -219,6 +219,71 @@ def test_a_new_producer_waits_until_what_was_open_is_aborted():
     assert successor.response.producer_epoch > zombie.producer_epoch + 1
     assert log.join(zombie, PARTITIONS[0]).code is ErrorCode.PRODUCER_FENCED
     assert log.end(zombie, commit=True).code is ErrorCode.PRODUCER_FENCED
+
+
+#: Steps of a producer that has epoch 2, and what Apache Kafka 4.3.1 answers to each InitProducerId: the epoch, or
+#: "fenced". `init:E` sends the producer's id with epoch E, `init` sends neither.
+EPOCH_REQUESTS = [
+    ("init:2 init:2 init:3 init:2", [3, 3, 4, "fenced"]),
+    ("init:1 init:3", ["fenced", "fenced"]),
+    ("open:2 init:2 init:2", [3, 3]),
+    ("open:2 init:1", ["fenced"]),
+    ("open:2 init init:2 init:3", [4, "fenced", "fenced"]),
+    ("open:2 commit:2 init:2 init:2", [3, 3]),
+    ("open:2 abort:2 init:2 init:2", [3, 3]),
+    ("open:2 timeout init:2 init:2 init:3", [3, 3, 4]),
+    ("open:2 timeout abort:2 init:2", [3]),
+    ("open:2 timeout commit:2 init:2", [3]),
+    ("open:2 timeout init init:2", [4, "fenced"]),
+    ("init:2 open:3 init:2", [3, "fenced"]),
+]
+
+
+@pytest.mark.parametrize("reloads", [False, True], ids=["one coordinator", "failovers"])
+@pytest.mark.parametrize("version", [0, 2])
+@pytest.mark.parametrize(("steps", "expected"), EPOCH_REQUESTS)
+def test_a_producer_that_asks_for_a_new_epoch_is_answered_as_by_kafka(steps, expected, version, reloads):
+    log = Log()
+    producer_id = [log.begin() for _ in range(3)][-1].producer_id
+    answers = []
+    for step in steps.split():
+        verb, _, epoch = step.partition(":")
+        producer = Producer(producer_id, int(epoch or -1))
+        if verb == "init":
+            answers.append(log.init(**producer._asdict()) if epoch else log.init())
+        elif verb == "open":
+            assert log.join(producer, PARTITIONS[0], version=version).response == "joined"
+        elif verb == "timeout":
+            log.advance(TIMEOUT_MS)
+        else:
+            log.end(producer, commit=verb == "commit", version=version)
+        if log.state.startswith("Prepare"):
+            log.complete()
+        if reloads:
+            log.shard = log.load()
+    fenced = ErrorCode.PRODUCER_FENCED
+    assert ["fenced" if each.code is fenced else each.response.producer_epoch for each in answers] == expected
+
+
+@pytest.mark.parametrize("version", [0, 2])
+@pytest.mark.parametrize("epoch", [0, 2**15 - 2], ids=["first epoch", "last epoch"])
+def test_a_producer_aborts_its_own_transaction_by_asking_for_a_new_epoch(epoch, version):
+    """The markers take so long that it has to repeat the request."""
+    log = Log()
+    known = replace(initialized(None, None, TIMEOUT_MS, WALL_MS, lambda: 7), producer_epoch=epoch)
+    log.records.append(transaction_record(ID, known, 2))
+    log.shard = log.load()
+    log.join(known.producer, PARTITIONS[0], version=version)
+    early = log.init(**known.producer._asdict())
+    log.advance(200)
+    assert early.code is ErrorCode.CONCURRENT_TRANSACTIONS
+    assert [decided.committed for decided in log.markers.decided] == [False]
+    log.complete()
+    response = log.init(**known.producer._asdict()).response
+    assert log.end(known.producer, commit=True, version=version).code is not None
+    renewed = Producer(response.producer_id, response.producer_epoch)
+    assert renewed != known.producer
+    assert log.join(renewed, PARTITIONS[0], version=version).response == "joined"
 
 
 def test_a_transaction_is_aborted_when_its_time_is_over_also_by_a_successor():

@@ -123,7 +123,7 @@ def test_nothing_can_be_aborted_by_the_second_protocol_only():
     assert code_of(ended, new(3), Producer(7, 3), 0, 5, no_id, commit=False) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_a_transaction_that_takes_too_long_fences_its_producer_by_the_first_protocol_only():
+def test_after_a_timeout_only_a_producer_of_the_second_protocol_may_abort():
     first = completed(timed_out(open_transaction(version=0), 99, no_id), 100)
     assert code_of(ended, first, Producer(7, 0), 0, 101, no_id, commit=False) is ErrorCode.PRODUCER_FENCED
     second = completed(timed_out(open_transaction(version=2), 99, no_id), 100)
