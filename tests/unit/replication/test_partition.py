@@ -181,23 +181,53 @@ def test_what_waits_too_long_is_answered(tmp_path: Path) -> None:
     assert long == [ErrorCode.NONE]
 
 
-def test_a_new_leader_waits_for_the_first_batch_that_was_under_way_to_the_one_before(tmp_path: Path) -> None:
-    """Or a later one would take its place: nothing is known of the producer, so that any sequence might be the next."""
+def new_leader(tmp_path: Path) -> Partition:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     partition.on_image(image(2, 5), now_ms=0)
     partition.on_image(image(1, 6), now_ms=1000)
-    for _ in range(2):
-        with pytest.raises(KafkaError) as refused:
-            partition.append(idempotent(7, 5, b"late"), ACKS_ALL, WALL_MS)
-        assert refused.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
-    partition.append(idempotent(7, 0, b"first"), ACKS_ALL, WALL_MS)
-    # Of this one the first batch is gone for good.
+    return partition
+
+
+def accepts(partition: Partition, producer_id: int, sequence: int) -> bool:
+    try:
+        partition.append(idempotent(producer_id, sequence, b"x"), ACKS_ALL, WALL_MS)
+    except KafkaError as error:
+        assert error.code is ErrorCode.NOT_ENOUGH_REPLICAS  # noqa: PT017
+        return False
+    return True
+
+
+@pytest.mark.parametrize("oldest", [0, 40], ids=["a new producer", "an expired producer"])
+def test_no_batch_overtakes_one_that_is_in_flight_to_the_previous_leader(tmp_path: Path, oldest: int) -> None:
+    partition = new_leader(tmp_path)
+    assert not any(accepts(partition, 7, oldest + later) for later in (1, 2))
+    if oldest:
+        assert not any(accepts(partition, 7, oldest + later) for later in (0, 1, 2))
+    assert all(accepts(partition, 7, oldest + later) for later in (0, 1, 2))
+
+
+def test_an_expired_producer_writes_to_a_new_leader_with_its_first_retry(tmp_path: Path) -> None:
+    partition = new_leader(tmp_path)
+    assert accepts(partition, 7, 0)
+    assert partition.log.expire_producers(2**62) == 1
+    assert [accepts(partition, 7, 1) for _ in range(2)] == [False, True]
+
+
+def test_a_refusal_in_an_earlier_leadership_does_not_count_as_the_first_attempt(tmp_path: Path) -> None:
+    partition = new_leader(tmp_path)
+    assert not accepts(partition, 7, 5)
+    partition.on_image(image(2, 7), now_ms=2000)
+    partition.on_image(image(1, 8), now_ms=3000)
+    assert not accepts(partition, 7, 5)
+
+
+def test_a_leader_takes_any_first_sequence_once_requests_to_the_previous_one_have_timed_out(tmp_path: Path) -> None:
+    partition = new_leader(tmp_path)
     partition.on_tick(1000 + BEGINNINGS_MS - 1)
-    with pytest.raises(KafkaError):
-        partition.append(idempotent(8, 5, b"late"), ACKS_ALL, WALL_MS)
+    assert not accepts(partition, 7, 5)
     partition.on_tick(1000 + BEGINNINGS_MS)
-    partition.append(idempotent(8, 5, b"late"), ACKS_ALL, WALL_MS)
+    assert accepts(partition, 8, 5)
 
 
 def test_an_empty_topic_takes_any_sequence(tmp_path: Path) -> None:
