@@ -11,8 +11,10 @@ import subprocess
 import sys
 import tempfile
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -20,6 +22,8 @@ import tools
 import usage
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
+
+from node.authority import make_certificates
 
 NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)
@@ -50,6 +54,11 @@ class Cluster(Protocol):
     def folder(self) -> Path: ...
 
     @property
+    def authority(self) -> Path | None:
+        """The certificate that clients trust; None for a cluster without TLS."""
+        ...
+
+    @property
     def formatting_s(self) -> float:
         """How long its storage was made ready before the first node was started."""
         ...
@@ -64,9 +73,10 @@ class Cluster(Protocol):
 
 
 class Blumfeld:
-    """Three nodes of this checkout."""
+    """Three nodes as `blumfeld up` starts them."""
 
     name = "Blumfeld"
+    authority = None
     formatting_s = 0.0
 
     def __init__(self, local: LocalCluster) -> None:
@@ -82,23 +92,101 @@ class Blumfeld:
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_START_S)
 
 
-class Kafka:
-    """Three combined nodes of Apache Kafka, with its defaults but for what a cluster on one machine needs."""
+class Servers(ABC):
+    """Three combined nodes, each started from a server.properties with only what a cluster on one machine needs.
 
-    name = "Apache Kafka"
+    With `tls` every connection is encrypted: of clients, between brokers, and to controllers. Clients show no
+    certificate.
+    """
 
-    def __init__(self, folder: Path, port: int) -> None:
+    name: str
+
+    def __init__(self, folder: Path, port: int, *, tls: bool) -> None:
         self.folder = folder
+        self.authority = folder / "ca.pem" if tls else None
         self._port = port
         self._nodes: dict[int, subprocess.Popen[bytes]] = {}
         self.formatting_s = 0.0
         self.bootstrap = ",".join(f"127.0.0.1:{port + node - 1}" for node in NODES)
 
     def start(self) -> None:
-        """Format the storage and start all nodes. Returns when their ports are open."""
+        """Start all nodes on new storage. Returns when their ports are open."""
         began = time.monotonic()
+        if self.authority is not None:
+            make_certificates(self.authority, {node: self._key_store(node) for node in NODES}, "127.0.0.1")
         for node in NODES:
             self._properties(node).write_text("".join(f"{key}={value}\n" for key, value in self._settings(node)))
+        self._format()
+        self.formatting_s = time.monotonic() - began
+        for node in NODES:
+            self.start_again(node)
+        deadline = time.monotonic() + _START_S
+        for node in NODES:
+            _wait_for_port(self._port + node - 1, deadline)
+
+    def groups(self) -> dict[int, int]:
+        return {node: process.pid for node, process in self._nodes.items()}
+
+    def start_again(self, node: int) -> None:
+        with (self.folder / f"node-{node}.log").open("ab") as log:
+            command = [*self._command(), str(self._properties(node))]
+            self._nodes[node] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+
+    def stop(self) -> None:
+        for process in self._nodes.values():
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+        for process in self._nodes.values():
+            process.wait()
+
+    @abstractmethod
+    def _format(self) -> None:
+        """Make the storage of all nodes ready."""
+
+    @abstractmethod
+    def _command(self) -> tuple[str, ...]:
+        """What runs a node, when the path of its properties follows."""
+
+    def _properties(self, node: int) -> Path:
+        return self.folder / f"node-{node}.properties"
+
+    def _key_store(self, node: int) -> Path:
+        return self.folder / f"node-{node}.pem"
+
+    def _settings(self, node: int) -> Iterator[tuple[str, str]]:
+        broker, controller = f"127.0.0.1:{self._port + node - 1}", self._port + _CONTROLLERS
+        protocol = "PLAINTEXT" if self.authority is None else "SSL"
+        yield "process.roles", "broker,controller"
+        yield "node.id", str(node)
+        yield "controller.quorum.voters", ",".join(f"{each}@127.0.0.1:{controller + each - 1}" for each in NODES)
+        yield "controller.listener.names", "CONTROLLER"
+        yield "listeners", f"{protocol}://{broker},CONTROLLER://127.0.0.1:{controller + node - 1}"
+        yield "advertised.listeners", f"{protocol}://{broker}"
+        yield "listener.security.protocol.map", f"{protocol}:{protocol},CONTROLLER:{protocol}"
+        yield "log.dirs", str(self.folder / f"node-{node}")
+        yield "group.initial.rebalance.delay.ms", "0"
+        if self.authority is not None:
+            yield "security.inter.broker.protocol", "SSL"
+            yield "ssl.keystore.type", "PEM"
+            yield "ssl.keystore.location", str(self._key_store(node))
+            yield "ssl.truststore.type", "PEM"
+            yield "ssl.truststore.location", str(self.authority)
+
+
+class BlumfeldServers(Servers):
+    name = Blumfeld.name
+
+    def _format(self) -> None:
+        """A node formats its storage at its first start."""
+
+    def _command(self) -> tuple[str, ...]:
+        return (*BLUMFELD, "serve")
+
+
+class Kafka(Servers):
+    name = "Apache Kafka"
+
+    def _format(self) -> None:
         formatting = [
             subprocess.Popen(
                 [*_JAVA, "kafka.tools.StorageTool", "format", "-t", _CLUSTER_ID, "-c", str(self._properties(node))],
@@ -113,42 +201,10 @@ class Kafka:
         finally:
             for process in formatting:
                 process.kill()
-        self.formatting_s = time.monotonic() - began
-        for node in NODES:
-            self.start_again(node)
-        deadline = time.monotonic() + _START_S
-        for node in NODES:
-            _wait_for_port(self._port + node - 1, deadline)
 
-    def groups(self) -> dict[int, int]:
-        return {node: process.pid for node, process in self._nodes.items()}
-
-    def start_again(self, node: int) -> None:
-        with (self.folder / f"node-{node}.log").open("ab") as log:
-            # A killed node leaves the libraries that it unpacked.
-            command = [*_JAVA, f"-Djava.io.tmpdir={self.folder}", "kafka.Kafka", str(self._properties(node))]
-            self._nodes[node] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
-
-    def stop(self) -> None:
-        for process in self._nodes.values():
-            process.kill()
-        for process in self._nodes.values():
-            process.wait()
-
-    def _properties(self, node: int) -> Path:
-        return self.folder / f"node-{node}.properties"
-
-    def _settings(self, node: int) -> Iterator[tuple[str, str]]:
-        broker, controller = f"127.0.0.1:{self._port + node - 1}", self._port + _CONTROLLERS
-        yield "process.roles", "broker,controller"
-        yield "node.id", str(node)
-        yield "controller.quorum.voters", ",".join(f"{each}@127.0.0.1:{controller + each - 1}" for each in NODES)
-        yield "controller.listener.names", "CONTROLLER"
-        yield "listeners", f"PLAINTEXT://{broker},CONTROLLER://127.0.0.1:{controller + node - 1}"
-        yield "advertised.listeners", f"PLAINTEXT://{broker}"
-        yield "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"
-        yield "log.dirs", str(self.folder / f"node-{node}")
-        yield "group.initial.rebalance.delay.ms", "0"
+    def _command(self) -> tuple[str, ...]:
+        # A killed node leaves the libraries that it unpacked.
+        return (*_JAVA, f"-Djava.io.tmpdir={self.folder}", "kafka.Kafka")
 
 
 def _free_ports() -> int:
@@ -191,9 +247,9 @@ def blumfeld() -> Iterator[Cluster]:
 
 
 @contextmanager
-def kafka() -> Iterator[Cluster]:
+def _servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Kafka(Path(folder), _free_ports())
+        cluster = kind(Path(folder), _free_ports(), tls=tls)
         try:
             cluster.start()
             yield cluster
@@ -204,7 +260,13 @@ def kafka() -> Iterator[Cluster]:
 Opener = Callable[[], AbstractContextManager[Cluster]]
 
 #: How to start each cluster, beside any others.
-OPENERS: Mapping[str, Opener] = {"Blumfeld": blumfeld, "Apache Kafka": kafka}
+OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(_servers, Kafka, tls=False)}
+TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(_servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
+
+
+def security(cluster: Cluster) -> dict[str, str]:
+    """What librdkafka needs to connect."""
+    return {} if cluster.authority is None else {"security.protocol": "ssl", "ssl.ca.location": str(cluster.authority)}
 
 
 def pids(cluster: Cluster) -> tuple[int, ...]:
@@ -235,7 +297,7 @@ def _signal(cluster: Cluster, number: signal.Signals) -> None:
 
 def wait_in_sync(cluster: Cluster, topic: str | None = None, patience_s: float = 60.0) -> None:
     """Return when all nodes are there and every replica, or those of `topic`, has been in sync for a while."""
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
     deadline = time.monotonic() + patience_s
     calm = 0
     while calm < 3:

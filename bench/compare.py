@@ -1,9 +1,11 @@
 """Blumfeld beside Apache Kafka: the same clients on the same machine, in turns.
 
-    make bench                                    everything, about 40 minutes
-    make bench QUICK=1                            one short round of what has a goal, about five minutes
-    make bench PICK=write,latency ROUNDS=1        the workloads whose names begin so, one round of each
+    make bench                                    everything, about 20 minutes
+    make bench PICK=app                           what applications do, also with TLS, about 10 minutes
+    make bench QUICK=1                            one short round of that
+    make bench PICK=app-2,latency ROUNDS=1        the workloads whose names begin so, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
+    make bench PAGE=1                             write the latest results into docs/performance.md and README.md
 
 Each cluster has three nodes. While one is measured the other stands still and takes no processor time. A figure is the
 median of the rounds, behind it the lowest and the highest; ratios are Blumfeld / Apache Kafka.
@@ -24,19 +26,17 @@ from pathlib import Path
 
 import clusters
 import confluent_kafka
-import load
+import pages
 import plots
 import results
 import tools
 import usage
-from clusters import OPENERS, Cluster
+from clusters import OPENERS, TLS_OPENERS, Cluster, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
-from goals import GOALS
-from load import Records
-from local import COMPILED
+from local import BLUMFELD
 from results import Figures, Results
 from turns import turns
-from workloads import ABREAST, BATCHED, START, WORKLOADS, Workload, new_topic
+from workloads import ORDINARY, OTHERS, START, WITH_TLS, Application, ApplicationReading, Workload
 
 OURS, THEIRS = OPENERS
 FOLDER = tools.ROOT / "build" / "bench"
@@ -44,28 +44,28 @@ RESULTS = FOLDER / "results.json"
 
 #: How long a run takes; shorter ones are for a quick look.
 FULL_S, QUICK_S = 2.5, 1.5
-#: Rates of writing and reading vary most from round to round, so those that have a goal get more rounds.
-ROUNDS, ROUNDS_OF_RATES = 3, 7
-_RATES = frozenset(workload for workload, figure in GOALS if figure in ("mb_s", "records_s"))
+ROUNDS, ROUNDS_OF_ORDINARY = 3, 5
+_ORDINARY = tuple(workload.name for workload in (*ORDINARY, *WITH_TLS))
 
-#: Java compiles its code while it runs: nothing counts before it has seen each kind of work for a while.
+#: Java compiles its code while it runs: nothing counts before it has seen each kind of work for a while. These are
+#: (workload, runs); small requests need longest.
 _WARM_UPS = (
-    (6, Records(600_000, 1024), BATCHED),
-    (6, Records(1_500_000, 100), {**BATCHED, "compression.codec": "lz4"}),
-    (6, Records(300_000, 1024), {**BATCHED, "enable.idempotence": "true"}),
-    (1, Records(8_000, 100), ABREAST),
+    (Application("batches", ""), 3),
+    (Application("uncompressed", "", ("-codec=none",)), 2),
+    (Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")), 3),
+    (ApplicationReading("reading", ""), 1),
 )
 
 
 class Arena:
     """The clusters that are compared, of which only one has the processor at a time."""
 
-    def __init__(self, names: Sequence[str], stack: ExitStack) -> None:
+    def __init__(self, openers: Mapping[str, Opener], stack: ExitStack) -> None:
         self._clusters: dict[str, Cluster] = {}
         self.awake = ""
-        for name in names:
+        for name, opener in openers.items():
             began = time.monotonic()
-            self._clusters[name] = stack.enter_context(OPENERS[name]())
+            self._clusters[name] = stack.enter_context(opener())
             clusters.wait_in_sync(self._clusters[name])
             say(f"{name}: three nodes are up after {time.monotonic() - began:.1f} s")
             clusters.pause(self._clusters[name])
@@ -83,16 +83,14 @@ class Arena:
         clusters.wait_in_sync(cluster)
         return cluster
 
-    def warm_up(self, share: float) -> None:
+    def warm_up(self, seconds: float) -> None:
+        """Blumfeld has no compiler that needs time, and does each kind of work once."""
         for name in self._clusters:
             say(f"{name}: warming up")
             cluster = self.turn_to(name)
-            for partitions, records, settings in _WARM_UPS:
-                records = Records(int(records.count * share), records.size)
-                with new_topic(cluster, partitions) as topic:
-                    load.produce(cluster.bootstrap, topic, partitions, records, settings)
-                    if partitions == 1:
-                        load.read(cluster.bootstrap, topic, records)
+            for workload, runs in _WARM_UPS:
+                for _ in range(runs if name == THEIRS else 1):
+                    workload.run(cluster, seconds)
 
 
 class Session:
@@ -103,18 +101,21 @@ class Session:
         self._names = names
         self._rounds = rounds
         self._seconds = seconds
-        self.found = Results((OURS, THEIRS), about={START.name: START.about})
+        self.found = Results((OURS, THEIRS))
 
     def run(self, picked: Sequence[str]) -> None:
+        self._compare(TLS_OPENERS, [workload for workload in WITH_TLS if workload.name in picked])
+        self._compare(OPENERS, [workload for workload in (*ORDINARY, *OTHERS) if workload.name in picked])
         if START.name in picked:
             self._measure(START.name, lambda name: START.run(OPENERS[name]))
-        workloads = [workload for workload in WORKLOADS if workload.name in picked]
-        self.found.about |= {workload.name: workload.about for workload in workloads}
+
+    def _compare(self, openers: Mapping[str, Opener], workloads: Sequence[Workload]) -> None:
+        """Measure `workloads` on one pair of clusters."""
         if not workloads:
             return
         with ExitStack() as stack:
-            arena = Arena(self._names, stack)
-            arena.warm_up(self._seconds / FULL_S)
+            arena = Arena({name: openers[name] for name in self._names}, stack)
+            arena.warm_up(self._seconds)
             for workload in workloads:
                 self._measure(workload.name, partial(self._run, workload, arena), arena.awake)
 
@@ -123,7 +124,7 @@ class Session:
 
     def _measure(self, workload: str, run: Callable[[str], Figures], awake: str = "") -> None:
         """All rounds on all clusters. A run that fails is told of, and the others go on."""
-        rounds = self._rounds or (ROUNDS_OF_RATES if workload in _RATES else ROUNDS)
+        rounds = self._rounds or (ROUNDS_OF_ORDINARY if workload in _ORDINARY else ROUNDS)
         for name in turns(self._names, rounds, awake):
             title = f"{workload:18} {name:14}"
             try:
@@ -153,7 +154,7 @@ def say(text: str) -> None:
 
 def made(rounds: int | None, seconds: float) -> str:
     """How, on what, by what and when."""
-    usual = f"{ROUNDS} rounds ({ROUNDS_OF_RATES} for writes and reads with a goal)"
+    usual = f"{ROUNDS} rounds ({ROUNDS_OF_ORDINARY} in the first table)"
     how_often = usual if rounds is None else f"{rounds} round{'s' * (rounds > 1)}"
     how = f"{how_often} of about {seconds:g} s"
     processor = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
@@ -161,20 +162,20 @@ def made(rounds: int | None, seconds: float) -> str:
     memory_gb = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     python = f"Python {platform.python_version()} ({platform.python_compiler()})"
     clients = f"librdkafka {confluent_kafka.libversion()[0]}, Apache Kafka {tools.KAFKA_VERSION}"
-    build = ", Blumfeld compiled" if COMPILED else ""
-    return f"{time.strftime('%Y-%m-%d')}, {how}; {cores}, {memory_gb:.0f} GB, {python}, {clients}{build}."
+    build = subprocess.check_output([*BLUMFELD, "--version"], text=True).splitlines()[-1]
+    return f"{time.strftime('%Y-%m-%d')}, {how}; {cores}, {memory_gb:.0f} GB, {python}, {clients}; {build}."
 
 
 def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     """The options, with `picked`: the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS} or {ROUNDS_OF_RATES})")
-    parser.add_argument("--quick", action="store_true", help="one short round of what has a goal, or of what is picked")
+    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS} or {ROUNDS_OF_ORDINARY})")
+    parser.add_argument("--quick", action="store_true", help="one short round of the ordinary ones, or of those picked")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
     parser.add_argument("--add", action="store_true", help="keep earlier results of what is not measured now")
     parser.add_argument("--list", action="store_true", help="name the workloads and end")
-    parser.add_argument("--page", action="store_true", help="print the latest results for docs/performance.md and end")
+    parser.add_argument("--page", action="store_true", help="write the latest results into the docs and end")
     options = parser.parse_args()
     if options.rounds is not None and not 1 <= options.rounds <= 100:
         parser.error(f"--rounds is from 1 to 100, not {options.rounds}")
@@ -182,9 +183,7 @@ def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     unknown = [each for each in beginnings if not any(name.startswith(each) for name in workloads)]
     if unknown:
         parser.error(f"no workload's name begins with {' or '.join(unknown)}; there are {', '.join(workloads)}")
-    with_goal = {workload for workload, _ in GOALS}
-    # A quick look is at what has a goal, unless it is said at what.
-    beginnings = beginnings or (tuple(with_goal) if options.quick else ("",))
+    beginnings = beginnings or (_ORDINARY if options.quick else ("",))
     options.picked = [name for name in workloads if name.startswith(beginnings)]
     return options
 
@@ -198,13 +197,14 @@ def earlier() -> Results:
 
 
 def main() -> None:
-    workloads = {START.name: START.about, **{workload.name: workload.about for workload in WORKLOADS}}
+    workloads = {workload.name: workload.about for workload in (*ORDINARY, *WITH_TLS, *OTHERS, START)}
     options = parse(workloads)
     if options.list:
         print("\n".join(f"{name:18} {about}" for name, about in workloads.items()))
         return
     if options.page:
-        print(results.markdown(earlier()))
+        for page in pages.update(earlier(), _ORDINARY, tools.ROOT):
+            print(f"wrote {page}")
         return
     before = earlier() if options.add else Results((OURS, THEIRS))
     chosen = [name for name in OPENERS if options.only is None or name.lower().endswith(options.only)]
@@ -219,6 +219,7 @@ def main() -> None:
     rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds, FULL_S)
     session = Session(chosen, rounds, seconds)
     session.found.made = made(rounds, seconds)
+    session.found.about = workloads
     try:
         session.run(options.picked)
     except (RuntimeError, subprocess.SubprocessError) as error:

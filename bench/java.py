@@ -1,4 +1,4 @@
-"""Apache Kafka's own tools as clients: kafka-producer-perf-test and kafka-consumer-perf-test, by their classes."""
+"""Apache Kafka's own client, by the class behind kafka-producer-perf-test."""
 
 import re
 import subprocess
@@ -23,19 +23,6 @@ def produce(bootstrap: str, topic: str, records: Records) -> float:
     if not lines or int(lines[-1][0]) != records.count:
         raise RuntimeError(f"kafka-producer-perf-test says: {text[-1000:]}")
     return records.count / float(lines[-1][1])
-
-
-def read(bootstrap: str, topic: str, records: Records) -> float:
-    """Seconds in which `records` came, without the time in which its group found together."""
-    text = _run(
-        "ConsumerPerformance", "--bootstrap-server", bootstrap, "--topic", topic, "--num-records", str(records.count),
-        "--hide-header",
-    )  # fmt: skip
-    # start, end, MB, MB/s, records, records/s, ms of rebalancing, ms of fetching, ...
-    fields = text.strip().splitlines()[-1].split(", ") if text.strip() else []
-    if len(fields) < 8 or int(fields[4]) < records.count:
-        raise RuntimeError(f"kafka-consumer-perf-test says: {text[-1000:]}")
-    return int(fields[7]) / 1000
 
 
 def _run(tool: str, *arguments: str) -> str:

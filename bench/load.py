@@ -53,10 +53,10 @@ def program() -> str | None:
 
 
 @contextmanager
-def topic(bootstrap: str, partitions: int) -> Iterator[str]:
+def topic(bootstrap: str, partitions: int, security: Settings | None = None) -> Iterator[str]:
     """A new topic with three replicas, two of which must have a record before it is acknowledged."""
     name = f"bench-{uuid.uuid4().hex[:8]}"
-    admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
+    admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **(security or {})})
     new = NewTopic(name, num_partitions=partitions, replication_factor=3, config={"min.insync.replicas": "2"})
     admin.create_topics([new])[name].result(20)
     try:

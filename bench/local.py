@@ -1,6 +1,6 @@
-"""Nodes of this checkout, on this machine, for as long as a benchmark needs them.
+"""Nodes on this machine, for as long as a benchmark needs them.
 
-With COMPILED=1 in the environment they are those of `make compiled`.
+They are those of this checkout, or of the `blumfeld` command that the environment variable BENCH_COMMAND names.
 """
 
 import json
@@ -13,12 +13,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-COMPILED = os.environ.get("COMPILED", "") != ""
-BLUMFELD = (
-    (str(Path(__file__).parents[1] / "build" / "compiled" / "bin" / "blumfeld"),)
-    if COMPILED
-    else (sys.executable, "-P", "-m", "node.main")
-)
+_COMMAND = os.environ.get("BENCH_COMMAND")
+BLUMFELD = (_COMMAND,) if _COMMAND else (sys.executable, "-P", "-m", "node.main")
 #: A cluster gives up starting long before.
 _TIMEOUT_S = 120
 

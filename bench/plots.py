@@ -19,7 +19,7 @@ _QUANTILE = re.compile(r"acknowledged_p([\d.]+)_ms")
 
 
 def better(results: Results) -> str:
-    """A bar for each figure: to the right as many times as Blumfeld is better, with a mark where its goal is."""
+    """A bar for each figure: to the right as many times as Blumfeld is better."""
     found = [(section, row) for section in SECTIONS for row in rows(results, section) if row.ratio]
     left, width, line = 430, 420, 20
     times = [_times(section, row.ratio) for section, row in found if row.ratio]
@@ -30,7 +30,7 @@ def better(results: Results) -> str:
 
     height = line * (len(found) + 2)
     parts = [
-        _text(x(1), 14, "as good; | is the goal", "middle", _GREY),
+        _text(x(1), 14, "as good", "middle", _GREY),
         _line((x(1), 20), (x(1), height - line / 2), _GREY),
     ]
     for place, (section, row) in enumerate(found):
@@ -40,10 +40,6 @@ def better(results: Results) -> str:
         colour = _COLOURS[0] if value >= 1 else _COLOURS[1]
         parts.append(_text(left - 10, y + 4, _name(results, section, row), "end"))
         parts.append(f'<rect x="{begin:.1f}" y="{y - 6:.1f}" width="{end - begin:.1f}" height="12" fill="{colour}"/>')
-        if row.goal is not None:
-            goal = x(_times(section, row.goal.ratio))
-            parts.append(_line((goal, y - 9), (goal, y + 9), "black", 2))
-            end = max(end, goal)
         parts.append(_text(end + 6, y + 4, f"{value:.2g} x" if value < 100 else f"{value:.0f} x"))
     return _picture(left + width + 60, height, parts)
 

@@ -1,12 +1,10 @@
-"""What was measured: medians, spreads and ratios, as a table for a terminal or for a page, and as JSON for programs."""
+"""What was measured: medians, spreads and ratios, as a table for a terminal, and as JSON for programs."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
-
-from goals import GOALS, Goal
 
 #: Figure -> what it counts, as tables have it, by their headings. JSON has all figures.
 SECTIONS: Mapping[str, Mapping[str, str]] = {
@@ -29,20 +27,20 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
 }
 _RATES = SECTIONS["Throughput"]
-_COST = "nodes_cpu_s_gb"
+_COST = "nodes_cpu_us_record"
 
 Figures = Mapping[str, float]
 
 
 @dataclass(slots=True)
 class Results:
-    """Of some workloads, in the order in which they were measured."""
+    """Of some workloads."""
 
     #: The clusters, ours first.
     clusters: tuple[str, str]
     #: workload -> cluster -> the figures of each round.
     rounds: dict[str, dict[str, list[Figures]]] = field(default_factory=dict)
-    #: workload -> what it does, in words.
+    #: workload -> what it does, in words; in the order of the tables.
     about: dict[str, str] = field(default_factory=dict)
     failures: list[str] = field(default_factory=list)
     #: On what it was measured, and when.
@@ -70,31 +68,32 @@ class Row:
     figure: str
     ours: Sequence[float]
     theirs: Sequence[float]
-    #: Seconds of processor time that the nodes take for a gigabyte, beside a rate.
+    #: Microseconds of processor time that the nodes take for a record, beside a rate.
     costs: tuple[Sequence[float], Sequence[float]]
 
     @property
     def ratio(self) -> float | None:
         """Ours by theirs."""
-        return median(self.ours) / median(self.theirs) if self.ours and self.theirs and median(self.theirs) else None
+        return _ratio(self.ours, self.theirs)
 
     @property
-    def goal(self) -> Goal | None:
-        return GOALS.get((self.workload, self.figure))
+    def cost_ratio(self) -> float | None:
+        return _ratio(*self.costs)
 
     def cells(self) -> tuple[str, ...]:
-        """Of `HEADS` from the third on."""
-        ratio = "" if self.ratio is None else number(self.ratio)
-        goal = "" if self.goal is None else str(self.goal)
-        if self.goal is not None and self.ratio is not None and not self.goal.is_met(self.ratio):
-            goal += " missed"
+        """One for each of `heads`."""
+        ratio, cost_ratio = ("" if each is None else number(each) for each in (self.ratio, self.cost_ratio))
         costs = " / ".join(number(median(each)) if each else "-" for each in self.costs) if any(self.costs) else ""
-        return spread(self.ours), spread(self.theirs), ratio, goal, costs
+        return spread(self.ours), spread(self.theirs), ratio, costs, cost_ratio
+
+
+def _ratio(ours: Sequence[float], theirs: Sequence[float]) -> float | None:
+    return median(ours) / median(theirs) if ours and theirs and median(theirs) else None
 
 
 def rows(results: Results, section: str) -> Iterator[Row]:
     ours, theirs = results.clusters
-    for workload in results.rounds:
+    for workload in (name for name in {**results.about, **results.rounds} if name in results.rounds):
         for figure in SECTIONS[section]:
             costs = [results.values(workload, each, _COST) if figure in _RATES else [] for each in results.clusters]
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
@@ -102,13 +101,13 @@ def rows(results: Results, section: str) -> Iterator[Row]:
                 yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]))
 
 
-def _heads(results: Results) -> tuple[str, ...]:
-    return (*results.clusters, "ratio", "goal", "CPU s/GB")
+def heads(results: Results) -> tuple[str, ...]:
+    return (*results.clusters, "ratio", "CPU us/record", "CPU ratio")
 
 
 def table(results: Results) -> str:
     """For a terminal."""
-    lines: list[tuple[str, ...]] = [("", "", *_heads(results))]
+    lines: list[tuple[str, ...]] = [("", "", *heads(results))]
     before = ""
     for section, units in SECTIONS.items():
         for row in rows(results, section):
@@ -122,24 +121,6 @@ def table(results: Results) -> str:
         ).rstrip()
         for line in lines
     )
-
-
-def markdown(results: Results) -> str:
-    """For docs/performance.md: where it was measured, and a table for each section."""
-    parts = [results.made]
-    for section, units in SECTIONS.items():
-        found = list(rows(results, section))
-        # What no row of a section has needs no column.
-        used = [place for place in range(len(_heads(results))) if any(row.cells()[place] for row in found)]
-        lines = [["", "", *(_heads(results)[place] for place in used)], ["---"] * (2 + len(used))]
-        before = ""
-        for row in found:
-            name = "" if row.workload == before else results.about.get(row.workload, row.workload)
-            lines.append([name, units[row.figure], *(row.cells()[place] for place in used)])
-            before = row.workload
-        if found:
-            parts.append(f"### {section}\n\n" + "\n".join(f"| {' | '.join(line)} |" for line in lines))
-    return "\n\n".join(parts)
 
 
 def spread(values: Sequence[float]) -> str:

@@ -40,7 +40,7 @@ def part_of(stack: Sequence[str]) -> str:
 
 def table_row(about: str, samples: Sequence[Sample]) -> str:
     """Client and brokers in percent of all samples, parts in percent of the brokers'."""
-    client = sum(sample.thread.startswith("rdk") for sample in samples)
+    client = sum(sample.thread == "application" for sample in samples)
     parts = Counter(part_of(sample.stack) for sample in samples if sample.thread.startswith("broker-"))
     largest = ", ".join(f"{part} {_percent(count, parts.total())}" for part, count in parts.most_common(_PARTS_SHOWN))
     return f"| {about} | {_percent(client, len(samples))} | {_percent(parts.total(), len(samples))} | {largest} |"

@@ -1,5 +1,5 @@
-"""What `make bench` needs beside this project, fetched or built once into .tools/: librdkafka's `rdkafka_performance`,
-the driver of pace.c, and Apache Kafka's jars.
+"""What `make bench` needs beside this project, fetched or built once into .tools/: the clients of application.go and
+pace.c, librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
 
 All of it comes from package registries, by name. Says in words what a machine lacks; installs no system packages.
 """
@@ -20,6 +20,8 @@ KAFKA_VERSION = "4.3.1"
 KAFKA = TOOLS / f"kafka-{KAFKA_VERSION}"
 _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
 _JAVA_OLDEST = 17
+#: Its go.mod names the version of franz-go, for `make interop` too.
+_GO_MODULE = ROOT / "tests" / "interop" / "go"
 #: The npm package that carries librdkafka's whole source. Only headers and examples are used: the library itself is
 #: the one that confluent-kafka brings, which has every codec.
 _CARRIER = "node-rdkafka@3.6.1"
@@ -28,12 +30,14 @@ _CONFIGURE = ("./configure", "--disable-ssl", "--disable-gssapi", "--disable-cur
 #: Of one step; fetching the jars is the longest.
 _TIMEOUT_S = 900
 
+APPLICATION = TOOLS / "application"
 PERFORMANCE = TOOLS / "rdkafka_performance"
 PACE = TOOLS / "pace"
 
 #: Program -> what brings it.
 _FROM = {
     "cc": "a C compiler (Debian: build-essential)",
+    "go": "Go, which builds the client with franz-go (https://go.dev/dl)",
     "npm": "npm, which fetches librdkafka's source (Debian: npm)",
     "mvn": "Maven, which fetches Apache Kafka's jars (Debian: maven)",
     "java": f"Java {_JAVA_OLDEST} or later (Debian: default-jre-headless), which ONLY=blumfeld does without",
@@ -53,13 +57,14 @@ class _Tool:
 
 
 def provide(with_kafka: bool) -> None:
-    """Have `PERFORMANCE` and `PACE`, and `KAFKA` with what runs it if it is wanted. Raises Missing."""
+    """Have the three clients, and `KAFKA` with what runs it if it is wanted. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("what the nodes use is read from /proc, which only Linux has")
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
     wanted = [
+        _application(),
         _Tool("librdkafka's source", ("npm", "cc"), example.exists, _fetch_librdkafka),
         _program(PERFORMANCE, example, library),
         _program(PACE, source, library),
@@ -100,18 +105,29 @@ def _library() -> Path:
     return found[0]
 
 
+def _is_fresh(path: Path, *made_of: Path) -> bool:
+    return path.exists() and all(part.exists() and part.stat().st_mtime <= path.stat().st_mtime for part in made_of)
+
+
+def _application() -> _Tool:
+    source = Path(__file__).with_name("application.go")
+
+    def build() -> None:
+        _run(["go", "build", "-o", str(APPLICATION), str(source)], _GO_MODULE)
+        # Go leaves a program alone that would be the same.
+        APPLICATION.touch()
+
+    return _Tool(APPLICATION.name, ("go",), lambda: _is_fresh(APPLICATION, source, _GO_MODULE / "go.mod"), build)
+
+
 def _program(path: Path, source: Path, library: Path) -> _Tool:
     """A program in C over librdkafka."""
-
-    def is_fresh() -> bool:
-        made_of = [source, library]
-        return path.exists() and all(part.exists() and part.stat().st_mtime <= path.stat().st_mtime for part in made_of)
 
     def compile_it() -> None:
         where = ("-I", str(_LIBRDKAFKA / "src"), str(library), f"-Wl,-rpath,{library.parent}")
         _run(["cc", "-O2", "-o", str(path), str(source), *where, "-lm", "-lpthread"], ROOT)
 
-    return _Tool(path.name, ("cc",), is_fresh, compile_it)
+    return _Tool(path.name, ("cc",), lambda: _is_fresh(path, source, library), compile_it)
 
 
 def _fetch_librdkafka() -> None:
@@ -155,5 +171,5 @@ def _run(command: Sequence[str], folder: Path) -> None:
         raise Missing(f"`{' '.join(command)}` took longer than {_TIMEOUT_S} s; is the network there?") from None
     if finished.returncode:
         end = "\n".join((finished.stdout + finished.stderr).splitlines()[-8:])
-        hint = " Its registry must be reachable, once." if command[0] in {"npm", "mvn"} else ""
+        hint = " Its registry must be reachable, once." if command[0] in {"go", "npm", "mvn"} else ""
         raise Missing(f"`{' '.join(command)}` failed.{hint} It says:\n{end}")

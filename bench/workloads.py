@@ -7,9 +7,8 @@ time, not a number of records: what takes one cluster three seconds may take the
 import json
 import resource
 import subprocess
-import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -17,12 +16,14 @@ from functools import partial
 from statistics import median
 from typing import Protocol
 
+import application
 import clusters
 import java
 import load
 import tools
 import transactions
 import usage
+from application import Done
 from clusters import Cluster
 from confluent_kafka.admin import AdminClient
 from load import Records, Settings
@@ -31,9 +32,8 @@ from results import Figures
 from silence import Trickle
 
 BATCHED: Settings = {"linger.ms": 5, "batch.size": 1_000_000}
-ONE_BY_ONE: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
-#: Requests of one record, too, but many under way.
-ABREAST: Settings = {**ONE_BY_ONE, "max.in.flight": 1000}
+#: Requests of one record, many of them in flight.
+UNBATCHED: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1000}
 #: Whoever wants answers soon does not wait for company. Five requests at once are what idempotent producers allow.
 PROMPT: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 
@@ -42,6 +42,9 @@ _TELLING_S = 1.0
 #: Of values that are stored as they are. With three copies of more the system makes writers wait for the disk, and it
 #: would be the disk that is measured.
 _STORED_MB_MAX = 400
+#: What is written for each second of a run that reads, and how often it is read.
+_READ_MB_S = 100
+_READ_TIMES = 4
 #: How often a run may have too few records, each with up to 20 times as many as the one before.
 _TRIALS = 8
 #: Followers may still copy what was acknowledged before.
@@ -61,11 +64,59 @@ class Workload(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class Application:
+    """franz-go writes varied records; `options` are those of application.go."""
+
+    name: str
+    about: str
+    options: tuple[str, ...] = ()
+    partitions: int = 6
+
+    def run(self, cluster: Cluster, seconds: float) -> Figures:
+        with self.prepared(cluster, seconds) as work:
+            used = Used(cluster)
+            done = work()
+            cost = used.per(Records(done.records, done.bytes // done.records))
+            return {"records_s": done.records / done.seconds, **cost}
+
+    @contextmanager
+    def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
+        """The part of a run that is measured."""
+        # Every codec stores less than half of these records.
+        stored_mb = _STORED_MB_MAX if "-codec=none" in self.options else 2 * _STORED_MB_MAX
+        limits = (f"-seconds={seconds}", f"-max-bytes={stored_mb * 10**6}")
+        with (
+            new_topic(cluster, self.partitions) as topic,
+            application.connected(cluster, topic, *limits, *self.options) as work,
+        ):
+            yield work
+
+
+@dataclass(frozen=True, slots=True)
+class ApplicationReading(Application):
+    """franz-go reads from the beginning what it has written before, out of the page cache."""
+
+    @contextmanager
+    def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
+        with new_topic(cluster, self.partitions) as topic:
+            limits = ("-seconds=60", f"-max-bytes={int(seconds * _READ_MB_S * 10**6)}")
+            with application.connected(cluster, topic, *limits, *self.options) as write:
+                written = write()
+
+            def read() -> Done:
+                with application.connected(cluster, topic, f"-read={written.records}") as work:
+                    return work()
+
+            # Reading is so much faster than writing that once would be too short to measure.
+            yield lambda: Done(*map(sum, zip(*(read() for _ in range(_READ_TIMES)), strict=True)))
+
+
+@dataclass(frozen=True, slots=True)
 class Write:
-    """One producer, as fast as it gets through.
+    """librdkafka writes equal records without idempotence, as fast as it gets through.
 
     A run has a short part and a long one, each a process of its own, and only what the long one takes longer counts. So
-    connecting is no part of a rate, nor is the half second after which idempotent producers begin.
+    connecting is no part of a rate.
     """
 
     name: str
@@ -101,7 +152,7 @@ class Write:
     @property
     def _most(self) -> int:
         """Records of a run."""
-        return sys.maxsize if "compression.codec" in self.settings else int(_STORED_MB_MAX * 1e6 / self.size)
+        return int(_STORED_MB_MAX * 1e6 / self.size)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,42 +172,6 @@ class CatchUp:
                 took_s += load.read(cluster.bootstrap, topic, self.records)
                 times += 1
             return _throughput(Records(self.records.count * times, self.records.size), took_s, used)
-
-
-@dataclass(frozen=True, slots=True)
-class ReadTogether:
-    """Several consumers read the same partition from its beginning at the same time."""
-
-    name: str
-    about: str
-    records: Records
-    readers: int
-
-    def run(self, cluster: Cluster, seconds: float) -> Figures:
-        with new_topic(cluster, 1) as topic:
-            load.produce(cluster.bootstrap, topic, 1, self.records, BATCHED)
-            used = Used(cluster)
-            with readers(cluster.bootstrap, self.readers, *load.reading(topic, self.records)) as reading:
-                took_s = reading.finish(self.records)
-            return _throughput(Records(self.records.count * self.readers, self.records.size), took_s, used)
-
-
-@dataclass(frozen=True, slots=True)
-class Tail:
-    """One consumer at the end of a partition that is written to as fast as it can be."""
-
-    name: str
-    about: str
-    records: Records
-
-    def run(self, cluster: Cluster, seconds: float) -> Figures:
-        with new_topic(cluster, 1) as topic:
-            used = Used(cluster)
-            with readers(cluster.bootstrap, 1, *load.reading(topic, self.records)) as reading:
-                time.sleep(_REST_S)
-                load.produce(cluster.bootstrap, topic, 1, self.records, BATCHED)
-                took_s = reading.finish(self.records)
-            return _throughput(self.records, took_s, used)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,19 +202,16 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class JavaClient:
-    """Apache Kafka's own client, by its own kafka-producer-perf-test or kafka-consumer-perf-test."""
+    """Apache Kafka's own client, by its own kafka-producer-perf-test."""
 
     name: str
     about: str
     records: Records
-    reads: bool
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, 6) as topic:
-            if self.reads:
-                load.produce(cluster.bootstrap, topic, 6, self.records, BATCHED)
             used = Used(cluster)
-            took_s = (java.read if self.reads else java.produce)(cluster.bootstrap, topic, self.records)
+            took_s = java.produce(cluster.bootstrap, topic, self.records)
             return _throughput(self.records, took_s, used)
 
 
@@ -260,8 +272,8 @@ class Transactions:
             measure = partial(transactions.measure, cluster.bootstrap, topic, self.producers)
             if cluster.name not in self._warm:
                 self._warm.add(cluster.name)
-                measure(6 * seconds)
-            return measure(2 * seconds)
+                measure(4 * seconds)
+            return measure(seconds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,41 +318,34 @@ class Start:
             return {"first_record_s": first_record_s, "idle_mb": idle_mb, "loaded_mb": loaded_mb}
 
 
-def _write(name: str, about: str, size: int, settings: Settings, partitions: int = 6) -> Write:
-    """Sent with acks=all unless `settings` say otherwise."""
-    return Write(name, f"{about}, {partitions:,} partition{'s' * (partitions > 1)}", size, partitions, settings)
-
-
+#: What applications do. These come first, in the run and in every table.
+ORDINARY = (
+    Application("app-200b", "about 200 B, 6 partitions"),
+    Application("app-zstd", "about 200 B, zstd", ("-codec=zstd",)),
+    Application("app-uncompressed", "about 200 B, not compressed", ("-codec=none",)),
+    Application("app-2kb", "about 2 KB", ("-size=2000",)),
+    Application("app-100-partitions", "about 200 B, 100 partitions", partitions=100),
+    Application("app-1-caller", "one caller that waits for each answer", ("-callers=1",)),
+    Application("app-50-callers", "50 clients that each wait for their answer", ("-callers=50",)),
+    ApplicationReading("app-read", "reading records of about 200 B"),
+)
+#: On clusters of their own.
+WITH_TLS = (Application("app-tls", "about 200 B, TLS for clients and between nodes"),)
 #: In the order in which they run: a killed node comes back with cold code.
-WORKLOADS: tuple[Workload, ...] = (
-    _write("write-100b", "100 B, acks=all", 100, BATCHED),
-    _write("write-1k", "1 KiB, acks=all", 1024, BATCHED),
-    _write("write-64k", "64 KiB, acks=all", 65_536, BATCHED),
-    _write("write-acks1", "1 KiB, acks=1", 1024, {**BATCHED, "acks": 1}),
-    _write("write-idempotent", "1 KiB, idempotent", 1024, {**BATCHED, "enable.idempotence": "true"}),
-    _write("write-gzip", "1 KiB, acks=all, gzip", 1024, {**BATCHED, "compression.codec": "gzip"}),
-    _write("write-snappy", "1 KiB, acks=all, snappy", 1024, {**BATCHED, "compression.codec": "snappy"}),
-    _write("write-lz4", "1 KiB, acks=all, lz4", 1024, {**BATCHED, "compression.codec": "lz4"}),
-    _write("write-zstd", "1 KiB, acks=all, zstd", 1024, {**BATCHED, "compression.codec": "zstd"}),
-    _write("partitions-1", "1 KiB, acks=all", 1024, BATCHED, partitions=1),
-    _write("partitions-100", "1 KiB, acks=all", 1024, BATCHED, partitions=100),
-    _write("one-in-flight", "100 B, one record a request, one at a time", 100, ONE_BY_ONE, 1),
-    _write("many-in-flight", "100 B, one record a request, 1,000 at a time", 100, ABREAST, 1),
-    JavaClient(
-        "java-write", "1 KiB, acks=all, by kafka-producer-perf-test, 6 partitions", Records(400_000, 1024), reads=False
-    ),
-    JavaClient("java-read", "1 KiB, by kafka-consumer-perf-test, 6 partitions", Records(500_000, 1024), reads=True),
-    CatchUp("catch-up", "1 KiB, one partition from its beginning", Records(400_000, 1024)),
-    ReadTogether("ten-readers", "1 KiB, the same partition read by ten at a time", Records(200_000, 1024), 10),
-    Tail("tail", "1 KiB, read while it is written, one partition", Records(600_000, 1024)),
-    Group("group", "1 KiB, written to 6 partitions and read by a group of 3", Records(100_000, 1024), 3, 6),
-    Latency(1_000, 10),
+OTHERS: tuple[Workload, ...] = (
+    Application("large-records", "about 64 KB, franz-go", ("-size=64000",)),
+    Application("acks-1", "about 200 B, franz-go with acks=1, not idempotent", ("-leader-ack",)),
+    JavaClient("java", "1 KiB, kafka-producer-perf-test", Records(200_000, 1024)),
+    Write("librdkafka", "1 KiB, equal records, librdkafka, not idempotent", 1024, 6, BATCHED),
+    Write("unbatched", "100 B, one record a request, 1,000 in flight, librdkafka, not idempotent", 100, 1, UNBATCHED),
+    CatchUp("catch-up", "1 KiB, one partition read from its beginning, librdkafka", Records(400_000, 1024)),
+    Group("group", "1 KiB, written and read by a group of 3, librdkafka", Records(60_000, 1024), 3, 6),
+    Latency(1_000, 5),
     Latency(10_000, 5),
-    Latency(50_000, 5),
     # Many producers warm a cluster up faster than one.
     Transactions(50),
     Transactions(1),
-    _write("partitions-1000", "1 KiB, acks=all", 1024, BATCHED, partitions=1000),
+    Application("partitions-1000", "about 200 B, 1,000 partitions, franz-go", partitions=1000),
     Kill(),
 )
 START = Start()
@@ -349,7 +354,7 @@ START = Start()
 @contextmanager
 def new_topic(cluster: Cluster, partitions: int) -> Iterator[str]:
     """A new topic, all of whose replicas are in sync; in the end nothing is left of it."""
-    with load.topic(cluster.bootstrap, partitions) as topic:
+    with load.topic(cluster.bootstrap, partitions, clusters.security(cluster)) as topic:
         clusters.wait_in_sync(cluster, topic)
         yield topic
     clusters.discard(cluster, topic)

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
+import pages
 import plots
 import pytest
 import results
-from goals import GOALS, Goal
 from results import Results, Row, rows
 
 
@@ -14,7 +14,7 @@ def measured() -> Results:
     found = Results(("Ours", "Theirs"), about={"write-1k": "1 KiB"}, made="Here and now.")
     for cluster, rates in {"Ours": (300.0, 500.0), "Theirs": (100.0, 60.0)}.items():
         for rate in rates:
-            found.add("write-1k", cluster, {"mb_s": rate, "nodes_cpu_s_gb": 5})
+            found.add("write-1k", cluster, {"mb_s": rate, "nodes_cpu_us_record": 5 if cluster == "Ours" else 20})
     found.add("latency-1000", "Ours", {"acknowledged_p50_ms": 1.5, "acknowledged_p99_ms": 3})
     return found
 
@@ -30,41 +30,44 @@ def test_a_ratio_is_that_of_the_medians() -> None:
 def test_a_cluster_without_figures_leaves_its_place_empty() -> None:
     found = row(measured(), "Latency")
     assert found.ratio is None
-    assert found.cells() == ("1.50", "-", "", "<= 0.5", "")
+    assert found.cells() == ("1.50", "-", "", "", "")
 
 
-def test_a_row_has_medians_spreads_the_goal_and_what_the_nodes_took() -> None:
-    assert row(measured(), "Throughput").cells() == ("400 (300-500)", "80.0 (60.0-100)", "5.00", ">= 3", "5.00 / 5.00")
+def test_a_row_has_medians_spreads_and_what_the_nodes_took() -> None:
+    assert row(measured(), "Throughput").cells() == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25")
 
 
-def test_a_goal_that_was_missed_is_marked() -> None:
-    missed = Row("write-1k", "mb_s", [100], [100], ([], []))
-    assert missed.cells()[3] == ">= 3 missed"
-
-
-@pytest.mark.parametrize(("at_least", "met"), [(True, [False, True, True]), (False, [True, True, False])])
-def test_a_goal_is_met_at_its_ratio_and_beyond(at_least: bool, met: list[bool]) -> None:
-    assert [Goal(2, at_least).is_met(ratio) for ratio in (1.9, 2, 2.1)] == met
-
-
-def test_every_goal_is_of_a_figure_that_tables_show() -> None:
-    shown = {figure for figures in results.SECTIONS.values() for figure in figures}
-    assert {figure for _, figure in GOALS} <= shown
-
-
-def test_the_page_has_a_table_for_each_section_without_empty_columns() -> None:
-    assert results.markdown(measured()) == (
+def test_the_page_has_the_ordinary_workloads_first_and_no_empty_columns() -> None:
+    found = measured()
+    found.add("other", "Ours", {"mb_s": 7})
+    assert pages.full(found, ["write-1k"]) == (
         "Here and now.\n\n"
-        "### Throughput\n\n"
-        "|  |  | Ours | Theirs | ratio | goal | CPU s/GB |\n"
+        "### What applications do\n\n"
+        "|  |  | Ours | Theirs | ratio | CPU us/record | CPU ratio |\n"
         "| --- | --- | --- | --- | --- | --- | --- |\n"
-        "| 1 KiB | MB/s | 400 (300-500) | 80.0 (60.0-100) | 5.00 | >= 3 | 5.00 / 5.00 |\n\n"
+        "| 1 KiB | MB/s | 400 (300-500) | 80.0 (60.0-100) | 5.00 | 5.00 / 20.0 | 0.25 |\n\n"
+        "### Throughput\n\n"
+        "|  |  | Ours | Theirs |\n"
+        "| --- | --- | --- | --- |\n"
+        "| other | MB/s | 7.00 | - |\n\n"
         "### Latency\n\n"
-        "|  |  | Ours | Theirs | goal |\n"
-        "| --- | --- | --- | --- | --- |\n"
-        "| latency-1000 | ms acknowledged, p50 | 1.50 | - | <= 0.5 |\n"
-        "|  | ms acknowledged, p99 | 3.00 | - | <= 0.3 |"
+        "|  |  | Ours | Theirs |\n"
+        "| --- | --- | --- | --- |\n"
+        "| latency-1000 | ms acknowledged, p50 | 1.50 | - |\n"
+        "|  | ms acknowledged, p99 | 3.00 | - |"
     )
+
+
+def test_results_replace_only_what_stands_between_the_marks(tmp_path: Path) -> None:
+    (tmp_path / "docs").mkdir()
+    for name in ("README.md", "docs/performance.md"):
+        (tmp_path / name).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
+    for page in pages.update(measured(), ["write-1k"], tmp_path):
+        text = page.read_text()
+        assert text.startswith(f"before\n{pages.BEGIN}\n")
+        assert text.endswith(f"|\n{pages.END}\nbehind\n")
+        assert "old" not in text
+    assert "| 1 KiB | 400 | 5.0 x | 0.25 x |" in (tmp_path / "README.md").read_text()
 
 
 def test_saved_results_are_read_back(tmp_path: Path) -> None:

@@ -20,6 +20,6 @@ def test_the_innermost_known_function_is_charged(stack, part):
 
 
 def test_shares_are_of_the_time_that_was_used():
-    threads = {"swapper": "idle", "rdk:broker1": "poll", "broker-1": "ksys_read", "broker-2": "ksys_write", "perf": "a"}
+    threads = {"swapper": "idle", "application": "poll", "broker-1": "ksys_read", "broker-2": "ksys_write", "perf": "a"}
     text = "".join(f"{thread} \n\tffff {name}\n\t12ab [unknown]\n\n" for thread, name in threads.items())
     assert samples.table_row("w", samples.parse(text)) == "| w | 25 % | 50 % | `read` 50 %, `write` 50 % |"
