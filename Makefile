@@ -3,10 +3,14 @@
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
+DEFAULT_BUILD  := build/default
 COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
 PROTOC         := build/protoc
-SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py')
+SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.c')
+# Benchmarks measure what users install.
+MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
+MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 
 .DEFAULT_GOAL := help
 .PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs format clean
@@ -14,7 +18,7 @@ SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.
 help:            ## this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-$(VENV)/runtime: pyproject.toml setup.py
+$(VENV)/runtime: pyproject.toml setup.py cluster/records/_survey.c
 	@test -d $(VENV) || $(PYTHON) -m venv $(VENV)
 	@echo "installing blumfeld into $(VENV) ..."
 	@$(BIN)/pip install --quiet --disable-pip-version-check -e .
@@ -24,6 +28,13 @@ $(VENV)/runtime: pyproject.toml setup.py
 $(VENV)/development: $(VENV)/runtime
 	@echo "installing the tools of development into $(VENV) ..."
 	@$(BIN)/pip install --quiet --disable-pip-version-check -e '.[dev]'
+	@touch $@
+
+$(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
+	@rm -rf $(DEFAULT_BUILD)
+	@$(PYTHON) -m venv $(DEFAULT_BUILD)
+	@echo "installing into $(DEFAULT_BUILD) ..."
+	@BLUMFELD_COMPILE= $(DEFAULT_BUILD)/bin/pip install --quiet --disable-pip-version-check .
 	@touch $@
 
 $(COMPILED_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
@@ -103,15 +114,15 @@ interop: $(VENV)/development   ## clients of other languages, Kafka's own tools,
 compose: $(VENV)/development   ## docker-compose: three containers, one killed under load
 	PYTHON=$(BIN)/python deploy/test-compose.sh
 
-bench: $(VENV)/development $(if $(COMPILED),$(COMPILED_BUILD)/ready) ## beside Apache Kafka; QUICK=1, PICK=write,latency ROUNDS=n ONLY=blumfeld ADD=1 COMPILED=1
-	@$(BIN)/python bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## beside Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
+	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
 
-bench-smoke: $(VENV)/development $(if $(COMPILED),$(COMPILED_BUILD)/ready) ## a first look at throughput; COMPILED=1
-	$(BIN)/python bench/smoke.py
+bench-smoke: $(VENV)/development $(MEASURED)/ready ## a first look at throughput; COMPILED=1
+	@$(MEASURE) bench/smoke.py
 
-profile: $(VENV)/development $(COMPILED_BUILD)/ready ## where the compiled build spends its time (perf, root); PICK=write
-	@COMPILED=1 $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))
+profile: $(VENV)/development $(COMPILED_BUILD)/ready ## where the compiled build spends its time (perf, root); PICK=app-2
+	@BENCH_COMMAND=$(abspath $(COMPILED_BUILD))/bin/blumfeld $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))
 
 proto: $(PROTOC)/ready         ## generate cluster/rpc from proto/
 	@# The names of the installed files: Python keeps one list of such names for all libraries.
@@ -127,4 +138,4 @@ format: $(VENV)/development    ## put every line where it belongs
 	$(BIN)/ruff format .
 
 clean:           ## remove the virtual environment and what tests left
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info cluster/records/*.so

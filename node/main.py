@@ -115,8 +115,26 @@ class LazyGroup(click.Group):
             formatter.write_dl(list(COMMANDS.items()))
 
 
+def _show_version(context: click.Context, _: click.Parameter, is_asked: bool) -> None:
+    if is_asked and not context.resilient_parsing:
+        # No other command needs to load these.
+        from importlib.metadata import version
+
+        from node.build import describe_build
+
+        click.echo(f"blumfeld, version {version('blumfeld')}\n{describe_build()}")
+        context.exit()
+
+
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
-@click.version_option(package_name="blumfeld", prog_name="blumfeld")
+@click.option(
+    "--version",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_show_version,
+    help="Show the version and the build, and exit.",
+)
 def main() -> None:
     """A replicated event log that speaks the Kafka protocol.
 

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from client import VERSION
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
@@ -18,6 +19,7 @@ from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.seams import Net
 from node import node_lock
+from node.build import describe_build
 from node.logs import set_up_logging
 from node.processes import prepare_to_fork
 from node.settings import Settings as Settings
@@ -71,6 +73,7 @@ def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) ->
     from node.roles import run_broker, run_controller
     from node.supervisor import Supervisor
 
+    log.info("blumfeld %s, %s", VERSION, describe_build())
     for warning in config.properties.warnings:
         log.warning("%s", warning)
     lock = _take_folder(config)

@@ -18,6 +18,7 @@ from cluster.config.properties import parse_assignments
 from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
 from cluster.seams import Net
+from node.build import describe_build
 from node.local_cluster import (
     CLUSTER_FILE,
     DEFAULT_PORT,
@@ -98,6 +99,7 @@ def bring_up(
         cluster.save()
         count = len(cluster.nodes)
         click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - began:.2f} s")
+        click.echo(describe_build())
         if has_secure_clients(folder):
             on_founded(cluster)
             _tell_clients(folder, renew_client_files(cluster))

@@ -152,12 +152,12 @@ def _open_records(buffer: bytearray | memoryview, position: int, header: BatchHe
 def _check_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_ms: int) -> int:
     """The largest timestamp of the records. Raises KafkaError."""
     # Differs from Kafka, which looks at the offset deltas of compressed batches alone, and writes repeated ones.
-    survey = survey_records(payload, header.record_count)
-    earliest = header.base_timestamp + survey.timestamp_delta_min
-    latest = header.base_timestamp + survey.timestamp_delta_max
+    delta_min, delta_max, all_keyed = survey_records(payload, header.record_count)
+    earliest = header.base_timestamp + delta_min
+    latest = header.base_timestamp + delta_max
     if earliest < -LONG_MAX or latest > LONG_MAX:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"timestamps from {earliest} to {latest} do not fit 64 bits")
-    if (config.compacted and not survey.all_keyed) or (
+    if (not all_keyed and config.compacted) or (
         config.message_timestamp_type is TimestampType.CREATE_TIME and not _is_timely(earliest, latest, config, now_ms)
     ):
         _reject_records(payload, header, config, now_ms)

@@ -68,6 +68,10 @@ def test_modules_are_compiled_and_have_their_sources_beside_them(tests_alone):
         assert Path(file.removesuffix(suffix) + ".py").exists()
 
 
+def test_it_says_which_build_it_is(tests_alone):
+    assert "fully compiled" in run(COMPILED, "-P", "-m", "blumfeld", "--version", cwd=tests_alone)
+
+
 def test_unit_tests_pass(tests_alone):
     run(COMPILED, "-m", "pytest", "-n", "2", *(f"tests/unit/{unit}" for unit in UNITS), cwd=tests_alone)
 

@@ -23,8 +23,8 @@ _OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 
 def main(folder: Path) -> None:
     for package in _PACKAGES:
-        for source in (ROOT / package).rglob("*.py*"):
-            if source.suffix in (".py", ".pyi"):
+        for source in (ROOT / package).rglob("*.*"):
+            if source.suffix in (".py", ".pyi", ".so"):
                 link = folder / source.relative_to(ROOT)
                 link.parent.mkdir(parents=True, exist_ok=True)
                 link.symlink_to(source)

@@ -1,15 +1,20 @@
-"""The walk that every produced batch goes through finds what decoding its records would."""
+"""The walk that every produced batch goes through finds what decoding its records would, in C and in Python."""
 
 from collections.abc import Callable
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.record import NewRecord, build_batch, iterate_shapes
-from cluster.records.survey import Survey, survey_records
+from cluster.records.survey import HAS_C_WALK, Survey, survey_records, walk_in_python
+from cluster.records.varint import encode_varint
 from cluster.seams import Buffer
+
+if HAS_C_WALK:
+    from cluster.records._survey import walk as walk_in_c
 
 optional_bytes = st.none() | st.binary(max_size=3) | st.sampled_from([b"x" * 63, b"x" * 64, b"x" * 9_000])
 shapes = st.builds(
@@ -38,7 +43,7 @@ def look_at_each(payload: bytes, record_count: int) -> Survey:
     if [shape.offset_delta for shape in found] != list(range(record_count)) or not found:
         raise KafkaError(ErrorCode.INVALID_RECORD)
     deltas = [shape.timestamp_delta for shape in found]
-    return Survey(min(deltas), max(deltas), all(shape.has_key for shape in found))
+    return min(deltas), max(deltas), all(shape.has_key for shape in found)
 
 
 def outcome_of(look: Callable[[Buffer, int], Survey], payload: Buffer, record_count: int) -> Survey | ErrorCode:
@@ -51,11 +56,10 @@ def outcome_of(look: Callable[[Buffer, int], Survey], payload: Buffer, record_co
 def check(payload: bytes, record_count: int) -> Survey | ErrorCode:
     expected = outcome_of(look_at_each, payload, record_count)
     for buffer in (payload, memoryview(bytearray(payload))):
-        outcome = outcome_of(survey_records, buffer, record_count)
-        if isinstance(outcome, Survey) and isinstance(expected, Survey):
-            assert outcome.timestamp_delta_min <= expected.timestamp_delta_min
-            outcome = outcome._replace(timestamp_delta_min=expected.timestamp_delta_min)
-        assert outcome == expected
+        assert outcome_of(walk_in_python, buffer, record_count) == expected
+        assert outcome_of(survey_records, buffer, record_count) == expected
+        if HAS_C_WALK:
+            assert walk_in_c(buffer, record_count) == (None if expected is ErrorCode.INVALID_RECORD else expected)
     return expected
 
 
@@ -65,7 +69,7 @@ def check(payload: bytes, record_count: int) -> Survey | ErrorCode:
 @example(runs=[(NewRecord(b"k", b"x", 0), 9_000, 1)])
 def test_good_records(runs: list[tuple[NewRecord, int, int]]) -> None:
     payload, record_count = payload_of(runs)
-    assert isinstance(check(payload, record_count), Survey)
+    assert isinstance(check(payload, record_count), tuple)
 
 
 @given(runs=runs, at=st.integers(0), byte=st.integers(0, 255), more=st.sampled_from([-1, 0, 0, 0, 1]))
@@ -81,12 +85,31 @@ def test_noise(payload: bytes, record_count: int) -> None:
     check(payload, record_count)
 
 
-def test_each_structural_byte_of_a_run_counts() -> None:
-    """Records that are alike are taken together: a fault in the midst of them is still seen."""
-    payload, record_count = payload_of([(NewRecord(b"k", b"vv", 7), 70, 0)])
-    size = len(payload) // record_count
-    for at in range(40 * size, 41 * size):
+def test_every_value_of_every_byte_and_every_cut() -> None:
+    payload, record_count = payload_of([(NewRecord(b"k", b"vv", 7, (("h", b"1"), ("", None))), 3, 70)])
+    for at in range(len(payload)):
+        assert check(payload[:at], record_count) is ErrorCode.INVALID_RECORD
         for byte in range(256):
-            changed = bytearray(payload)
-            changed[at] = byte
-            check(bytes(changed), record_count)
+            check(payload[:at] + bytes((byte,)) + payload[at + 1 :], record_count)
+
+
+#: Numbers at the limits of 32 and 64 bits, with needless bytes, of more than 64 bits, and without an end.
+ODD_NUMBERS = [
+    *(encode_varint(sign * (1 << bits) + step) for bits in (31, 32, 62) for sign in (1, -1) for step in (-1, 0)),
+    *map(encode_varint, (-2, -1, 0, 1, 2, (1 << 63) - 1, -1 << 63)),
+    *(first + b"\x80" * more + b"\0" for first in (b"\x80", b"\x81", b"\x82") for more in (0, 1, 8, 9)),
+    b"\x80" * 9 + b"\x02",
+    b"\xff" * 11,
+]
+
+
+@pytest.mark.parametrize("number", ODD_NUMBERS, ids=bytes.hex)
+def test_an_odd_number_in_each_field(number: bytes) -> None:
+    # Attributes, deltas of timestamp and offset, key, value, one header.
+    fields = [b"\0", b"\0", b"\0", b"\2", b"k", b"\2", b"v", b"\2", b"\2", b"h", b"\1"]
+    assert check(encode_varint(len(fields)) + b"".join(fields), 1) == (0, 0, True)
+    check(number + b"".join(fields), 1)
+    for at in range(len(fields)):
+        for replaced in (1, 2):
+            record = b"".join((*fields[:at], number, *fields[at + replaced :]))
+            check(encode_varint(len(record)) + record, 1)

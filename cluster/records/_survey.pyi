@@ -1,0 +1,3 @@
+from cluster.seams import Buffer
+
+def walk(payload: Buffer, record_count: int, /) -> tuple[int, int, bool] | None: ...
