@@ -111,8 +111,8 @@ interop: $(VENV)/development   ## clients of other languages, Kafka's own tools,
 	tests/interop/install.sh
 	$(BIN)/pytest -n 3 --dist loadfile $(if $(PICK),-m '$(PICK)') tests/interop
 
-compose: $(VENV)/development   ## docker-compose: three containers, one killed under load
-	PYTHON=$(BIN)/python deploy/test-compose.sh
+compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; COMPILED=1
+	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh
 
 bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## beside Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \

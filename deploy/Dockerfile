@@ -6,26 +6,35 @@
 # It takes the variables, files and volumes that the images of Apache Kafka, Confluent and Bitnami take: see
 # docs/deployment.md. Without any, the node is a cluster of its own for clients of this machine. With arguments it is any
 # `blumfeld` command; docker-compose.yml beside this file makes three nodes of it.
+#
+# BASE is a Debian with Python and its headers in /usr/local. BLUMFELD_COMPILE=0 builds faster and without a compiler,
+# and the node then needs more processor time (docs/adr/0005-compiled.md).
 ARG BASE=python:3.11-slim
 FROM ${BASE} AS build
 
+ARG BLUMFELD_COMPILE=1
+RUN if [ "$BLUMFELD_COMPILE" != 0 ]; then \
+        apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends gcc libc6-dev; \
+    fi
 COPY . /usr/src/blumfeld
-RUN python -m pip install --no-cache-dir --no-compile --disable-pip-version-check --root-user-action=ignore \
-        '/usr/src/blumfeld[re2]' \
-    && python /usr/src/blumfeld/deploy/image_root.py /image
+RUN python -m pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --root /installed \
+        '/usr/src/blumfeld[re2]'
 
-# Python and what it needs, without the rest of a Linux distribution.
-FROM scratch
-COPY --from=build /image /
+# The base stays whole: OpenSSL finds the certificate authorities, and scanners find the list of packages.
+FROM ${BASE}
 
-# Where the data is, here and in the other images: a new volume belongs to whom its folder belongs to. Group 0 is for
+# The base has no bytecode of the standard library, and the node's user cannot write any: each start would compile it.
+RUN python -c "import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path('stdlib'), quiet=2, workers=0)"
+# The data folders of this image and of Kafka's images. A new volume gets the owner of its folder. Group 0 is for
 # platforms that choose a user of their own.
-RUN ["/bin/sh", "-c", "mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafka/data /bitnami \
-    /bitnami/kafka /bitnami/kafka/data && chown -R 1000:0 /var/lib/blumfeld /var/lib/kafka /bitnami"]
+RUN mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \
+        /bitnami/kafka/data \
+    && chown -R 1000:0 /var/lib/blumfeld /var/lib/kafka /bitnami
+COPY --from=build /installed/usr/local /usr/local
 COPY deploy/server.properties /etc/blumfeld/server.properties
 COPY deploy/health.py /usr/local/bin/blumfeld-health
 
-ENV PATH=/usr/local/bin:/usr/bin:/bin LANG=C.UTF-8 HOME=/tmp PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
+ENV LANG=C.UTF-8 HOME=/tmp PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 1000:1000
 WORKDIR /var/lib/blumfeld
 VOLUME /var/lib/blumfeld

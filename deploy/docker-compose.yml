@@ -3,7 +3,7 @@
 #
 #     docker compose -f deploy/docker-compose.yml up --build
 #
-# BASE names another image to build from; PORT_1 to PORT_3 are other ports of this machine.
+# BASE and BLUMFELD_COMPILE are passed to the Dockerfile; PORT_1 to PORT_3 are other ports of this machine.
 
 x-node: &node
   image: blumfeld
@@ -21,6 +21,7 @@ services:
       dockerfile: deploy/Dockerfile
       args:
         BASE: ${BASE:-python:3.11-slim}
+        BLUMFELD_COMPILE: ${BLUMFELD_COMPILE:-1}
     hostname: node-1
     environment:
       KAFKA_NODE_ID: 1

@@ -4,11 +4,13 @@
 #
 # Uses the Docker engine of this machine, or one of its own where none runs; and the image python:3.11-slim, or one made
 # from this machine where no registry answers. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
+# BLUMFELD_COMPILE=1 tests the compiled build, which takes minutes to make.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PYTHON=${PYTHON:-.venv/bin/python}
 WORK=$(mktemp -d)
 export COMPOSE_PROJECT_NAME=blumfeld-test COMPOSE_FILE=deploy/docker-compose.yml BASE=python:3.11-slim
+export BLUMFELD_COMPILE=${BLUMFELD_COMPILE:-0}
 
 . deploy/engine.sh
 
@@ -63,6 +65,14 @@ print(*(probe.getsockname()[1] for probe in probes))')
 export PORT_1 PORT_2 PORT_3
 quietly up.log $COMPOSE up -d --build
 echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
+
+quietly image.log docker run --rm --network none --entrypoint python blumfeld -c '
+import os, shutil, ssl, sys
+from blumfeld.broker import connection
+assert ssl.create_default_context().cert_store_stats()["x509_ca"], "the image trusts no certificate authority"
+assert os.path.exists("/var/lib/dpkg/status"), "scanners find no list of packages"
+assert not shutil.which("gcc"), "the compiler is in the image"
+assert connection.__file__.endswith(".py" if sys.argv[1] == "0" else ".so"), connection.__file__' "$BLUMFELD_COMPILE"
 
 # healthy NAME: wait until the health check of a container passes.
 healthy() {
