@@ -12,7 +12,7 @@ from node.serving import Settings
 
 def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
     """(errors, the rest of what there is to say), a sentence each. All bad values are told, not only the first one."""
-    errors = []
+    errors = [f"error: {settings.wrong_file}"] if settings.wrong_file else []
     for name, text in settings.values.items():
         try:
             if name in BROKER_KEYS:

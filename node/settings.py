@@ -1,14 +1,14 @@
-"""The keys that a node is given, by a file, by variables and by flags, and which of them count.
-
-Health checks of containers read them every few seconds, so that little is imported.
-"""
+"""The keys that a node is given, by a file, by variables and by flags, and which of them count."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from cluster.config.changed_meanings import value_warnings
 from cluster.config.environment import read_environment
 from cluster.config.properties import parse_assignments, parse_properties
+from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
+from cluster.config.wrong_files import why_wrong
 from cluster.value_class import value_class
 from node.paths import absolute
 
@@ -22,19 +22,23 @@ class Settings:
     origins: tuple[str, ...]
     #: Sentences: what looks like a setting and is none.
     warnings: tuple[str, ...]
+    #: Why the file cannot be the configuration of a node. It is among `warnings` too, as a node starts all the same.
+    wrong_file: str | None = None
 
 
 def read_settings(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> Settings:
     """An assignment counts more than the environment, the environment more than the file. Raises ConfigError."""
-    values: dict[str, str] = {}
-    if file is not None:
-        try:
-            values = absolute(parse_properties(file.read_bytes(), str(file)), file)
-        except OSError as error:
-            raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
     told = read_environment(environment)
     given = parse_assignments(assignments)
-    warnings = told.warnings if values or file is None else (*told.warnings, f"{file} sets no keys at all")
+    values: dict[str, str] = {}
+    wrong_file = None
+    if file is not None:
+        try:
+            text = decode_text(file.read_bytes(), str(file))
+        except OSError as error:
+            raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
+        values = absolute(parse_properties(text, str(file)), file)
+        wrong_file = why_wrong(str(file), text, values)
     origins = [
         f"from {source}: {', '.join(keys)}"
         for source, keys in (
@@ -44,4 +48,7 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
         )
         if keys
     ]
-    return Settings({**values, **told.values, **given}, tuple(origins), warnings)
+    merged = {**values, **told.values, **given}
+    warnings = (*told.warnings, *value_warnings(merged), *([wrong_file] if wrong_file else []))
+    # An empty file is no mistake where variables or flags hold the configuration.
+    return Settings(merged, tuple(origins), warnings, wrong_file if values or not merged else None)

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from cluster.config.keys import TLS_VERSIONS_KEY
 from cluster.config.values import ConfigType, Key
 
 #: Returns a token that is valid now; a plain function is called on a thread, so that it may wait.
@@ -16,7 +17,6 @@ PLAINTEXT: Final = "PLAINTEXT"
 _PROTOCOLS: Final = (PLAINTEXT, "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
 _STORE_TYPES: Final = ("PEM", "PKCS12", "JKS")
-_TLS_VERSIONS: Final = ("TLSv1.2", "TLSv1.3")
 
 _STRING, _SECRET, _LIST, _BOOL = ConfigType.STRING, ConfigType.PASSWORD, ConfigType.LIST, ConfigType.BOOLEAN
 
@@ -56,7 +56,7 @@ SECURITY_KEYS: Final = {
         _key("ssl.key.password", "Of an encrypted private key.", _SECRET),
         _key("ssl.endpoint.identification.algorithm", "https: the broker's certificate must name the host that was "
              "asked; none, or nothing: any host will do.", default="https", choices=("https", "none")),
-        _key("ssl.enabled.protocols", "Versions of TLS.", _LIST, ",".join(_TLS_VERSIONS), _TLS_VERSIONS),
+        TLS_VERSIONS_KEY,
         _key("sasl.mechanism", "How to log in.", choices=MECHANISMS),
         _key("sasl.username", "Who logs in."),
         _key("sasl.password", "The password.", _SECRET),
@@ -111,7 +111,7 @@ class SecurityConfig:
     ssl_certificate_location: str = ""
     ssl_key_password: str = field(default="", repr=False)
     ssl_endpoint_identification_algorithm: str = "https"
-    ssl_enabled_protocols: tuple[str, ...] = _TLS_VERSIONS
+    ssl_enabled_protocols: tuple[str, ...] = TLS_VERSIONS_KEY.choices
     sasl_mechanism: str = ""
     sasl_username: str = ""
     sasl_password: str = field(default="", repr=False)

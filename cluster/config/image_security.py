@@ -12,6 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
 from typing import Final
 
+from cluster.config.changed_meanings import escape_warnings
+from cluster.config.properties import parse_value
 from cluster.config.sasl import MECHANISMS, OAUTHBEARER, PLAIN
 from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse_file, render
@@ -98,7 +100,7 @@ def image_security(
         values |= _client_auth(environment, protocols)
     values |= _logins(_users(environment, given, logins), given, logins)
     values |= _of_jaas_file(environment, {**given, **values}, logins, files)
-    return ImageSecurity(values, tuple(_notes(environment, logins)))
+    return ImageSecurity(values, (*_notes(environment, logins), *_escapes(environment, files)))
 
 
 def _notes(environment: Mapping[str, str], logins: Sequence[str]) -> Iterator[str]:
@@ -141,7 +143,15 @@ def _stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Itera
             if content is None:
                 # Some write the password itself there, so it is not shown.
                 raise ConfigError(f"{variable} is no name of a file in {_SECRETS}, where the password should be")
-            yield key, _text(content)
+            yield key, parse_value(_text(content), variable)
+
+
+def _escapes(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[str]:
+    """Warnings about backslashes in the passwords of stores, which the images copy into a properties file."""
+    yield from escape_warnings("KAFKA_CERTIFICATE_PASSWORD", environment.get("KAFKA_CERTIFICATE_PASSWORD", ""))
+    for variable in _CREDENTIALS:
+        content = files.get(f"{_SECRETS}/{environment.get(variable)}", b"")
+        yield from escape_warnings(f"the file of {variable}", _text(content))
 
 
 def _bitnami_stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
@@ -161,7 +171,7 @@ def _bitnami_stores(environment: Mapping[str, str], files: Mapping[str, bytes]) 
     password = environment.get("KAFKA_CERTIFICATE_PASSWORD")
     if password:
         for key in ("ssl.key.password", *(() if is_pem else ("ssl.keystore.password", "ssl.truststore.password"))):
-            yield key, password
+            yield key, parse_value(password, "KAFKA_CERTIFICATE_PASSWORD")
     if not environment.get("KAFKA_TLS_CLIENT_AUTH"):
         yield "ssl.client.auth", "required"
 

@@ -1,10 +1,13 @@
 """Users that a cluster begins with, in the words of Kafka's `kafka-storage format --add-scram`.
 
-    SCRAM-SHA-256=[name=alice,password=secret];SCRAM-SHA-512=[name=bob,password=other,iterations=8192]
+    SCRAM-SHA-256=[name=alice,password=secret];SCRAM-SHA-512=[name="bob",password="other",iterations=8192]
 
-Pure. Source: KIP-900.
+`salt` and `saltedpassword`, both Base64, may take the place of a password. Pure. Source: KIP-900; ScramParser of Apache
+Kafka.
 """
 
+import base64
+import hashlib
 import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
@@ -22,8 +25,9 @@ from cluster.security.scram import (
 _MECHANISMS: Final = {mechanism.sasl_name: mechanism for mechanism in ScramMechanism}
 #: Up to a bracket that ends the text or has a semicolon behind it: a password may hold brackets and semicolons.
 _ONE: Final = re.compile(r"\s*([A-Za-z0-9-]+)=\[(.*?)\]\s*(?:;|$)", re.DOTALL)
-#: A value ends where the next field begins, so that a password may hold commas.
-_FIELD: Final = re.compile(r"(name|password|iterations)=(.*?)(?=,(?:name|password|iterations)=|$)", re.DOTALL)
+_NAMES: Final = "name|password|iterations|salt|saltedpassword"
+#: Differs from Kafka: a value ends only where the next field begins, so that a password may hold commas.
+_FIELD: Final = re.compile(rf'({_NAMES})=("[^"]*"|.*?)(?:,(?=(?:{_NAMES})=)|\Z)', re.DOTALL)
 
 
 class FirstUser(NamedTuple):
@@ -51,14 +55,40 @@ def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> FirstUse
     mechanism = _MECHANISMS.get(mechanism_name.upper())
     if mechanism is None:
         raise _refused(index, f"has the mechanism {mechanism_name}: there are {' and '.join(_MECHANISMS)}")
-    values = dict(_FIELD.findall(fields))
-    if not values.get("name") or not values.get("password"):
+    values = {name: _unquoted(value) for name, value in _FIELD.findall(fields)}
+    if not values.get("name") or not (values.get("password") or values.get("saltedpassword")):
         raise _refused(index, "has no name or no password")
-    iterations = values.get("iterations", str(ITERATIONS_MIN))
-    if not iterations.isdecimal() or not ITERATIONS_MIN <= int(iterations) <= ITERATIONS_MAX:
+    text = values.get("iterations", str(ITERATIONS_MIN))
+    iterations = int(text) if text.isdecimal() and len(text) < 10 else 0
+    if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
         raise _refused(index, f"needs {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations")
-    salted = salted_password(mechanism, values["password"], salt, int(iterations))
-    return FirstUser(values["name"], mechanism, credential(mechanism, salted, salt, int(iterations)))
+    if "salt" in values:
+        salt = _decoded(index, "salt", values["salt"])
+    if values.get("password"):
+        salted = salted_password(mechanism, values["password"], salt, iterations)
+    elif "salt" not in values:
+        raise _refused(index, "has a saltedpassword without its salt")
+    else:
+        salted = _decoded(index, "saltedpassword", values["saltedpassword"])
+        if len(salted) != hashlib.new(mechanism.hash_name).digest_size:
+            raise _refused(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
+    return FirstUser(values["name"], mechanism, credential(mechanism, salted, salt, iterations))
+
+
+def _unquoted(value: str) -> str:
+    """Without one pair of double quotes around it. Quotes inside are part of the value."""
+    return value[1:-1] if len(value) > 1 and value[0] == value[-1] == '"' else value
+
+
+def _decoded(index: int, name: str, text: str) -> bytes:
+    try:
+        # Java does not insist on padding.
+        data = base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
+    except ValueError:
+        data = b""
+    if not data:
+        raise _refused(index, f"has a {name} that is not Base64")
+    return data
 
 
 def _refused(index: int, problem: str) -> ConfigError:

@@ -19,6 +19,8 @@ _RULE: Final = re.compile(
 )
 #: Of a replacement: an escaped character, or a group by its number.
 _PIECE: Final = re.compile(r"\\(?P<literal>.)|\$(?P<group>\d+)|(?P<bad>[\\$])", re.DOTALL)
+#: Of a pattern: an escaped character, or a class of characters up to a bracket that opens another class inside it.
+_ESCAPE_OR_CLASS: Final = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\\\[\]])*(?P<nested>\[)?", re.DOTALL)
 
 
 class RuleError(ValueError):
@@ -104,10 +106,14 @@ def _parse(text: str) -> list[_Rule]:
 
 
 def _pattern(text: str) -> "re.Pattern[str]":
+    """Raises RuleError, also for patterns that Python would read in another way than Java."""
+    if any(part["nested"] for part in _ESCAPE_OR_CLASS.finditer(text)):
+        raise RuleError(f"has the pattern {text!r} with a class inside a class: write one class, or \\[ for a bracket")
     try:
         with warnings.catch_warnings():
-            # What Java would read in another way.
+            # Python warns of the operators that Java has in classes, such as &&.
             warnings.simplefilter("error", FutureWarning)
-            return re.compile(text)
-    except (re.error, FutureWarning) as error:
+            # In Java, \w, \d, \s and (?i) know ASCII only.
+            return re.compile(text, re.ASCII)
+    except (re.error, ValueError, FutureWarning) as error:
         raise RuleError(f"has the pattern {text!r}, which is not understood here: {error}") from None

@@ -1,8 +1,11 @@
 """Settings of a node in environment variables, by the conventions of the known container images."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from cluster.config.environment import read_environment
+from cluster.config.properties import parse_properties
 from cluster.config.values import ConfigError
 
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
@@ -81,3 +84,44 @@ def test_the_id_of_the_cluster(variable: str) -> None:
 
 def test_a_cluster_id_of_somebody_else_is_let_pass() -> None:
     assert not read_environment({"CLUSTER_ID": "east"}).values
+
+
+@pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
+@pytest.mark.parametrize(
+    ("name", "text", "value", "is_changed"),
+    [
+        ("SSL_PRINCIPAL_MAPPING_RULES", r"RULE:^CN=[\\s]?(.*)/$1/", r"RULE:^CN=[\s]?(.*)/$1/", True),
+        ("SSL_PRINCIPAL_MAPPING_RULES", r"RULE:^CN=[\s]?(.*)/$1/", "RULE:^CN=[s]?(.*)/$1/", True),
+        ("SUPER_USERS", r"User:CN=M\u00fcller\\, Jo", "User:CN=Müller\\, Jo", True),
+        ("SUPER_USERS", "User:a;\\\r\n   User:b\n", "User:a;User:b", True),
+        ("SSL_KEY_PASSWORD", r"SECRET\uD83D\uDE00", "SECRET😀", True),
+        ("SSL_KEY_PASSWORD", " #SECRET=: ", "#SECRET=:", False),
+        ("SASL_JAAS_CONFIG", 'Module required \\\n  user_a="SECRET";\n', 'Module required user_a="SECRET";', False),
+        ("SASL_JAAS_CONFIG", 'Module required\n user_a="SECRET";', 'Module required\n user_a="SECRET";', False),
+        ("SASL_JAAS_CONFIG", r'Module required user_a="SECRET\\"";', r'Module required user_a="SECRET\"";', True),
+        ("SSL_KEYSTORE_KEY", "-----BEGIN A-----\\nSECRET\\n\\\n-----", "-----BEGIN A-----\nSECRET\n-----", False),
+    ],
+)
+def test_backslashes_are_escapes_and_a_changed_meaning_is_told(prefix, name, text, value, is_changed):
+    found = read_environment({prefix + name: text})
+    assert list(found.values.values()) == [value]
+    assert [warning.split()[0] for warning in found.warnings] == [prefix + name] * is_changed
+    assert "SECRET" not in " ".join(found.warnings)
+
+
+@given(st.lists(st.sampled_from([*"an t#=:", "\\\\", "\\n", "\\ ", "\\s", "\\u00e9", "\\\n", "\\\r\n"])).map("".join))
+def test_a_variable_means_what_its_line_in_a_file_means(text):
+    assert read_environment({"KAFKA_BROKER_RACK": text}).values == parse_properties(f"broker.rack={text}", "file")
+
+
+@pytest.mark.parametrize("text", [r"SECRET\user", r"SECRET\uD83D"])
+def test_a_bad_escape_is_refused_without_the_value(text):
+    with pytest.raises(ConfigError, match="KAFKA_SSL_KEY_PASSWORD: ") as refused:
+        read_environment({"KAFKA_SSL_KEY_PASSWORD": text})
+    assert "SECRET" not in str(refused.value)
+
+
+def test_lines_that_kafka_would_not_read_are_told():
+    found = read_environment({"KAFKA_SUPER_USERS": "User:a;\nUser:b\n"})
+    assert found.values == {"super.users": "User:a;\nUser:b"}
+    assert "Kafka would read only the first" in found.warnings[0]

@@ -149,6 +149,14 @@ def test_a_file_with_users_and_stores_of_confluents_image_are_taken() -> None:
     assert set(SECRETS) <= set(wanted_files(CONFLUENT))
 
 
+def test_passwords_of_stores_have_the_escapes_of_a_properties_file():
+    files = {**SECRETS, "/etc/kafka/secrets/key_creds": b"SECRET\\\\1\n"}
+    assert node(CONFLUENT, files).listeners[0].tls.stores.key_password == "SECRET\\1"
+    notes = " ".join(additions(CONFLUENT, {}, hostname="c0ffee", volumes=(), files=files).notes)
+    assert "the file of KAFKA_SSL_KEY_CREDENTIALS has a backslash" in notes
+    assert "SECRET" not in notes
+
+
 def test_certificates_lie_where_bitnamis_image_has_them() -> None:
     protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("SASL_PLAINTEXT", "SSL")
     secured = {

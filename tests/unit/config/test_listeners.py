@@ -198,3 +198,7 @@ def test_no_secret_is_shown_by_what_holds_it() -> None:
     found = config(**values)
     assert "SECRET" not in repr(found)
     assert "SECRET" not in repr(found.properties.of_listener("out", "plain"))
+
+
+def test_old_versions_of_tls_may_be_named_and_are_not_used():
+    assert tls({"ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1"}).versions == {"TLSv1.2"}

@@ -1,5 +1,7 @@
 """Users that a cluster begins with, as people write them for Kafka's storage tool."""
 
+from base64 import b64encode
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -31,8 +33,34 @@ def test_users_have_the_credentials_of_their_passwords():
 
 
 @pytest.mark.parametrize(
+    ("fields", "name", "password"),
+    [
+        ('name="alice",password="a b",iterations="4096"', "alice", "a b"),
+        ('password="a,name=b",name=alice', "alice", "a,name=b"),
+        ('name=alice,password=""a"b""', "alice", '"a"b"'),
+        ("name='alice',password=\"a", "'alice'", '"a'),
+    ],
+)
+def test_one_pair_of_double_quotes_is_no_part_of_a_value(fields, name, password):
+    mechanism = ScramMechanism.SCRAM_SHA_256
+    expected = credential(mechanism, salted_password(mechanism, password, SALT, 4096), SALT, 4096)
+    assert _users(f"SCRAM-SHA-256=[{fields}]") == ((name, mechanism, expected),)
+
+
+def test_a_salted_password_takes_the_place_of_a_password():
+    salted = b64encode(salted_password(ScramMechanism.SCRAM_SHA_512, "secret", b"salt", 8192)).decode()
+    (user,) = _users(f'SCRAM-SHA-512=[name=a,iterations=8192,salt="c2FsdA==",saltedpassword="{salted}"]')
+    assert (user,) == _users("SCRAM-SHA-512=[name=a,password=secret,salt=c2FsdA,iterations=8192]")
+    assert user.credential.salt == b"salt"
+
+
+@pytest.mark.parametrize(
     "text",
     [
+        "SCRAM-SHA-256=[name=alice,saltedpassword=topsecret]",
+        "SCRAM-SHA-256=[name=alice,salt=c2FsdA==,saltedpassword=topsecret123]",
+        "SCRAM-SHA-256=[name=alice,password=topsecret,salt=?]",
+        'SCRAM-SHA-256=[name="",password=topsecret]',
         "alice:topsecret",
         "SCRAM-SHA-256=[name=alice,password=topsecret",
         "SCRAM-SHA-1=[name=alice,password=topsecret]",

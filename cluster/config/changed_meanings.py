@@ -1,0 +1,43 @@
+"""Warnings about values that releases before 0.3.0 read in another way than Kafka and this release do. Pure.
+
+A warning names the variable or key and never its value, which may be a password.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+_CONTINUATION: Final = re.compile(r"\\(?:\r\n|\r|\n)")
+#: Quotes around a value, and fields that were taken for the rest of the value before them.
+_FIRST_USERS: Final = re.compile(r'(?:name|password)="|,(?:salt|saltedpassword)=')
+#: Parts of a pattern that matched letters of all alphabets.
+_ANY_LETTER: Final = re.compile(r"\\[wWbB]|\(\?[a-z]*i")
+
+
+def escape_warnings(variable: str, text: str) -> Iterator[str]:
+    """For the `text` of a variable, before its escapes are resolved."""
+    if "-----BEGIN " in text:
+        # PEM with backslashes was refused, and so were login modules with continued lines.
+        return
+    if "\\" in (_CONTINUATION.sub("", text) if variable.endswith("JAAS_CONFIG") else text):
+        yield (
+            f"{variable} has a backslash, which is an escape as in Kafka's images: \\\\ means one backslash, and a "
+            "single one is dropped or begins \\n, \\t or \\uXXXX. Releases before 0.3.0 kept backslashes: if the value "
+            "was written for those, double each backslash"
+        )
+
+
+def value_warnings(values: Mapping[str, str]) -> Iterator[str]:
+    """For the keys of a node, from whatever source."""
+    for key, value in values.items():
+        if key == "blumfeld.first.users" and _FIRST_USERS.search(value):
+            yield (
+                f"{key} has quotes, salt or saltedpassword, which are read as kafka-storage --add-scram reads them. "
+                "Releases before 0.3.0 made them part of the name or password, and in a cluster that those founded "
+                "they still are: correct it with blumfeld user create"
+            )
+        elif key.endswith("ssl.principal.mapping.rules") and _ANY_LETTER.search(value):
+            yield (
+                f"{key} has \\w, \\b or (?i), which know ASCII letters only, as in Java. Releases before 0.3.0 matched "
+                "all letters: check the users of certificates with other letters in their names"
+            )
