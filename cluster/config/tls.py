@@ -26,7 +26,7 @@ class Store:
     key: str
     #: None when `text` has it all.
     path: str | None = None
-    #: Of a PKCS#12 file.
+    #: Of a PKCS#12 or JKS file.
     password: str | None = field(default=None, repr=False)
     #: PEM.
     text: str | None = field(default=None, repr=False)
@@ -46,7 +46,7 @@ class CertificateStores:
 
     key_store: Store
     trust_store: Store | None
-    #: Of a private key in PEM.
+    #: Of a private key in PEM or JKS.
     key_password: str | None = field(default=None, repr=False)
 
 

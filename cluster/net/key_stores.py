@@ -1,7 +1,6 @@
-"""Private keys and certificates as people have them: PEM in files or in texts, PKCS#12. For TLS with clients, on either
-side of it.
+"""Reads private keys and certificates for TLS, on either side: PEM in files or in texts, PKCS#12 and JKS.
 
-What a file is, is told by its content and not by its name: what Java calls a `.jks` is PKCS#12 more often than not.
+The content of a file tells its format, not its name: since Java 9, keytool writes PKCS#12 also into a `.jks`.
 Nothing here ever asks for a password at a terminal, and a private key is never written anywhere in the clear.
 """
 
@@ -15,6 +14,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Final
 
 from cluster.config.values import ConfigError
+from cluster.security import jks
 from cluster.value_class import value_class
 
 if TYPE_CHECKING:
@@ -27,8 +27,7 @@ _BEGIN: Final = "-----BEGIN "
 _DASHES: Final = "-----"
 _LINE: Final = 64
 _CERTIFICATE_LABELS: Final = ("CERTIFICATE", "X509 CERTIFICATE")
-#: How a key store begins that only Java can read.
-_JAVA_ONLY: Final = (b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")
+_JCEKS_MAGIC: Final = b"\xce\xce\xce\xce"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -58,7 +57,8 @@ def file_states(paths: Iterable[str]) -> list[tuple[int, int, int] | None]:
         except OSError:
             found.append(None)
         else:
-            found.append((status.st_ino, status.st_mtime_ns, status.st_size))
+            # Not the time of modification, which `cp -p` and reproducible builds may leave as it was.
+            found.append((status.st_ino, status.st_ctime_ns, status.st_size))
     return found
 
 
@@ -81,7 +81,7 @@ def is_pem(content: bytes) -> bool:
 def read_key_pair(
     key: bytes, chain: bytes, source: str, *, store_password: str | None = None, key_password: str | None = None
 ) -> KeyPair:
-    """The private key in `key`, and the certificates in `chain`; both may be the same PEM or PKCS#12 content.
+    """The private key in `key`, and the certificates in `chain`; both may be the same content.
 
     `source` is what errors name, such as "ssl.keystore.location=client.pem". Raises ConfigError.
     """
@@ -91,6 +91,8 @@ def read_key_pair(
     if is_pem(key):
         private = _private_key(key, source, key_password)
         certificates = _certificates(chain, source)
+    elif key.startswith(jks.MAGIC):
+        private, certificates = _key_from_jks(key, source, store_password, key_password)
     else:
         private, certificates = _from_pkcs12(key, source, store_password or key_password)
     if private is None:
@@ -111,9 +113,13 @@ def read_key_pair(
 
 
 def read_authorities(content: bytes, source: str, store_password: str | None = None) -> bytes:
-    """The certificates in a PEM or PKCS#12 content, as PEM; never empty. Raises ConfigError."""
+    """The certificates in a store of any format, as PEM; never empty. Raises ConfigError."""
     if is_pem(content):
         blocks = [block for label, block in _blocks(content, source) if label in _CERTIFICATE_LABELS]
+    elif content.startswith(jks.MAGIC):
+        # As in Java, the certificate of a private key is trusted too, but not the rest of its chain.
+        entries = _jks_entries(content, source, store_password)
+        blocks = [ssl.DER_cert_to_PEM_cert(each).encode() for entry in entries for each in entry.certificates[:1]]
     else:
         blocks = [_as_pem(_from_pkcs12(content, source, store_password)[1])]
     if not any(blocks):
@@ -122,7 +128,7 @@ def read_authorities(content: bytes, source: str, store_password: str | None = N
 
 
 def trust(context: ssl.SSLContext, content: bytes, source: str, store_password: str | None = None) -> None:
-    """Have `context` believe the certificates in a PEM or PKCS#12 content, and what they signed. Raises ConfigError."""
+    """Have `context` trust the certificates in a store of any format, and what they signed. Raises ConfigError."""
     # As in Java, also one that is no root: who names the certificate of a server means that server.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     authorities = read_authorities(content, source, store_password)
@@ -160,22 +166,53 @@ def _certificates(content: bytes, source: str) -> "list[Certificate]":
         raise ConfigError(f"{source} holds a certificate that cannot be read: {error}") from None
 
 
+def _jks_entries(content: bytes, source: str, password: str | None) -> list[jks.Entry]:
+    try:
+        return jks.read_entries(content, password)
+    except jks.JksError as error:
+        raise ConfigError(f"{source} {error}") from None
+
+
+def _key_from_jks(
+    content: bytes, source: str, store_password: str | None, key_password: str | None
+) -> "tuple[PrivateKeyTypes | None, list[Certificate]]":
+    """The first private key of the store, with its chain."""
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import load_der_private_key
+    from cryptography.x509 import InvalidVersion, load_der_x509_certificate
+
+    for encrypted_key, chain in _jks_entries(content, source, store_password):
+        if encrypted_key is None:
+            continue
+        try:
+            key = jks.decrypt_key(encrypted_key, key_password or store_password or "")
+            if key is not None:
+                return load_der_private_key(key, None), [load_der_x509_certificate(each) for each in chain]
+        except (ValueError, UnsupportedAlgorithm, InvalidVersion) as error:
+            raise ConfigError(f"{source}: the private key or its chain cannot be read: {error}") from None
+        if key_password:
+            raise ConfigError(f"{source}: ssl.key.password is not the password of the private key")
+        missing = "ssl.key.password" if store_password else "ssl.keystore.password"
+        raise ConfigError(f"{source}: the private key is encrypted, and {missing} does not say its password")
+    return None, []
+
+
 def _from_pkcs12(
     content: bytes, source: str, password: str | None
 ) -> "tuple[PrivateKeyTypes | None, list[Certificate]]":
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization.pkcs12 import load_pkcs12
 
-    if content.startswith(_JAVA_ONLY):
+    if content.startswith(_JCEKS_MAGIC):
         raise ConfigError(
-            f"{source} is a JKS file, which only Java reads; convert it: keytool -importkeystore -srckeystore OLD "
+            f"{source} is a JCEKS file, which is not read here; convert it: keytool -importkeystore -srckeystore OLD "
             "-destkeystore NEW.p12 -deststoretype PKCS12"
         )
     try:
         store = load_pkcs12(content, None if password is None else password.encode())
     except (ValueError, UnsupportedAlgorithm) as error:
         if content[:1] != b"\x30":
-            raise ConfigError(f"{source} is neither PEM nor PKCS#12") from None
+            raise ConfigError(f"{source} is neither PEM nor PKCS#12 nor JKS") from None
         told = "is missing" if password is None else "is wrong"
         raise ConfigError(f"{source} cannot be opened, perhaps as its password {told}: {error}") from None
     certificates = [store.cert, *store.additional_certs]

@@ -4,8 +4,9 @@ Rules and access control lists that were written for Kafka compare that text, so
 javax.security.auth.x500.X500Principal.getName() understands it.
 """
 
-from collections.abc import Iterator
 from typing import Final
+
+from cluster.security.der import elements
 
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
@@ -26,14 +27,14 @@ _ESCAPED: Final = frozenset(',=+<>#;"\\')
 
 def distinguished_name(subject: bytes) -> str:
     """The text of a Name in DER, the most particular part first. Raises ValueError for what is none."""
-    [(_, _, names)] = _parts(subject)
-    parts = ["+".join(_attribute(each) for _, _, each in _parts(together)) for _, _, together in _parts(names)]
+    [(_, _, names)] = elements(subject)
+    parts = ["+".join(_attribute(each) for _, _, each in elements(together)) for _, _, together in elements(names)]
     return ",".join(reversed(parts))
 
 
 def _attribute(pair: bytes) -> str:
     """TYPE=value."""
-    (_, _, kind), (tag, whole, content) = _parts(pair)
+    (_, _, kind), (tag, whole, content) = elements(pair)
     number = _object_identifier(kind)
     keyword = _KEYWORDS.get(number)
     if keyword is None or tag not in _TEXT:
@@ -50,25 +51,6 @@ def _escaped(text: str) -> str:
                 break
             found[index] = "\\" + found[index]
     return "".join(found)
-
-
-def _parts(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-    """(tag, the whole of it, content) of the elements that stand one behind the other in `data`."""
-    position = 0
-    while position < len(data):
-        start, position = position, position + 2
-        if position > len(data):
-            raise ValueError("the name ends within a length")
-        size = data[start + 1]
-        if size >= 0x80:
-            digits = size & 0x7F
-            size = int.from_bytes(data[position : position + digits], "big")
-            position += digits
-        end = position + size
-        if end > len(data):
-            raise ValueError("the name ends within a value")
-        yield data[start], data[start:end], data[position:end]
-        position = end
 
 
 def _object_identifier(content: bytes) -> str:

@@ -1,5 +1,6 @@
 """Claims about the forms in which private keys and certificates are taken."""
 
+import os
 import ssl
 
 import pytest
@@ -8,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.values import ConfigError
-from cluster.net.key_stores import KeyPair, read_file, read_key_pair, trust
+from cluster.net.key_stores import KeyPair, file_states, read_file, read_key_pair, trust
 from tests.unit.security.authority import Authority, Issued, shake_hands
 
 AUTHORITY = Authority()
@@ -96,7 +97,8 @@ USELESS = [
     (ALICE.chain, ALICE.chain, {}, "holds no private key"),
     (ALICE.key_pem()[:100], ALICE.chain, {}, "is cut off"),
     (ALICE.key_pem().replace(b"M", b"N"), ALICE.chain, {}, "the private key cannot be read"),
-    (b"\xfe\xed\xfe\xed\0\0\0\2", b"", {}, "keytool -importkeystore"),
+    (b"\xfe\xed\xfe\xed\0\0\0\2", b"", {}, "is a JKS file that is cut off"),
+    (b"\xce\xce\xce\xce\0\0\0\2", b"", {}, "keytool -importkeystore"),
     (b"hello", b"", {}, "is neither PEM nor PKCS#12"),
     (b"", b"", {}, "is neither PEM nor PKCS#12"),
 ]
@@ -126,6 +128,17 @@ def test_what_names_no_authority_is_refused() -> None:
 def test_a_file_that_is_not_there_is_named_by_its_key() -> None:
     with pytest.raises(ConfigError, match=r"ssl\.keystore\.location=/no/such cannot be read: No such file"):
         read_file("/no/such", "ssl.keystore.location")
+
+
+def test_a_file_is_seen_to_change_even_if_it_keeps_its_size_and_time(tmp_path):
+    file = tmp_path / "store"
+    file.write_bytes(b"old")
+    before, status = file_states([str(file)]), file.stat()
+    # The clock of a file system moves in steps of some milliseconds.
+    while file.stat().st_ctime_ns == status.st_ctime_ns:
+        file.write_bytes(b"new")
+    os.utime(file, ns=(status.st_atime_ns, status.st_mtime_ns))
+    assert file_states([str(file)]) != before
 
 
 @given(st.binary() | st.text().map(lambda text: f"-----BEGIN {text}".encode()))

@@ -1,0 +1,22 @@
+"""Splits DER, the encoding of certificates and keys, into its elements. Pure. Source: X.690."""
+
+from collections.abc import Iterator
+
+
+def elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
+    """(tag, whole element, content) of each element in `data`. Raises ValueError."""
+    position = 0
+    while position < len(data):
+        start, position = position, position + 2
+        if position > len(data):
+            raise ValueError("it ends within a length")
+        size = data[start + 1]
+        if size >= 0x80:
+            digits = size & 0x7F
+            size = int.from_bytes(data[position : position + digits], "big")
+            position += digits
+        end = position + size
+        if end > len(data):
+            raise ValueError("it ends within a value")
+        yield data[start], data[start:end], data[position:end]
+        position = end
