@@ -12,6 +12,7 @@ from dataclasses import replace
 from broker.api.assembly import build_apis
 from broker.api.guards.gate import gate_of
 from broker.api.registry import ApiTable
+from broker.api.store_renewals import StoreReader
 from broker.connection import ConnectionLimits
 from broker.controller_link import BrokerIdentity, ControllerLink, LinkSettings, discover_cluster_id, wait_until_joined
 from broker.coordinators import BrokerCoordinators
@@ -61,7 +62,8 @@ class BrokerServer:
 
     `fail_stop` ends the process at once, with a sentence. So does `await_room`, but the node starts the next one when
     there is room on its disk. Of the `files_max` files that the process may open, clients get what logs and other nodes
-    leave. `secure_port` makes a port for TLS, `fetch` reads an address on the web; few brokers need them.
+    leave. `secure_port` makes a port for TLS, `read_stores` reads its certificates, `fetch` reads an address on the
+    web; few brokers need them.
     """
 
     def __init__(
@@ -78,7 +80,9 @@ class BrokerServer:
         files_max: int = 1 << 20,
         secure_port: Callable[[BoundListener], SecurePort] | None = None,
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
+        read_stores: StoreReader | None = None,
     ) -> None:
+        self._read_stores = read_stores
         self._config = config
         self._properties = config.properties
         self._net = net
@@ -278,6 +282,7 @@ class BrokerServer:
             enlistment=coordinators.enlistment,
             allowances=self._allowances,
             gate=self._gate,
+            read_stores=self._read_stores,
         )
         isr_keeper = IsrKeeper(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
         self._keeper = keeper = LogKeeper(

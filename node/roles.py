@@ -17,6 +17,7 @@ from broker.log.log_dir import check_owner
 from broker.replication.frames import FOLLOW_METHOD
 from broker.server import BrokerServer, StartRefused
 from cluster.config.node import BoundListener, NodeConfig
+from cluster.config.tls import CertificateStores
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
@@ -97,6 +98,7 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             secure_port=_secure_ports(config),
             fetch=web.fetch,
+            read_stores=_read_stores,
         )
 
     return _run(f"broker-{config.node_id}", build)
@@ -109,6 +111,13 @@ def _secure_ports(config: NodeConfig) -> Callable[[BoundListener], SecurePort] |
     from cluster.net.tls_port import TlsPorts
 
     return TlsPorts()
+
+
+def _read_stores(stores: CertificateStores) -> None:
+    # A library that nodes without TLS do not load.
+    from cluster.net.certificates import read_stores
+
+    read_stores(stores)
 
 
 def _net(role: str, config: NodeConfig, through: Through | None) -> Net:

@@ -22,6 +22,7 @@ from broker.api.cluster_view import live_brokers
 from broker.api.config_entries import ConfigEntries, ConfigEntry, ConfigSource
 from broker.api.registry import serves
 from broker.api.resource_checks import check_values
+from broker.api.store_renewals import StoreReader, renewal_keys
 from broker.commands import TIMEOUT_MS_MIN, Controller, decided
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
@@ -81,8 +82,16 @@ _FIRST_VERSION_WITH_TYPES: Final = 1
 
 class ConfigsApi:
     def __init__(
-        self, *, broker_id: int, controller: Controller, entries: ConfigEntries, properties: BrokerProperties
+        self,
+        *,
+        broker_id: int,
+        controller: Controller,
+        entries: ConfigEntries,
+        properties: BrokerProperties,
+        read_stores: StoreReader | None = None,
     ) -> None:
+        """Without `read_stores`, announcements of renewed certificates are refused like other keys of listeners."""
+        self._read_stores = read_stores
         self._broker_id = broker_id
         self._controller = controller
         self._entries = entries
@@ -144,10 +153,12 @@ class ConfigsApi:
 
     @serves(ALTER_CONFIGS, "0-2")
     async def alter_configs(self, request: AlterConfigsRequest, context: RequestContext) -> AlterConfigsResponse:
+        unusable = self._take_renewals(request.resources)
         refused = self._refused(
             (item, dict.fromkeys(self._stored(item)) | {config.name: config.value for config in item.configs})
             for item in request.resources
         )
+        refused |= unusable
         command = ReplaceConfigs(
             resources=tuple(
                 ConfigReplacement(
@@ -167,6 +178,7 @@ class ConfigsApi:
     async def incremental_alter_configs(
         self, request: IncrementalAlterConfigsRequest, context: RequestContext
     ) -> IncrementalAlterConfigsResponse:
+        unusable = self._take_renewals(request.resources)
         refused = self._refused(
             (
                 item,
@@ -178,6 +190,7 @@ class ConfigsApi:
             )
             for item in request.resources
         )
+        refused |= unusable
         loggers = [item for item in request.resources if item.resource_type == BROKER_LOGGER]
         for item in loggers:
             refused[_named(item)] = self._alter_loggers(item, validate_only=request.validate_only)
@@ -227,6 +240,22 @@ class ConfigsApi:
                 check_values(self._properties, item.resource_type, self._stored(item), values)
             except KafkaError as error:
                 refused[_named(item)] = (error.code, error.message)
+        return refused
+
+    def _take_renewals(self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]) -> "Refused":
+        """Remove the keys that announce renewed certificates; returns the resources whose files cannot be used."""
+        refused: Refused = {}
+        for item in resources:
+            if self._read_stores is None or _named(item) != (ResourceType.BROKER, str(self._broker_id)):
+                continue
+            try:
+                keys = renewal_keys(
+                    self._properties, {each.name: each.value for each in item.configs}, self._read_stores
+                )
+            except KafkaError as error:
+                refused[_named(item)] = (error.code, error.message)
+            else:
+                item.configs = [each for each in item.configs if each.name not in keys]  # type: ignore[assignment]
         return refused
 
     def _alter_loggers(self, item: IncrementalAlterConfigsResource, *, validate_only: bool) -> tuple[ErrorCode, str]:

@@ -47,9 +47,10 @@ def _check_fixed(changes: Mapping[str, str | None]) -> None:
         key = BROKER_KEYS.get(name)
         is_fixed = name.lower().startswith(_OF_LISTENERS) if key is None else not key.dynamic
         if is_fixed and value is not None:
-            raise KafkaError(
-                ErrorCode.INVALID_REQUEST, f"{name[:200]} is read when the broker starts and cannot be changed now"
-            )
+            reason = f"{name[:200]} is read when the broker starts and cannot be changed now"
+            if name.endswith("store.location"):
+                reason += ": to renew a certificate, replace the file at its present path"
+            raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
 
 
 def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: Mapping[str, str | None]) -> None:

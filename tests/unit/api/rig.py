@@ -31,6 +31,7 @@ from cluster.metadata.image import BrokerImage, MetadataImage, PartitionImage, T
 from cluster.metadata.messages import StatusResponse
 from cluster.metadata.records import Listener, ResourceType
 from cluster.metadata.results import CommandResult
+from cluster.net.certificates import read_stores
 from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Task
 from cluster.wire.schema import Request, Response
@@ -359,6 +360,7 @@ class Broker:
             more=(ProducerIdsApi(producer_ids=self.producer_ids(), transactions=Nobody()),),
             enlistment=self.enlistment,
             allowances=self.allowances,
+            read_stores=read_stores,
         )
 
     def producer_ids(self) -> ProducerIds:

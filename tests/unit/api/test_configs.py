@@ -37,6 +37,7 @@ from cluster.wire.configs import (
 )
 from tests.unit.api.rig import BROKER_ID, Broker, broker_image, cluster_image, partition_image
 from tests.unit.broker.wire_rig import on_loop
+from tests.unit.security.authority import Authority
 
 TOPIC, BROKER, METRICS, GROUP = ResourceType
 BROKER_LOGGER = 8
@@ -397,6 +398,34 @@ async def test_no_controller_hears_a_secret_that_belongs_into_a_file(tmp_path: P
     assert (answer.error_code, broker.controller.commands) == (ErrorCode.INVALID_REQUEST, [])
     assert "is read when the broker starts" in answer.error_message
     assert "s3cret" not in answer.error_message
+
+
+@on_loop
+@pytest.mark.parametrize("is_incremental", [True, False])
+async def test_the_unchanged_path_of_a_store_announces_a_renewal(tmp_path, is_incremental):
+    store = tmp_path / "node.pem"
+    store.write_bytes(Authority().issue("broker").pem("s3cret"))
+    broker = broker_with(tmp_path, settings={"ssl.keystore.location": str(store), "ssl.key.password": "s3cret"})
+
+    async def announce(path):
+        values = {"ssl.keystore.location": str(path), "ssl.key.password": "s3cret", "ssl.keystore.type": "PEM"}
+        changes = [*((f"listener.name.out.{key}", value) for key, value in values.items()), ("num.partitions", "2")]
+        request = changed(BROKER, "1", *changes)
+        if not is_incremental:
+            configs = [AlterableConfig(name=name, value=value) for name, value in changes]
+            resource = AlterConfigsResource(resource_type=BROKER, resource_name="1", configs=configs)
+            request = AlterConfigsRequest(resources=[resource])
+        return (await broker.await_answer(request, 1)).responses[0]
+
+    altered = AlteredConfigs(resource_type=BROKER, resource_name="1", error_code=ErrorCode.NONE, error_message="")
+    broker.controller.script.append(ConfigsAltered(resources=(altered,)))
+    assert (await announce(store)).error_code == ErrorCode.NONE
+    assert "replace the file at its present path" in (await announce(tmp_path / "other.pem")).error_message
+    store.write_bytes(b"half a file")
+    assert "the earlier certificates stay in use" in (await announce(store)).error_message
+    (command,) = broker.controller.commands
+    assert "num.partitions" in repr(command)
+    assert "listener.name" not in repr(command)
 
 
 def with_group(folder: Path, **settings: str) -> Broker:

@@ -1,0 +1,41 @@
+"""Kafka's way to announce a renewed certificate: an administrator sets a listener's store to its unchanged path.
+
+A listener notices a changed file by itself, at its next connection. So the request only has to tell whether the files
+can be used. Nothing of it goes to the controllers, whose log would keep the passwords. Source: KIP-226.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final, TypeAlias
+
+from cluster.config.properties import BrokerProperties
+from cluster.config.tls import CertificateStores, certificate_stores
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode, KafkaError
+
+#: Reads the files of the stores. Raises ConfigError when they cannot be used.
+StoreReader: TypeAlias = Callable[[CertificateStores], object]
+
+_STORE_KEY: Final = re.compile(
+    r"listener\.name\.(?P<listener>[^.]+)\.(?P<key>ssl\.(?:(?:key|trust)store\.(?:location|password|type)|key\.password))"
+)
+
+
+def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None], read_stores: StoreReader) -> set[str]:
+    """The keys of `values` that set a listener's stores to what they are. Raises KafkaError if a store is unusable."""
+    listeners: dict[str, str] = {}
+    for name, value in values.items():
+        match = _STORE_KEY.fullmatch(name)
+        if match is None or value is None:
+            continue
+        # The content of a file tells its type, so no type is a change.
+        if name.endswith(".type") or value.strip() == properties.of_listener(match["listener"]).string(match["key"]):
+            listeners[name] = match["listener"]
+    for listener in sorted(set(listeners.values())):
+        try:
+            stores = certificate_stores(properties.of_listener(listener))
+            if stores is not None:
+                read_stores(stores)
+        except ConfigError as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the earlier certificates stay in use: {error}") from None
+    return set(listeners)
