@@ -1,7 +1,7 @@
 """The keys that tokens of OAUTHBEARER are signed with, read from where somebody publishes them, and kept fresh.
 
-They are read again after a while, and soon when a token names one that is not known: whoever signs has a new one. What
-was read last counts for as long as nothing better comes. Never looks at a token.
+A broker does not start before it has them. They are read again after a while, and soon when a token names an unknown
+key, which the issuer may have added since. When a reading fails, the known keys stay. Never looks at a token.
 """
 
 import asyncio
@@ -15,8 +15,8 @@ from cluster.seams import Clock
 
 log = logging.getLogger(__name__)
 
-#: Between two readings that tokens with unknown keys ask for: anybody can make up such tokens.
-UNKNOWN_KEY_INTERVAL_MS: Final = 10_000
+#: Between two readings that tokens with unknown keys ask for: anybody can make up such tokens. Logins wait so long.
+UNKNOWN_KEY_INTERVAL_MS: Final = 1000
 
 
 class KeySet:
@@ -27,7 +27,10 @@ class KeySet:
         self._fetch = fetch
         self._clock = clock
         self._keys: tuple[VerificationKey, ...] = ()
-        self._read_at_ms: int | None = None
+        self._has_keys = asyncio.Event()
+        #: How many readings have begun, and the number of the latest that succeeded.
+        self._readings = 0
+        self._latest_success = 0
         #: A token named a key that is not here.
         self._wanted = asyncio.Event()
 
@@ -36,6 +39,15 @@ class KeySet:
         if not found:
             self._wanted.set()
         return found
+
+    def watch(self) -> Callable[[], bool]:
+        """A function that tells whether a reading that began after this call has succeeded."""
+        begun = self._readings
+        return lambda: self._latest_success > begun
+
+    async def wait_for_keys(self) -> None:
+        """Return when `run` has read keys for the first time."""
+        await self._has_keys.wait()
 
     async def run(self) -> None:
         """Read the keys, for as long as the broker runs."""
@@ -53,16 +65,23 @@ class KeySet:
         """Whether it succeeded."""
         url = self._settings.url
         self._wanted.clear()
+        self._readings += 1
         try:
             keys = read_key_set(await self._fetch(url))
+            if not keys and not self._has_keys.is_set():
+                raise ValueError("it has no key for signatures")
         except (OSError, ValueError) as error:
-            held = f"the {len(self._keys)} known ones stay" if self._keys else "nobody can log in by OAUTHBEARER"
-            log.warning("the keys for tokens cannot be read from %s, so %s: %s", url, held, error)
+            if self._has_keys.is_set():
+                effect = f"the {len(self._keys)} known ones stay"
+            else:
+                effect = "this broker waits for them, and nobody can log in by OAUTHBEARER"
+            log.warning("the keys for tokens cannot be read from %s, so %s: %s", url, effect, error)
             return False
         if keys != self._keys:
             log.info("%d keys for tokens are read from %s", len(keys), url)
         self._keys = keys
-        self._read_at_ms = self._clock.now_ms()
+        self._latest_success = self._readings
+        self._has_keys.set()
         return True
 
     async def _wait_for_reason(self) -> None:

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 
 from broker.api.answers import Answer, BareToken, Later
 from broker.connection import ConnectionLimits
-from broker.security.login import Challenge, LoggedIn, Login, Mechanism, Refused, Step
+from broker.security.login import Challenge, LoggedIn, Login, Mechanism, Refused, Step, Undecided
 from broker.security.patience import Patience
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
@@ -17,6 +17,12 @@ from cluster.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
 #: From the connection on, until somebody is logged in.
 LOGIN_MS_MAX: Final = 60_000
+#: How often an undecided token is judged again, and for how long. Then the connection is closed without an answer,
+#: after which clients try again.
+UNDECIDED_RETRY_MS: Final = 100
+UNDECIDED_MS_MAX: Final = 10_000
+#: In place of an answer: ask again after UNDECIDED_RETRY_MS.
+_NOT_YET: Final = object()
 
 
 class Connection(Protocol):
@@ -106,17 +112,20 @@ class ClientLogin:
         return answer
 
     def _in_turn(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
-        """The answer to a token, at once unless many logins from the same address have failed."""
+        """The answer to a token: at once, unless it is undecided or many logins from the same address have failed."""
         desk, host = self._desk, self._connection.host
         wait_ms = desk.patience.wait_ms(host, desk.clock.now_ms())
-        if wait_ms:
-            return _Delayed(desk.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token)))
-        step = self._step(token)
-        if isinstance(step, Refused):
-            return self._fail(step, lambda: self._last_word(response_to(step)))
-        return response_to(step)
+        if not wait_ms:
+            step = self._step(token)
+            if isinstance(step, Refused):
+                return self._fail(step, lambda: self._last_word(response_to(step)))
+            if not isinstance(step, Undecided):
+                return response_to(step)
+            wait_ms = UNDECIDED_RETRY_MS
+        deadline_ms = desk.clock.now_ms() + wait_ms + UNDECIDED_MS_MAX
+        return _Delayed(desk.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token), deadline_ms))
 
-    def _step(self, token: bytes) -> Step:
+    def _step(self, token: bytes) -> Step | Undecided:
         desk, host = self._desk, self._connection.host
         step = self._login.on_token(token, desk.clock.wall_ms())
         if isinstance(step, Refused):
@@ -134,8 +143,14 @@ class ClientLogin:
         self._connection.complain(f"login failed: {refused.reason}")
         return _Delayed(self._desk.clock, self._desk.failure_ms, response, self._connection.finish)
 
-    def _finish_late(self, response_to: Callable[[Step], Any], step: Step) -> Any:
-        """Who has waited for its turn need not wait for a refusal."""
+    def _finish_late(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
+        """The answer to a token that has waited already, so that a refusal is not delayed again."""
+        if isinstance(step, Undecided):
+            if self._desk.clock.now_ms() < deadline_ms:
+                return _NOT_YET
+            self._connection.complain(f"connection closed during the login: {step.reason}")
+            self._connection.abort()
+            return None
         if isinstance(step, Refused):
             self._connection.complain(f"login failed: {step.reason}")
             self._connection.finish()
@@ -191,7 +206,9 @@ class _Delayed(Later[Any]):
 
     def _on_time(self) -> None:
         response = self._make()
-        if response is not None:
+        if response is _NOT_YET:
+            self._timer = self._clock.call_later_ms(UNDECIDED_RETRY_MS, self._on_time)
+        elif response is not None:
             self.complete(response)
 
 

@@ -1,7 +1,7 @@
 """The logins of all listeners of a broker: their desks, and the keys of tokens, which are read in the background."""
 
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Final
 
 from broker.connection import ConnectionLimits
 from broker.login_desk import LoginDesk
@@ -12,7 +12,7 @@ from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
 from cluster.config.sasl import TokenSettings
 from cluster.ids import format_uuid
-from cluster.seams import Clock, Rng
+from cluster.seams import Clock, Rng, Spawner
 
 if TYPE_CHECKING:
     from broker.key_set import KeySet
@@ -66,10 +66,12 @@ class Logins:
             clock=self._clock,
         )
 
-    def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
-        """What runs for as long as the broker does, with a name for each."""
+    async def start(self, spawner: Spawner) -> None:
+        """Keep the keys for tokens fresh, and return when all have been read: Java clients take a refusal as final."""
         for number, keys in enumerate(self._key_sets):
-            yield f"token-keys-{number}", keys.run()
+            spawner.spawn(keys.run(), f"token-keys-{number}")
+        for keys in self._key_sets:
+            await keys.wait_for_keys()
 
     def _token_exchange(self, settings: TokenSettings) -> Callable[[], Exchange]:
         # Libraries that few brokers need.
@@ -84,4 +86,4 @@ class Logins:
         keys = KeySet(settings.keys, self._fetch, self._clock)
         self._key_sets.append(keys)
         signed = SignedTokens(settings, keys)
-        return lambda: OAuthBearerExchange(signed)
+        return lambda: OAuthBearerExchange(signed, keys.watch())

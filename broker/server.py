@@ -146,6 +146,8 @@ class BrokerServer:
         """Return when clients are served. Raises StartRefused and OSError."""
         advertised = [await self._bind(listener) for listener in self._listeners]
         bound = await self._net.start(self._config.node_bind)
+        # Before it registers: a broker that leads partitions must let their clients in.
+        await self._logins.start(self._spawner)
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
             raise StartRefused(f"the controllers are of cluster {cluster_id}, this node of {self._config.cluster_id}")
@@ -293,7 +295,6 @@ class BrokerServer:
             ("isr", isr_keeper.run()),
             ("deadlines", isr_keeper.watch_time()),
             *keeper.tasks(),
-            *self._logins.tasks(),
         ):
             self._spawner.spawn(task, name)
 

@@ -49,11 +49,19 @@ class Refused:
     code: ErrorCode = ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
+@value_class(frozen=True, slots=True)
+class Undecided:
+    """The token cannot be judged yet, and is to be shown to the exchange again."""
+
+    #: For the log.
+    reason: str
+
+
 class Exchange(Protocol):
     """One login by one mechanism."""
 
-    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused:
-        """Never called again after anything but a Challenge."""
+    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
+        """Never called again after Proven or Refused."""
         ...
 
 
@@ -110,8 +118,8 @@ class Login:
         self._exchange = mechanism.begin()
         return None
 
-    def on_token(self, token: bytes, wall_ms: int) -> Step:
-        """The client's next token."""
+    def on_token(self, token: bytes, wall_ms: int) -> Step | Undecided:
+        """The client's next token, or the same one again after Undecided."""
         exchange = self._exchange
         if exchange is None:
             return _out_of_turn("a token came, but no mechanism was agreed on")
@@ -124,7 +132,7 @@ class Login:
             )
             return Refused(reason, reason)
         outcome = exchange.on_token(token, wall_ms)
-        if isinstance(outcome, Challenge):
+        if isinstance(outcome, Challenge | Undecided):
             return outcome
         self._exchange = None
         return outcome if isinstance(outcome, Refused) else self._on_proof(outcome, wall_ms)

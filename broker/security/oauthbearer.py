@@ -6,9 +6,10 @@ login fails. Source: RFC 7628; KIP-255, KIP-342.
 
 import json
 import re
+from collections.abc import Callable
 from typing import Final, Protocol
 
-from broker.security.login import WRONG, Challenge, Proven, Refused
+from broker.security.login import WRONG, Challenge, Proven, Refused, Undecided
 
 #: Who to act as, then pairs of a key and a value, of which one is auth=Bearer TOKEN.
 _FIRST: Final = re.compile(r"n,(?:a=(?P<acts_as>[^,\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[!-~ \t\r\n]+\x01)+)\x01")
@@ -26,6 +27,10 @@ class TokenRefused(ValueError):
         self.scope = scope
 
 
+class UnknownKey(TokenRefused):
+    """The token names a key that is not among those read last."""
+
+
 class TokenJudge(Protocol):
     def judge(self, token: str, wall_ms: int) -> Proven:
         """Whom a token names, and until when. Raises TokenRefused."""
@@ -33,12 +38,15 @@ class TokenJudge(Protocol):
 
 
 class OAuthBearerExchange:
-    def __init__(self, judge: TokenJudge) -> None:
+    """`are_keys_fresh` tells whether the keys were read since this login began. Until then none counts as unknown."""
+
+    def __init__(self, judge: TokenJudge, are_keys_fresh: Callable[[], bool] = lambda: True) -> None:
         self._judge = judge
+        self._are_keys_fresh = are_keys_fresh
         #: Why the token was not believed, for the client and for the log.
         self._refused: Refused | None = None
 
-    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused:
+    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
         if self._refused is not None:
             return self._refused if token == _READ else _unreadable("goes on after its token was not believed")
         match = _FIRST.fullmatch(token.decode("latin-1"))
@@ -49,6 +57,9 @@ class OAuthBearerExchange:
         try:
             proof = self._judge.judge(bearer[1], wall_ms)
         except TokenRefused as error:
+            if isinstance(error, UnknownKey) and not self._are_keys_fresh():
+                # Differs from Kafka, which refuses the first tokens of a new key and so ends Java clients.
+                return Undecided(f"{error}, and the keys could not be read again")
             told = {"status": "invalid_token"}
             if error.scope is not None:
                 told = {"status": "insufficient_scope", "scope": error.scope}

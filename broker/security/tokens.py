@@ -12,7 +12,7 @@ import jwt
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
 
 from broker.security.login import Proven
-from broker.security.oauthbearer import TokenRefused
+from broker.security.oauthbearer import TokenRefused, UnknownKey
 from cluster.config.sasl import TokenSettings
 
 #: By which algorithms a key of each kind may have signed.
@@ -101,9 +101,11 @@ class SignedTokens:
         except jwt.PyJWTError:
             raise TokenRefused("it is no signed JSON Web Token") from None
         algorithm, key_id = str(header.get("alg")), header.get("kid")
-        candidates = [key for key in self._keys.find(key_id) if algorithm in key.algorithms]
+        named = list(self._keys.find(key_id))
+        candidates = [key for key in named if algorithm in key.algorithms]
         if not candidates:
-            raise TokenRefused(f"no key is known that signed it (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
+            refusal = TokenRefused if named else UnknownKey
+            raise refusal(f"no key is known that signed it (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
         for key in candidates[:_TRIED_MAX]:
             try:
                 return bytes(jwt.PyJWS().decode(token, key.key, algorithms=[algorithm]))

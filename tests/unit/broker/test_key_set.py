@@ -3,18 +3,27 @@
 import asyncio
 import json
 import logging
+from dataclasses import replace
 
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from broker.key_set import UNKNOWN_KEY_INTERVAL_MS, KeySet
+from broker.login_desk import UNDECIDED_MS_MAX
+from broker.security.login import Mechanism
+from broker.security.oauthbearer import OAuthBearerExchange
+from broker.security.tokens import SignedTokens
 from cluster.config.sasl import KeySetSettings
+from cluster.wire.sasl import SaslAuthenticateResponse
 from tests.unit.api.rig import StillClock, turn
+from tests.unit.broker.test_login_desk import Guest, prove, shake
 from tests.unit.broker.wire_rig import on_loop
+from tests.unit.security.test_tokens import SETTINGS as TOKEN_SETTINGS
 
 SETTINGS = KeySetSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
-KEY = jwt.algorithms.ECAlgorithm.to_jwk(ec.generate_private_key(ec.SECP256R1()).public_key(), as_dict=True)
+PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())
+KEY = jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)
 
 
 class HeldClock(StillClock):
@@ -108,4 +117,47 @@ async def test_an_issuer_that_does_not_answer_is_asked_again_at_longer_intervals
     await turn()
     assert "the 1 known ones stay" in caplog.text
     assert names(keys) == ["key"]
+    task.cancel()
+
+
+@on_loop
+async def test_the_wait_for_keys_outlasts_failures_and_an_empty_set():
+    issuer, clock = Issuer(), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task, waiting = asyncio.ensure_future(keys.run()), asyncio.ensure_future(keys.wait_for_keys())
+    for published in ((), None, ("key",)):
+        await turn()
+        assert not waiting.done()
+        issuer.names = published
+        clock.advance(SETTINGS.retry_ms_max)
+    await asyncio.wait_for(waiting, 30)
+    assert names(keys) == ["key"]
+    task.cancel()
+
+
+@pytest.mark.parametrize(
+    ("published", "outcome"), [(("old", "new"), "logged in"), (("old",), "refused"), (None, "closed")]
+)
+@on_loop
+async def test_a_token_of_an_unknown_key_is_judged_only_by_keys_that_were_read_afterwards(published, outcome):
+    issuer, clock = Issuer("old"), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task = asyncio.ensure_future(keys.run())
+    await keys.wait_for_keys()
+    issuer.names = published
+    judge = SignedTokens(replace(TOKEN_SETTINGS, audiences=(), issuer=None), keys)
+    guest = Guest(mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(judge, keys.watch()))})
+    token = jwt.encode({"sub": "alice", "iat": 0, "exp": 10**11}, PRIVATE_KEY, "ES256", headers={"kid": "new"})
+    guest.send(shake(mechanism="OAUTHBEARER") + prove(f"n,,\x01auth=Bearer {token}\x01\x01".encode()))
+    await guest.after(UNKNOWN_KEY_INTERVAL_MS)
+    assert guest.answered == [1]
+    clock.advance(UNKNOWN_KEY_INTERVAL_MS)
+    await turn()
+    await guest.after(UNDECIDED_MS_MAX)
+    if outcome == "closed":
+        assert (guest.answered, guest.transport.closed) == ([1], True)
+        assert "the keys could not be read again" in guest.owner.complaints[0]
+    else:
+        assert guest.answered == [1, 2]
+        assert (b"invalid_token" in guest.last(SaslAuthenticateResponse, 1).auth_bytes) == (outcome == "refused")
     task.cancel()

@@ -31,17 +31,18 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 
 class Guest(Client):
-    """The client of a listener where alice may log in by PLAIN."""
+    """The client of a listener where alice may log in by PLAIN, unless it has other `mechanisms`."""
 
-    def __init__(self, patience: Patience | None = None, session_ms: int = 0) -> None:
+    def __init__(self, patience: Patience | None = None, session_ms: int = 0, mechanisms=None) -> None:
         self._patience = Patience(FAILURE_MS) if patience is None else patience
-        self._plain = Mechanism(begin=lambda: PlainExchange({"alice": "alice-secret"}), session_ms_max=session_ms)
+        plain = Mechanism(begin=lambda: PlainExchange({"alice": "alice-secret"}), session_ms_max=session_ms)
+        self._mechanisms = mechanisms or {"PLAIN": plain}
         super().__init__(receive=self._receive)
 
     def _receive(self, connection: ClientConnection, _transport: asyncio.Transport) -> None:
         LoginDesk(
             protocol="SASL_PLAINTEXT",
-            mechanisms={"PLAIN": self._plain},
+            mechanisms=self._mechanisms,
             limits=ConnectionLimits(request_bytes=1000, queued_bytes=1000, requests=1),
             patience=self._patience,
             failure_ms=FAILURE_MS,
