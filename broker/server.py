@@ -22,6 +22,7 @@ from broker.live_properties import LiveProperties
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log_keeper import LogKeeper
 from broker.logins import Logins
+from broker.readiness import out_of_sync
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -202,6 +203,15 @@ class BrokerServer:
         if logs is not None and replicas is not None and link is not None and self._keeper is not None:
             await self._keeper.write_out()
             logs.close(replicas.high_watermarks(), link.broker_epoch if link.broker_epoch >= 0 else None)
+
+    def why_not_ready(self) -> str | None:
+        """Why no other node should be stopped now, for the sake of this broker; None when it serves and is in sync."""
+        link = self._link
+        if link is None or link.is_fenced:
+            return "it has not joined the cluster"
+        if link.controller_id is None:
+            return "it reaches no active controller, so it cannot know whether it is in sync"
+        return out_of_sync(link.image, self._config.node_id)
 
     async def _bind(self, listener: ClientListener) -> Listener:
         """The listener as clients are to be told of it."""

@@ -40,7 +40,8 @@ WORKDIR /var/lib/blumfeld
 VOLUME /var/lib/blumfeld
 EXPOSE 9092
 
+# Not readiness: Swarm ends an unhealthy container, and a node may need long to catch up.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=5 \
-    CMD ["blumfeld-health"]
+    CMD ["blumfeld-health", "--serving"]
 
 ENTRYPOINT ["python", "-P", "-m", "blumfeld.node.container"]

@@ -64,6 +64,10 @@ class Story:
         done = subprocess.run([*self._compose, *arguments], capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
 
+    def is_ready(self) -> bool:
+        probe = [*self._compose, "exec", "-T", f"node-{VICTIM}", "blumfeld-health"]
+        return subprocess.run(probe, capture_output=True, check=False).returncode == 0
+
     def create_topic(self) -> None:
         future = self._admin.create_topics([NewTopic(TOPIC, PARTITIONS, 3)])[TOPIC]
         future.result(30)
@@ -106,8 +110,9 @@ def run(bootstrap: str, compose: Sequence[str]) -> None:
 
         story.compose("start", f"node-{VICTIM}")
         story.tell(f"node-{VICTIM} is started again")
+        wait_for(lambda: story.is_ready() or None, f"the readiness of node-{VICTIM}")
         wait_for(lambda: story.in_every_isr() or None, f"node-{VICTIM} in every ISR")
-        story.tell(f"node-{VICTIM} is back in the ISR of every partition")
+        story.tell(f"node-{VICTIM} is ready, and back in the ISR of every partition")
         time.sleep(QUIET_S)
     story.tell(f"{len(load.times)} records acknowledged, {len(load.failed)} refused")
     load.check()

@@ -1,16 +1,24 @@
 #!/usr/local/bin/python -IS
-"""Exit code 0 when the node of this container is in service, 1 when it is not: what the image's health check runs.
+"""blumfeld-health [--serving]: exit code 0 when the node of this container is ready, 1 and the reason when it is not.
 
-A broker is in service when it answers and names itself among the brokers that are alive; a controller without a broker,
-when it takes connections. `blumfeld.node.container` leaves the address in FILE. Imports next to nothing, not even
-blumfeld, as it runs every few seconds in every container.
+A broker serves when it answers and names itself among the live brokers; a controller without a broker, when it accepts
+connections. A broker is ready when its replicas are also in sync, which it writes into a file. `--serving` leaves that
+out. `blumfeld.node.container` puts the address and the name of that file into FILE.
+
+Imports next to nothing, not even blumfeld, as it runs every few seconds in every container.
 """
 
+import os
 import socket
 import sys
+import time
+from collections.abc import Sequence
 
 FILE = "/dev/shm/blumfeld-node"
 TIMEOUT_S = 3.0
+READY = "ready"
+#: A running broker rewrites its readiness file every second.
+READINESS_AGE_MAX_S = 10.0
 #: DescribeCluster, version 0, with its length before it (KIP-700).
 REQUEST = bytes.fromhex("00000013 003c0000 00000001 0006") + b"health" + bytes.fromhex("00 00 00")
 ANSWER_BYTES_MAX = 1 << 20
@@ -63,18 +71,35 @@ def brokers(answer: bytes) -> list[int]:
     return found
 
 
-def main() -> int:
-    """Returns the exit code."""
+def why_not_ready(readiness_file: str) -> str | None:
+    """What the broker says of itself; None when it is ready. Raises OSError."""
+    with open(readiness_file) as file:
+        age_s = time.time() - os.fstat(file.fileno()).st_mtime
+        state = file.read().strip()
+    if age_s > READINESS_AGE_MAX_S:
+        return f"it has not reported for {age_s:.0f} s"
+    return None if state == READY else state
+
+
+def main(arguments: Sequence[str] = ()) -> int:
+    """Returns the exit code; 2 when the arguments make no sense."""
+    if list(arguments) not in ([], ["--serving"]):
+        print("usage: blumfeld-health [--serving]", file=sys.stderr)
+        return 2
     try:
         with open(FILE) as file:
-            host, port, node_id = file.read().split("\n")[:3]
-        if is_in_service(host, int(port), node_id):
+            host, port, node_id, readiness_file = (file.readline().strip() for _ in range(4))
+        reason = why_not_ready(readiness_file) if readiness_file and not arguments else None
+        if reason is not None:
+            print(f"the broker is not ready: {reason}")
+        elif is_in_service(host, int(port), node_id):
             return 0
-        print(f"the broker at {host}:{port} is not in service")
-    except (OSError, IndexError) as error:
+        else:
+            print(f"the broker at {host}:{port} is not in service")
+    except (OSError, IndexError, ValueError) as error:
         print(f"the node does not answer: {error}")
     return 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

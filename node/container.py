@@ -9,9 +9,10 @@ import signal
 import sys
 from collections.abc import Sequence
 
-#: Where the health check of the image finds the node: host, port, and its id if it is a broker that can be asked. In
-#: memory, so that the file system may be read-only.
+#: Four lines for the image's health check: host and port of the node, its id if it is a broker that can be asked, and
+#: its readiness file if it is a broker. In memory, so that the file system may be read-only.
 HEALTH_FILE = "/dev/shm/blumfeld-node"
+_READINESS_KEY = "blumfeld.readiness.file"
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -30,6 +31,7 @@ def main(arguments: Sequence[str]) -> int:
 def run_node() -> int:
     """Returns the exit code."""
     import subprocess
+    from dataclasses import replace
 
     from cluster.config.node import node_config
     from cluster.config.properties import BrokerProperties
@@ -49,13 +51,15 @@ def run_node() -> int:
         bind = config.listeners[0].bind if config.listeners else config.controller_bind
         assert bind is not None, "what is no broker is a controller"
         place = open_place or near(bind)
+        readiness_file = settings.node.values.get(_READINESS_KEY) or f"{HEALTH_FILE}-readiness"
+        # Where every listener wants a login, the check only connects.
+        asked_id = "" if open_place is None else config.node_id
         with open(HEALTH_FILE, "w") as file:
-            # Where nobody answers without a login, it is enough that the port is open: it is when the broker serves.
-            file.write(f"{place.host}\n{place.port}\n{'' if open_place is None else config.node_id}\n")
+            file.write(f"{place.host}\n{place.port}\n{asked_id}\n{readiness_file if config.is_broker else ''}\n")
         if settings.topics:
             # Ends by itself. Who is the first process of a container is told of all that end, and waits for them.
             subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.container_topics"])
-        return serve_settings(settings.node)
+        return serve_settings(replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file}))
     except (ConfigError, OSError) as error:
         print(f"Error: this node cannot start: {error}", file=sys.stderr)
         return 1

@@ -1,9 +1,9 @@
-"""Exit code 0 when a broker is in service, 1 when it is not: what a container's health check runs.
+"""Exit code 0 when a broker is in service, 1 when it is not: a health check for a listener without logins.
 
     python -P -m blumfeld.node.health [HOST:PORT [NODE_ID]]
 
 In service means: the broker at HOST:PORT (127.0.0.1:9092) answers and names broker NODE_ID, or any broker at all,
-among those that are alive. It imports little, as it runs every few seconds.
+among those that are alive. Its replicas may still be catching up; `blumfeld.readiness.file` tells that.
 """
 
 import sys

@@ -31,6 +31,7 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
 from node.logs import set_up_logging
 from node.processes import EXIT_NO_ROOM, EXIT_REFUSED
+from node.readiness_file import report_readiness
 
 log = logging.getLogger(__name__)
 
@@ -86,13 +87,14 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
     """Run this node's broker until SIGTERM; returns the exit code."""
 
     def build() -> Server:
-        return BrokerServer(
+        spawner = TaskSpawner(_fail_stop)
+        server = BrokerServer(
             config=config,
             net=_net("broker", config, through),
             disk=HostDisk(config.log_dir),
             clock=SystemClock(),
             rng=SystemRng(),
-            spawner=TaskSpawner(_fail_stop),
+            spawner=spawner,
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
             await_room=lambda reason: _end("broker", reason, EXIT_NO_ROOM),
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
@@ -100,6 +102,9 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
             fetch=web.fetch,
             read_stores=_read_stores,
         )
+        if readiness_file := config.properties.string("blumfeld.readiness.file"):
+            spawner.spawn(report_readiness(readiness_file, server.why_not_ready), "readiness")
+        return server
 
     return _run(f"broker-{config.node_id}", build)
 

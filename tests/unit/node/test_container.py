@@ -1,5 +1,8 @@
 """A container's node runs with what was mounted and said for it, as the images of Kafka take it."""
 
+import os
+import socket
+import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +15,7 @@ from cluster.ids import Endpoint
 from cluster.wire.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.headers import encode_request, encode_response
 from deploy import health
+from node import readiness_file
 from node.container import HEALTH_FILE
 from node.container_settings import open_listener, read_container
 
@@ -82,7 +86,7 @@ def test_a_wish_that_makes_no_sense_keeps_the_node_from_starting(tmp_path: Path)
 
 def test_the_health_check_asks_what_a_client_would_ask() -> None:
     """It has bytes of its own, as it imports nothing of blumfeld."""
-    assert health.FILE == HEALTH_FILE
+    assert (health.FILE, health.READY) == (HEALTH_FILE, readiness_file.READY)
     assert b"".join(encode_request(DescribeClusterRequest(), 0, 1, "health")) == health.REQUEST
 
 
@@ -93,3 +97,20 @@ def test_the_health_check_reads_the_answer_of_a_broker() -> None:
     assert health.brokers(answer[4:]) == ids
     with pytest.raises(IndexError):
         health.brokers(answer[4:-20])
+
+
+@pytest.mark.parametrize(
+    ("state", "age_s", "told"),
+    [("ready", 0, ""), ("it is behind", 0, "it is behind"), ("ready", 60, "has not reported"), (None, 0, "No such")],
+)
+def test_only_a_fresh_word_of_the_broker_makes_it_ready(tmp_path, monkeypatch, capsys, state, age_s, told):
+    file = tmp_path / "readiness"
+    if state is not None:
+        file.write_text(f"{state}\n")
+        os.utime(file, (0, time.time() - age_s))
+    monkeypatch.setattr(health, "FILE", tmp_path / "node")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        health.FILE.write_text(f"127.0.0.1\n{server.getsockname()[1]}\n\n{file}\n")
+        assert (health.main(), health.main(["--serving"])) == (1 if told else 0, 0)
+    assert told in capsys.readouterr().out
+    assert health.main() == 1

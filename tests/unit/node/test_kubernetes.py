@@ -1,8 +1,7 @@
 """The manifest for Kubernetes is what its API takes, and makes of its three pods one cluster."""
 
-from collections.abc import Mapping
+import re
 from pathlib import Path
-from typing import Any
 
 import kubernetes_validate
 import pytest
@@ -30,14 +29,19 @@ def test_the_api_takes_it(kind: str, version: str) -> None:
 def environment(index: int) -> dict[str, str]:
     """The variables of a pod, as Kubernetes would fill them in."""
     name = f"{STATEFUL_SET['metadata']['name']}-{index}"
-    fields = {"metadata.name": name, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-
-    def value(variable: Mapping[str, Any]) -> str:
+    fields = {
+        "metadata.name": name,
+        "metadata.namespace": "events",
+        "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
+    }
+    values = {}
+    for variable in CONTAINER["env"]:
         if "value" in variable:
-            return str(variable["value"]).replace("$(POD)", name)
-        return fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-
-    return {variable["name"]: value(variable) for variable in CONTAINER["env"]}
+            # Only variables that come earlier in the list are expanded.
+            values[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda match: values[match[1]], variable["value"])
+        else:
+            values[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+    return values
 
 
 def config(index: int) -> NodeConfig:
@@ -55,7 +59,7 @@ def test_every_pod_is_a_node_of_the_same_cluster() -> None:
     for pod in pods:
         host = f"blumfeld-{pod.node_id}.{service}"
         assert pod.voters[pod.node_id].host == host
-        assert [listener.advertised.host for listener in pod.listeners] == [host]
+        assert [listener.advertised.host for listener in pod.listeners] == [f"{host}.events.svc"]
 
 
 def test_data_is_on_the_volume() -> None:
@@ -76,3 +80,10 @@ def test_everything_means_the_same_pods() -> None:
     assert DOCUMENTS["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"] == labels
     assert STATEFUL_SET["spec"]["selector"]["matchLabels"] == labels
     assert STATEFUL_SET["spec"]["serviceName"] == DOCUMENTS["Service"]["metadata"]["name"]
+
+
+def test_a_cold_start_does_not_wait_for_readiness():
+    """No node is ready before a majority runs and has found each other."""
+    assert CONTAINER["readinessProbe"]["exec"]["command"] == ["blumfeld-health"]
+    assert STATEFUL_SET["spec"]["podManagementPolicy"] == "Parallel"
+    assert DOCUMENTS["Service"]["spec"]["publishNotReadyAddresses"]
