@@ -111,7 +111,7 @@ class LeaderSession:
     """One follower, identified by its broker id and epoch.
 
     `find` gives the local replica of a partition. `wake` is called when `next_frame` has something; `wake_later` when
-    it has only offsets, which may wait a little for records to travel with; `wake_after` when it will have something in
+    it has only offsets, which may wait a little for records to travel with; `wake_after` when `on_pause_end` is due in
     so many ms. `shares` tells what holds back a follower of a partition that is behind. `on_failure` hears of a log
     that cannot be read while it is being sent.
     """
@@ -198,6 +198,11 @@ class LeaderSession:
         if not now_ms < self._resumes_ms <= now_ms + pause_ms:
             self._resumes_ms = now_ms + pause_ms
             self._wake_after(pause_ms)
+
+    def on_pause_end(self) -> None:
+        """A timer of `wake_after` has fired. It may be early by `now_ms`, and the rest of the pause needs a new one."""
+        self._resumes_ms = 0.0
+        self._wake()
 
     # What Subscription calls.
 

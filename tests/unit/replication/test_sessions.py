@@ -73,6 +73,10 @@ def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_
     stream.pump()
     assert (follower.log.log_end_offset, follower.high_watermark) == (1, 1)
     assert stream.pauses_ms == [1000], "it is told once, and to look again soon"
+    stream.now_ms += 999
+    stream.leader_session.on_pause_end()
+    stream.pump()
+    assert stream.pauses_ms == [1000, 1000], "a timer that fired early is set again"
     stream.now_ms = 20_000
     stream.leader_awake = True
     stream.pump()
