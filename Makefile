@@ -74,7 +74,7 @@ test: check e2e                ## everything that needs Python only
 e2e: $(VENV)/development       ## real processes, real clients, killed nodes
 	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
 
-package: $(VENV)/development   ## what is installed: one name, beside projects that have all the others
+package: $(VENV)/development   ## what is installed: one name, beside projects that have all the others; with the oldest libraries
 	$(BIN)/pytest tests/package
 
 compiled: $(COMPILED_BUILD)/ready ## the compiled build, in an environment of its own (a C compiler, Python's headers)

@@ -1,0 +1,34 @@
+"""Uses the libraries that a cluster without security does not load."""
+
+import json
+
+import jwt
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from blumfeld.broker.security.tokens import SignedTokens, read_key_set
+from blumfeld.cluster.config.sasl import TokenSettings
+from blumfeld.cluster.records.compression import CompressionType, compress
+
+
+class Keys:
+    def find(self, key_id):
+        return read_key_set(json.dumps({"keys": [json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY))]}).encode())
+
+
+KEY = ec.generate_private_key(ec.SECP256R1())
+settings = TokenSettings(
+    keys=None,
+    audiences=(),
+    issuer=None,
+    scope_claim="scope",
+    required_scope=frozenset(),
+    user_claim="sub",
+    clock_skew_ms=0,
+)
+token = jwt.encode({"sub": "alice", "iat": 0, "exp": 60}, KEY, "ES256")
+assert SignedTokens(settings, Keys()).judge(token, 0).name == "alice"
+
+text = b" ".join(b"%d" % (number * number % 4999) for number in range(10_000))
+assert len(compress(CompressionType.LZ4, text, 12)) < len(compress(CompressionType.LZ4, text, 9)), (
+    "the level is ignored"
+)
