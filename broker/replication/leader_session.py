@@ -1,7 +1,9 @@
 """The leader's half of one replication stream: which partitions a follower subscribed to, and what it is owed.
 
 A state machine: frames in, frames out. It builds a frame only when the stream can take one, so that whatever was
-appended meanwhile, to any partition, leaves together: cost follows rounds, not batches. Never waits; never sends.
+appended meanwhile, by any connection and to any partition, leaves together. After a small frame it also waits for the
+follower's acknowledgement, for a few milliseconds at most: many small requests then share one frame, one write on the
+follower and one acknowledgement. Never sleeps; never sends.
 """
 
 from collections import deque
@@ -30,6 +32,8 @@ from cluster.seams import Buffer, Payload
 SUBSCRIPTIONS_MAX = 100_000
 #: Who is held back is looked at again after this time, as rates may change.
 PAUSE_MS_MAX = 1000
+#: Below so many bytes of batches, a frame costs more than its content, and the next one waits for its acknowledgement.
+SMALL_FRAME_BYTES = 16 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,9 +115,9 @@ class LeaderSession:
     """One follower, identified by its broker id and epoch.
 
     `find` gives the local replica of a partition. `wake` is called when `next_frame` has something; `wake_later` when
-    it has only offsets, which may wait a little for records to travel with; `wake_after` when `on_pause_end` is due in
-    so many ms. `shares` tells what holds back a follower of a partition that is behind. `on_failure` hears of a log
-    that cannot be read while it is being sent.
+    that may wait a few milliseconds: offsets without records, or records behind an unacknowledged small frame;
+    `wake_after` when `on_pause_end` is due in so many ms. `shares` tells what throttles a follower of a partition that
+    is behind. `on_failure` hears of a log that cannot be read while it is being sent.
     """
 
     def __init__(
@@ -153,6 +157,11 @@ class LeaderSession:
         self._resumes_ms = 0.0
         #: 0 <= in_flight; data is held back while it is at the limit.
         self._in_flight_bytes = 0
+        #: The last frame with records was small and no acknowledgement has come since; and records wait for that.
+        self._awaits_acknowledgement = False
+        self._records_wait = False
+        #: The frame being built has records that the follower acknowledges only when they are on its disk.
+        self._needs_sync = False
 
     def receive(self, frame: Buffer, now_ms: int) -> None:
         """A frame of either kind, as it was received. Raises FrameError."""
@@ -210,7 +219,11 @@ class LeaderSession:
         if not subscription.queued:
             subscription.queued = True
             self._queue.append(subscription)
-        self._wake()
+        if not self._awaits_acknowledgement:
+            self._wake()
+        elif not self._records_wait:
+            self._records_wait = True
+            self._wake_later()
 
     def enqueue_offsets(self, subscription: Subscription) -> None:
         subscription.queued = True
@@ -295,6 +308,9 @@ class LeaderSession:
     # Acknowledgements.
 
     def _on_acknowledgements(self, acknowledgements: list[Acknowledgement], now_ms: int) -> None:
+        self._awaits_acknowledgement = False
+        if self._records_wait:
+            self._wake()
         for handle, end_offset in acknowledgements:
             subscription = self._subscriptions.get(handle)
             if subscription is None:
@@ -319,6 +335,7 @@ class LeaderSession:
         When more may be due, `wake` is called. Raises OSError when a log cannot be read.
         """
         limits = self._limits
+        self._records_wait = self._needs_sync = False
         if self._in_flight_bytes >= limits.in_flight_bytes and not (self._refusals or self._echo_due):
             return None
         rows: list[LeaderRow] = []
@@ -332,6 +349,8 @@ class LeaderSession:
             return None
         if self._queue:
             self._wake()
+        if payload:
+            self._awaits_acknowledgement = limits.frame_bytes - room < SMALL_FRAME_BYTES and not self._needs_sync
         payload.insert(0, self._header(rows))
         whole = [piece for piece in payload if isinstance(piece, bytes)]
         return b"".join(whole) if len(whole) == len(payload) else payload
@@ -372,6 +391,7 @@ class LeaderSession:
                 payload.append(result.data)
                 subscription.sent(result.next_offset, size)
                 self._in_flight_bytes += size
+                self._needs_sync |= partition.config.group_commit
                 for share in shares:
                     share.use(size, now_ms)
             if subscription.next_offset < log.log_end_offset:
@@ -381,7 +401,7 @@ class LeaderSession:
                 subscription.data_due = False
         high_watermark = partition.high_watermark
         log_start = log.log_start_offset
-        if size or (high_watermark, log_start) != (subscription.high_watermark_sent, subscription.log_start_sent):
+        if size or high_watermark != subscription.high_watermark_sent or log_start != subscription.log_start_sent:
             rows.append((subscription.handle, high_watermark, log_start, size))
             subscription.high_watermark_sent = high_watermark
             subscription.log_start_sent = log_start

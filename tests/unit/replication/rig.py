@@ -91,6 +91,8 @@ class Stream:
     ) -> None:
         self.now_ms = 0
         self.leader_awake = self.follower_awake = True
+        #: How the leader's session asked to be woken.
+        self.wakes: list[str] = []
         #: What holds the follower back while it is behind, and for how long the leader was told to wait.
         self.shares: tuple[Share, ...] = ()
         self.pauses_ms: list[float] = []
@@ -103,8 +105,8 @@ class Stream:
             broker_epoch=100 + follower_id,
             find=lambda key: leader if key == leader.key else None,
             limits=SessionLimits(frame_bytes=1 << 16, in_flight_bytes=in_flight_bytes),
-            wake=self._wake_leader,
-            wake_later=self._wake_leader,
+            wake=lambda: self._wake_leader("now"),
+            wake_later=lambda: self._wake_leader("later"),
             wake_after=self.pauses_ms.append,
             shares=lambda topic, partition, follower: self.shares,
             on_failure=self.failures.append,
@@ -156,7 +158,8 @@ class Stream:
                 self.leader_awake = self.to_follower()
         raise AssertionError("the two sides never fall silent")
 
-    def _wake_leader(self) -> None:
+    def _wake_leader(self, when: str) -> None:
+        self.wakes.append(when)
         self.leader_awake = True
 
     def _wake_follower(self) -> None:

@@ -1,12 +1,13 @@
 """Two replicas and the stream between them."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from broker.log.unread import RecordsCut
 from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
-from broker.replication.leader_session import LeaderSession, SessionLimits
+from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
 from broker.replication.partition import ACKS_ALL, GONE_MS, Partition
 from broker.share import Share
 from cluster.errors import ErrorCode, KafkaError
@@ -44,6 +45,46 @@ def test_appends_made_while_a_frame_is_on_its_way_leave_together(tmp_path: Path)
     assert stream.to_follower()
     assert follower.log.log_end_offset == 3
     assert not stream.to_follower()
+
+
+def stream_with_a_frame_in_flight(leader: Partition, follower: Partition, value: str) -> Stream:
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records(value), ACKS_ALL, WALL_MS)
+    assert stream.to_follower()
+    stream.wakes.clear()
+    return stream
+
+
+def test_records_behind_a_small_frame_wait_for_its_acknowledgement_and_leave_together(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = stream_with_a_frame_in_flight(leader, follower, "a")
+    for value in "bcd":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+    assert stream.wakes == ["later"]
+    assert stream.to_leader()
+    assert stream.wakes == ["later", "now"]
+    assert stream.to_follower()
+    assert (follower.log.log_end_offset, follower.high_watermark) == (4, 1)
+
+
+def test_records_behind_a_small_frame_leave_after_a_while_without_its_acknowledgement(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = stream_with_a_frame_in_flight(leader, follower, "a")
+    for value in "bc":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+        assert stream.to_follower()
+    assert stream.wakes == ["later", "later"]
+    assert follower.log.log_end_offset == 3
+
+
+@pytest.mark.parametrize(("size", "group_commit"), [(SMALL_FRAME_BYTES, False), (1, True)])
+def test_nothing_waits_behind_a_large_frame_or_a_sync(tmp_path: Path, size: int, group_commit: bool) -> None:
+    leader, follower = pair(tmp_path)
+    leader.on_config(replace(leader.config, group_commit=group_commit))
+    stream = stream_with_a_frame_in_flight(leader, follower, "a" * size)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    assert stream.wakes == ["now"]
 
 
 def test_no_more_is_sent_than_may_be_in_flight(tmp_path: Path) -> None:
