@@ -114,25 +114,40 @@ class ConnectionLogin(LoginWay, Protocol):
 class _Slot:
     """The place of one response in the line, or of those to one burst."""
 
-    __slots__ = ("_connection", "allowance", "buffers", "burst", "correlation_id", "later", "size", "version")
+    __slots__ = (
+        "_connection",
+        "allowance",
+        "buffers",
+        "burst",
+        "correlation_id",
+        "later",
+        "requests",
+        "size",
+        "version",
+    )
 
-    def __init__(self, connection: "ClientConnection", correlation_id: int, version: int, size: int) -> None:
+    def __init__(
+        self,
+        connection: "ClientConnection",
+        correlation_id: int,
+        version: int,
+        size: int,
+        allowance: Allowance | None,
+        burst: Burst | None,
+    ) -> None:
         self._connection = connection
         self.correlation_id = correlation_id
         self.version = version
         #: Bytes of the request, and of the response once it is encoded.
         self.size = size
         #: What quotas leave to the client; None where none is to be heeded.
-        self.allowance: Allowance | None = None
-        self.burst: Burst | None = None
+        self.allowance = allowance
+        self.burst = burst
+        self.requests = 1 if burst is None else len(burst.correlation_ids)
         #: None until there is a response; a deque if some of it is unread.
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: What must be told when the connection goes first.
         self.later: Later[Any] | Task | None = None
-
-    @property
-    def requests(self) -> int:
-        return 1 if self.burst is None else len(self.burst.correlation_ids)
 
     def deliver(self, response: Response | Encoded) -> None:
         """The response has come."""
@@ -418,23 +433,27 @@ class ClientConnection(asyncio.BufferedProtocol):
             context = self._context = RequestContext(
                 version, client_id, self._listener, self._client_address, self._principal, self._host, self._login
             )
-        allowance = None
-        if self._quotas.limits:
-            allowance, answer = self._handle_within_quotas(route, request, context, len(frame))
-        elif position + size < self._received.end and (
-            taken := self._try_burst(route, request, context, position, body_offset)
+        allowance = self._toll.of(context, self._clock.now_ms()) if self._quotas.limits else None
+        if position + size < self._received.end and (
+            taken := self._try_burst(route, request, context, position, body_offset, allowance)
         ):
             return taken
-        else:
+        if allowance is None:
             answer = route.handle(request, context)
+        else:
+            answer = self._handle_within_quotas(route, request, context, len(frame), allowance)
         if answer is not None:
-            slot = self._append_slot(correlation_id, version, len(frame))
-            slot.allowance = allowance
-            self._expect(slot, route, answer)
+            self._expect(self._append_slot(correlation_id, version, len(frame), allowance), route, answer)
         return size
 
     def _try_burst(
-        self, route: Route, first: Request[Any], context: RequestContext, position: int, body_offset: int
+        self,
+        route: Route,
+        first: Request[Any],
+        context: RequestContext,
+        position: int,
+        body_offset: int,
+        allowance: Allowance | None,
     ) -> int:
         """Serve the burst that begins with `first`; returns its bytes, or 0 if `first` is to be served alone."""
         if self._refused_requests:
@@ -443,19 +462,30 @@ class ClientConnection(asyncio.BufferedProtocol):
         if not isinstance(first, ProduceRequest):
             return 0
         limits, version = self._limits, context.api_version
-        end = min(self._received.end, position + limits.queued_bytes - self._queued_bytes)
+        size_max = limits.queued_bytes - self._queued_bytes
+        began_ms = self._clock.now_ms()
+        if allowance is not None and allowance.produce is not None:
+            # The request that exceeds a quota is served alone, and throttles those behind it.
+            size_max = int(min(size_max, allowance.produce.left(began_ms)))
+        received = self._received.view[position : min(self._received.end, position + size_max)]
         room = limits.requests - self._queued_requests
-        found = find_burst(self._received.view[position:end], first, version, body_offset, limits.request_bytes, room)
+        found = find_burst(received, first, version, body_offset, limits.request_bytes, room)
         if found is None:
             return 0
         burst, request = found
+        count = len(burst.correlation_ids)
         try:
             answer = route.handle(request, context)
         except BurstRefused:
-            self._refused_requests = len(burst.correlation_ids) - 1
+            self._refused_requests = count - 1
             return 0
+        finally:
+            if allowance is not None:
+                self._count_work(allowance, began_ms)
+        if allowance is not None:
+            self._toll.on_write(burst.size - count * SIZE_SIZE, allowance, began_ms)
         if answer is not None:
-            self._expect(self._append_slot(0, version, burst.size, burst), route, answer)
+            self._expect(self._append_slot(0, version, burst.size, allowance, burst), route, answer)
         return burst.size
 
     def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
@@ -470,16 +500,18 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._fill(slot, answer)
 
     def _handle_within_quotas(
-        self, route: Route, request: Request[Any], context: RequestContext, size: int
-    ) -> tuple[Allowance, Answer[Any]]:
-        """What quotas leave to the client, and the answer."""
+        self, route: Route, request: Request[Any], context: RequestContext, size: int, allowance: Allowance
+    ) -> Answer[Any]:
         began_ms = self._clock.now_ms()
-        allowance = self._toll.of(context, began_ms)
         answer = self._toll.on_request(request, size, allowance, began_ms) or route.handle(request, context)
+        self._count_work(allowance, began_ms)
+        return answer
+
+    def _count_work(self, allowance: Allowance, began_ms: int) -> None:
+        """Charge the time since `began_ms` to the client, and throttle it if it has exceeded a quota."""
         now_ms = self._clock.now_ms()
         self._toll.on_work(now_ms - began_ms, allowance, now_ms)
         self._fall_silent()
-        return allowance, answer
 
     def _has_to_wait(self, frame: memoryview) -> bool:
         """Whether the quotas do not allow a request yet."""
@@ -520,9 +552,15 @@ class ClientConnection(asyncio.BufferedProtocol):
             return
         slot.deliver(response)
 
-    def _append_slot(self, correlation_id: int, version: int, size: int, burst: Burst | None = None) -> _Slot:
-        slot = _Slot(self, correlation_id, version, size)
-        slot.burst = burst
+    def _append_slot(
+        self,
+        correlation_id: int,
+        version: int,
+        size: int,
+        allowance: Allowance | None = None,
+        burst: Burst | None = None,
+    ) -> _Slot:
+        slot = _Slot(self, correlation_id, version, size, allowance, burst)
         self._slots.append(slot)
         self._queued_bytes += size
         self._queued_requests += slot.requests
@@ -535,14 +573,14 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request is answered once"
+        if slot.allowance is not None and not isinstance(response, Encoded):
+            self._toll.on_response(response, slot.allowance, self._clock.now_ms())
+            self._fall_silent()
         if isinstance(response, Encoded):
             slot.buffers = [response.frame(slot.correlation_id)]
         elif slot.burst is not None:
             slot.buffers = [slot.burst.responses(cast(ProduceResponse, response), slot.version)]
         else:
-            if slot.allowance is not None:
-                self._toll.on_response(response, slot.allowance, self._clock.now_ms())
-                self._fall_silent()
             slot.buffers = encode_response(response, slot.version, slot.correlation_id)
             if len(slot.buffers) > 1 and not all(isinstance(buffer, Buffer) for buffer in slot.buffers):
                 slot.buffers = deque(slot.buffers)

@@ -28,6 +28,10 @@ class Share:
         """How long it takes until the debt is gone; 0 without one."""
         return max(self._paid_at_ms - now_ms, 0)
 
+    def left(self, now_ms: float) -> float:
+        """How much can be used now without any debt."""
+        return max(now_ms - max(self._paid_at_ms, now_ms - self._burst_ms), 0) * self.rate / 1000
+
     def use(self, amount: float, now_ms: float) -> float:
         """Returns how long to be silent."""
         begin_ms = max(self._paid_at_ms, now_ms - self._burst_ms)

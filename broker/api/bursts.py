@@ -6,15 +6,16 @@ is copied for each request, with the offset of its batch. If one batch is refuse
 are served one by one, so that each gets its own error. Once appended they share their outcome: if the leader is deposed
 before the last one is committed, all are told so.
 
-Batches are never part of a burst if they are compressed, as together they could decompress to any size, or if they have
-a producer id: at most five of those are under way, and each needs its sequence checked against the one before. Pure.
+The batches of a burst have the same codec and the same producer id, or none. Those of an idempotent producer must
+continue its sequence: a retry, or the first batch of a producer, is refused here and served alone. Batches of
+transactions are never part of a burst, as they may have to wait for their coordinator. Pure.
 """
 
 from struct import Struct
 from typing import Final
 
 from broker.api.answers import BurstBatches
-from cluster.records.batch import HEADER_SIZE, LOG_OVERHEAD, NO_PRODUCER_ID
+from cluster.records.batch import COMPRESSION_MASK, HEADER_SIZE, LOG_OVERHEAD
 from cluster.wire.codec import encode_message, records_view
 from cluster.wire.frames import SIZE_SIZE
 from cluster.wire.headers import encode_response
@@ -80,7 +81,10 @@ def find_burst(
         return None
     topic = first.topic_data[0]
     records = records_view(topic.partition_data[0].records)
-    if records is None or len(received) < len(records) or not _plain_records(records):
+    if records is None or not HEADER_SIZE <= len(records) <= min(BATCH_SIZE_MAX, len(received)):
+        return None
+    _, attributes, producer_id, _ = _BATCH.unpack_from(records)
+    if attributes & ~COMPRESSION_MASK:
         return None
     flexible = version in first.flexible
     tail = _NO_TAGS if flexible else b""
@@ -106,7 +110,7 @@ def find_burst(
         batch_at = length_at + (4 if not flexible else 1 if data[length_at] < 0x80 else 2)
         batch_end = end - len(tail)
         batch = data[batch_at:batch_end]
-        count = _plain_records(batch)
+        count = _record_count(batch, attributes, producer_id)
         if not count or data[length_at:batch_at] != _length_field(len(batch), flexible) or data[batch_end:end] != tail:
             break
         batches.append(batch)
@@ -131,13 +135,12 @@ def _enough_requests_share(received: memoryview, shared: bytes) -> bool:
     return True
 
 
-def _plain_records(batch: bytes | memoryview) -> int:
-    """How many records `batch` claims to have, if it is exactly one batch that may be part of a burst; else 0."""
+def _record_count(batch: bytes, attributes: int, producer_id: int) -> int:
+    """How many records `batch` claims to have, if it is exactly one small batch with these header fields; else 0."""
     if not HEADER_SIZE <= len(batch) <= BATCH_SIZE_MAX:
         return 0
     fields: tuple[int, int, int, int] = _BATCH.unpack_from(batch)
-    length, attributes, producer_id, count = fields
-    return count if length + LOG_OVERHEAD == len(batch) and not attributes and producer_id == NO_PRODUCER_ID else 0
+    return fields[3] if fields[:3] == (len(batch) - LOG_OVERHEAD, attributes, producer_id) else 0
 
 
 def _length_field(size: int, flexible: bool) -> bytes:

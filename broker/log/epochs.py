@@ -28,16 +28,14 @@ class LeaderEpochs:
         self._starts: list[int] = []
         #: Counts changes, so that a writer of checkpoints can tell whether one is due.
         self.version = 0
+        #: The last epoch; -1 without one. Not a property, as every append reads it.
+        self.latest = UNDEFINED_EPOCH
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
 
     @property
     def entries(self) -> list[tuple[int, int]]:
         return list(zip(self._epochs, self._starts, strict=True))
-
-    @property
-    def latest(self) -> int:
-        return self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
 
     @property
     def latest_start(self) -> int:
@@ -55,6 +53,7 @@ class LeaderEpochs:
             self._starts.pop()
         self._epochs.append(epoch)
         self._starts.append(start_offset)
+        self.latest = epoch
         self.version += 1
 
     def epoch_of(self, offset: int) -> int:
@@ -81,6 +80,7 @@ class LeaderEpochs:
         while self._starts and self._starts[-1] >= end_offset:
             self._epochs.pop()
             self._starts.pop()
+            self.latest = self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
             self.version += 1
 
     def truncate_from_start(self, start_offset: int) -> None:
@@ -97,4 +97,5 @@ class LeaderEpochs:
         if self._epochs:
             self._epochs.clear()
             self._starts.clear()
+            self.latest = UNDEFINED_EPOCH
             self.version += 1

@@ -13,10 +13,13 @@ from cluster.seams import File
 
 OFFSET_ENTRY: Final = Struct(">ii")
 TIME_ENTRY: Final = Struct(">qi")
+INDEX_ENTRY_SIZE_MAX: Final = max(OFFSET_ENTRY.size, TIME_ENTRY.size)
 
 
 class Entries(Protocol):
     """Pairs that grow strictly in their first part and do not fall in their second."""
+
+    size_bytes: int
 
     def __len__(self) -> int: ...
 
@@ -31,13 +34,18 @@ class MemoryEntries:
         self._layout = layout
         self._size = layout.size
         self._content = bytearray(content[: len(content) // layout.size * layout.size])
+        #: Bytes of all entries.
+        self.size_bytes = len(self._content)
 
     def __len__(self) -> int:
-        return len(self._content) // self._size
+        return self.size_bytes // self._size
 
     def __getitem__(self, number: int) -> tuple[int, int]:
         first, second = self._layout.unpack_from(self._content, number * self._size)
         return first, second
+
+    def last(self) -> tuple[int, int] | None:
+        return self._layout.unpack_from(self._content, -self._size) if self.size_bytes else None
 
     @property
     def content(self) -> bytes:
@@ -45,10 +53,12 @@ class MemoryEntries:
 
     def append(self, first: int, second: int) -> None:
         self._content += self._layout.pack(first, second)
+        self.size_bytes += self._size
 
     def truncate(self, count: int) -> None:
         """Keep the first `count` entries."""
         del self._content[count * self._size :]
+        self.size_bytes = len(self._content)
 
 
 class FileEntries:
@@ -58,6 +68,8 @@ class FileEntries:
         self._layout = layout
         self._file = file
         self._count = file.size() // layout.size
+        #: Bytes of all entries.
+        self.size_bytes = self._count * layout.size
 
     def __len__(self) -> int:
         return self._count

@@ -20,8 +20,8 @@ from cluster.seams import Buffer, Payload
 
 #: From here on it is worth leaving records on the disk until a socket takes them.
 UNREAD_SIZE_MIN: Final = 64 * 1024
-#: What a leader appends is kept in memory until it is replicated, if it is no longer.
-FRESH_SIZE_MAX: Final = 4096
+#: A leader keeps up to so many bytes of its latest appends in memory until they are replicated.
+FRESH_SIZE_MAX: Final = 16 * 1024
 #: Readers whose place is remembered.
 HINTS_MAX: Final = 64
 
@@ -50,9 +50,6 @@ class ToSend(NamedTuple):
     next_offset: int
 
 
-_NOTHING: Final = ToSend(b"", -1)
-
-
 class _Range(NamedTuple):
     """Where whole batches stand in a segment file, of which nothing has to be checked."""
 
@@ -71,24 +68,37 @@ class LogReader:
         self._tail = tail
         self._epochs = epochs
         self._hints: dict[int, tuple[Segment, int]] = {}
-        #: The last append of a leader, if it is short and not replicated: every follower is about to be sent it.
-        self._fresh = _NOTHING
-        self._fresh_offset = -1
+        #: (base offset, batches) of a leader's latest appends that are not replicated, without gaps up to `_fresh_end`.
+        #: Every follower is about to be sent them.
+        self._fresh: list[tuple[int, bytes]] = []
+        self._fresh_end = -1
+        self._fresh_size = 0
 
     def forget(self) -> None:
         """Positions have changed: something was cut off or removed."""
         self._hints.clear()
-        self._fresh, self._fresh_offset = _NOTHING, -1
+        self.forget_fresh()
+
+    def forget_fresh(self) -> None:
+        """Needed when a segment ends, as no read spans two."""
+        self._fresh.clear()
+        self._fresh_size = 0
 
     def on_append(self, batches: Buffer, base_offset: int, next_offset: int) -> None:
         """A leader has appended `batches`, of which no reference is kept."""
-        if len(batches) <= FRESH_SIZE_MAX:
-            self._fresh, self._fresh_offset = ToSend(bytes(batches), next_offset), base_offset
+        size = len(batches)
+        if base_offset != self._fresh_end or self._fresh_size + size > FRESH_SIZE_MAX:
+            self.forget_fresh()
+        if size <= FRESH_SIZE_MAX:
+            self._fresh.append((base_offset, bytes(batches)))
+            self._fresh_size += size
+        self._fresh_end = next_offset
 
     def on_high_watermark(self, high_watermark: int) -> None:
         """Everything below `high_watermark` is replicated."""
-        if high_watermark >= self._fresh.next_offset:
-            self._fresh, self._fresh_offset = _NOTHING, -1
+        fresh = self._fresh
+        while fresh and fresh[0][0] < high_watermark:
+            self._fresh_size -= len(fresh.pop(0)[1])
 
     def read(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
@@ -113,13 +123,13 @@ class LogReader:
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> ToSend:
         """The same batches as `read` finds, or fewer; many of them stay on the disk until a socket takes them."""
-        fresh = self._fresh
-        if (
-            offset == self._fresh_offset
-            and limit_offset >= log_end_offset == fresh.next_offset
-            and len(fresh.data) <= max_bytes
-        ):
-            return fresh
+        if self._fresh and limit_offset >= log_end_offset == self._fresh_end and self._fresh_size <= max_bytes:
+            pieces: list[bytes] = []
+            for base_offset, batches in self._fresh:
+                if pieces or base_offset == offset:
+                    pieces.append(batches)
+            if pieces:
+                return ToSend(b"".join(pieces), log_end_offset)
         found = None
         if offset < limit_offset:
             found = self._range(offset, max_bytes, limit_offset, log_end_offset, min_one_batch)

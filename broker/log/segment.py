@@ -276,7 +276,7 @@ class Segment:
 
         A failed write leaves the segment as it was.
         """
-        file = self.hold()
+        file = self._file or self.hold()
         position = self.size
         try:
             file.pwrite((buffer,), position)
@@ -313,9 +313,9 @@ class Segment:
         self.size += size
 
     def _index_timestamp(self, offsets: MemoryEntries, times: MemoryEntries) -> None:
-        last = times[len(times) - 1][0] if len(times) else NO_TIMESTAMP
-        if self.max_timestamp > last:
-            times.append(self.max_timestamp, self._offset_of_max_timestamp - self.base_offset)
+        last, max_timestamp = times.last(), self.max_timestamp
+        if max_timestamp > (NO_TIMESTAMP if last is None else last[0]):
+            times.append(max_timestamp, self._offset_of_max_timestamp - self.base_offset)
 
     # --- Looking things up
 
@@ -584,4 +584,4 @@ class Segment:
 
 def _larger(offsets: Entries, times: Entries) -> int:
     """Bytes of the larger of the two indexes."""
-    return max(len(offsets) * OFFSET_ENTRY.size, len(times) * TIME_ENTRY.size)
+    return max(offsets.size_bytes, times.size_bytes)

@@ -12,6 +12,9 @@ from broker.log.segment import Segment
 class SegmentList:
     """Never empty once its log is loaded; base offsets grow strictly."""
 
+    #: The last segment, while there is one. Not a property, as every append reads it several times.
+    active: Segment
+
     def __init__(self) -> None:
         self._segments: list[Segment] = []
         self._bases: list[int] = []
@@ -26,14 +29,11 @@ class SegmentList:
     def first(self) -> Segment:
         return self._segments[0]
 
-    @property
-    def active(self) -> Segment:
-        return self._segments[-1]
-
     def append(self, segment: Segment) -> None:
         assert not self._bases or segment.base_offset > self._bases[-1]
         self._segments.append(segment)
         self._bases.append(segment.base_offset)
+        self.active = segment
 
     def pop_first(self) -> Segment:
         del self._bases[0]
@@ -41,7 +41,10 @@ class SegmentList:
 
     def pop_last(self) -> Segment:
         del self._bases[-1]
-        return self._segments.pop()
+        last = self._segments.pop()
+        if self._segments:
+            self.active = self._segments[-1]
+        return last
 
     def replace(self, old: Sequence[Segment], new: Segment) -> None:
         """Put `new` in the place of `old`, which are neighbours, and none of them active."""

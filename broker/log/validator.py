@@ -20,7 +20,9 @@ from cluster.seams import Buffer
 
 #: Record errors that one answer names.
 RECORD_ERRORS_MAX: Final = 64
-_CODEC_MAX: Final = max(CompressionType)
+#: By their numbers.
+_CODECS: Final = tuple(CompressionType)
+_CODEC_MAX: Final = len(_CODECS) - 1
 #: What of a batch's attributes its producer decides.
 _PRODUCERS_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
 
@@ -29,7 +31,7 @@ class AppendOrigin(Enum):
     """Who wants to append: a producer, or a coordinator of this broker, which may also write control batches."""
 
     CLIENT = "client"
-    #: Several requests of a client together, whose batches have no producer id.
+    #: Several requests of one producer together, outside of transactions.
     BURST = "burst"
     COORDINATOR = "coordinator"
 
@@ -72,7 +74,7 @@ def check_batches(
         raise KafkaError(ErrorCode.INVALID_RECORD, "there is no record batch")
     header = batch.parse_header(buffer)
     batches = [(0, header)]
-    if header.size != size:
+    if header.batch_length + batch.LOG_OVERHEAD != size:
         if origin is AppendOrigin.CLIENT:
             raise KafkaError(ErrorCode.INVALID_RECORD, f"{size - header.size} bytes behind the one batch allowed")
         batches = list(batch.iterate_batches(buffer))
@@ -85,12 +87,17 @@ def check_batches(
     append_time = now_ms if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME else batch.NO_TIMESTAMP
     checked: list[tuple[int, BatchHeader]] = []
     payloads: list[Buffer] = []
+    # One limit for all batches, so that a burst takes no more memory than a single batch may.
+    room = DECOMPRESSED_SIZE_MAX
     for position, header in batches:
         _check_header(header, config, origin)
-        payload = _open_records(buffer, position, header)
+        payload: Buffer = batch.records_of(buffer, header, position)
+        if header.attributes & batch.COMPRESSION_MASK:
+            payload = _decompress(header, payload, room)
+            room -= len(payload)
         payloads.append(payload)
         max_timestamp = header.max_timestamp
-        if not header.is_control:
+        if not header.attributes & batch.CONTROL_BIT:
             max_timestamp = _check_records(payload, header, config, now_ms)
         checked.append((position, _set_right(buffer, position, header, config, max_timestamp, append_time)))
     if config.compression_type is not None and _recompresses(checked, config.compression_type):
@@ -103,7 +110,7 @@ def _check_whole(
 ) -> None:
     if header.base_offset != 0 and origin is not AppendOrigin.COORDINATOR:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
-    if header.size > config.max_message_bytes:
+    if header.batch_length + batch.LOG_OVERHEAD > config.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE, f"a batch of {header.size} bytes, {config.max_message_bytes} are allowed"
         )
@@ -135,13 +142,10 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
         raise RecordsRejected(ErrorCode.INVALID_TIMESTAMP, reason, errors)
 
 
-def _open_records(buffer: bytearray | memoryview, position: int, header: BatchHeader) -> Buffer:
-    """The records of a batch, decompressed. Raises KafkaError when some client could not do that."""
-    payload = batch.records_of(buffer, header, position)
-    if not header.attributes & batch.COMPRESSION_MASK:
-        return payload
+def _decompress(header: BatchHeader, payload: Buffer, size_bytes_max: int) -> Buffer:
+    """The records of a compressed batch. Raises KafkaError when some client could not decompress them."""
     try:
-        return decompress_portable(CompressionType(header.compression), payload, DECOMPRESSED_SIZE_MAX)
+        return decompress_portable(_CODECS[header.attributes & batch.COMPRESSION_MASK], payload, size_bytes_max)
     except KafkaError as error:
         if error.code is not ErrorCode.CORRUPT_MESSAGE:
             raise

@@ -61,14 +61,19 @@ class Toll:
 
     def on_request(self, request: Request[Response], size: int, allowance: Allowance, now_ms: float) -> Response | None:
         """Count a request; returns the answer if it gets nothing else."""
-        if request.api is PRODUCE and allowance.produce is not None:
-            self.be_silent(allowance.produce.use(size, now_ms), now_ms)
+        if request.api is PRODUCE:
+            self.on_write(size, allowance, now_ms)
         elif isinstance(request, FetchRequest) and allowance.fetch is not None:
             if _is_used_up(allowance.fetch, now_ms):
                 return FetchResponse()
             # No more than a second's share at once, though whole batches.
             request.max_bytes = min(request.max_bytes, max(int(allowance.fetch.rate), 1))
         return None
+
+    def on_write(self, size: int, allowance: Allowance, now_ms: float) -> None:
+        """Count so many bytes of produce requests."""
+        if allowance.produce is not None:
+            self.be_silent(allowance.produce.use(size, now_ms), now_ms)
 
     def on_response(self, response: Response, allowance: Allowance, now_ms: float) -> None:
         """Take out of an answer what the client cannot afford, and tell it how long it has to be silent."""

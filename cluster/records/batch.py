@@ -180,18 +180,14 @@ def iterate_batches(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
 
 def checksum_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
     """Whether the CRC-32C of the batch at `position` is the one in its header. The batch must be whole."""
-    return crc32c(_view_to_end(buffer, header, position, CRC_START)) == header.crc
+    view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
+    return crc32c(view[position + CRC_START : position + LOG_OVERHEAD + header.batch_length]) == header.crc
 
 
 def records_of(buffer: Buffer, header: BatchHeader, position: int = 0) -> memoryview:
     """What follows the header of the batch at `position`, compressed or not."""
-    return _view_to_end(buffer, header, position, HEADER_SIZE)
-
-
-def _view_to_end(buffer: Buffer, header: BatchHeader, position: int, start: int) -> memoryview:
-    """The batch at `position` from its byte `start` on."""
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
-    return view[position + start : position + LOG_OVERHEAD + header.batch_length]
+    return view[position + HEADER_SIZE : position + LOG_OVERHEAD + header.batch_length]
 
 
 def stamp(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int, position: int = 0) -> None:

@@ -157,11 +157,10 @@ def _compress_xerial(data: Buffer) -> bytes:
 
 def _decompress_snappy(data: Buffer, size_bytes_max: int) -> bytearray:
     """Xerial's sequence of blocks, or one bare block as some clients send it."""
+    if data[:8] != _XERIAL_MAGIC:
+        return _snappy_block(data, 0, size_bytes_max)
     out = bytearray()
     with memoryview(data) as view:
-        if bytes(view[:8]) != _XERIAL_MAGIC:
-            _snappy_block(view, out, size_bytes_max)
-            return out
         position = len(_XERIAL_HEADER)
         if len(view) < position:
             raise _corrupt(CompressionType.SNAPPY, "it ends inside the stream header")
@@ -170,22 +169,23 @@ def _decompress_snappy(data: Buffer, size_bytes_max: int) -> bytearray:
             position += 4
             if not 0 < length <= len(view) - position:
                 raise _corrupt(CompressionType.SNAPPY, f"block of {length} bytes, {len(view) - position} are left")
-            _snappy_block(view[position : position + length], out, size_bytes_max)
+            out += _snappy_block(view[position : position + length], len(out), size_bytes_max)
             position += length
     return out
 
 
-def _snappy_block(block: memoryview, out: bytearray, size_bytes_max: int) -> None:
+def _snappy_block(block: Buffer, size_before: int, size_bytes_max: int) -> bytearray:
+    """The content of one block, which follows `size_before` bytes of earlier blocks."""
     try:
         length = cramjam.snappy.decompress_raw_len(block)
-        if length > size_bytes_max - len(out):
+        if size_before + length > size_bytes_max:
             raise _too_large(CompressionType.SNAPPY, size_bytes_max)
-        piece = bytearray(length)
-        if length and cramjam.snappy.decompress_raw_into(block, piece) != length:
+        content = bytearray(length)
+        if length and cramjam.snappy.decompress_raw_into(block, content) != length:
             raise _corrupt(CompressionType.SNAPPY, "a block is shorter than it says")
     except cramjam.DecompressionError as error:
         raise _corrupt(CompressionType.SNAPPY, error) from error
-    out += piece
+    return content
 
 
 def _compress_lz4(data: Buffer, level: int | None) -> bytes:

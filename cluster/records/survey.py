@@ -5,7 +5,7 @@ keys, values or names of headers. `_survey.c` does the same much faster, where t
 walk in Python is its reference, and says what is wrong with a payload that either refuses. Pure.
 """
 
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.record import RECORD_SIZE_MIN
@@ -23,8 +23,13 @@ except ImportError:
 _LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
 
-#: The smallest and the largest timestamp delta in milliseconds, and whether every record has a key.
-Survey: TypeAlias = tuple[int, int, bool]
+
+class Survey(NamedTuple):
+    """The records of one batch, taken together. Deltas are those of their timestamps, in milliseconds."""
+
+    timestamp_delta_min: int
+    timestamp_delta_max: int
+    all_keyed: bool
 
 
 def survey_records(payload: Buffer, record_count: int) -> Survey:
@@ -33,7 +38,8 @@ def survey_records(payload: Buffer, record_count: int) -> Survey:
     Raises KafkaError(INVALID_RECORD) when it is not exactly that many well-formed records with the offset deltas 0, 1,
     2 and so on.
     """
-    return (HAS_C_WALK and walk_in_c(payload, record_count)) or walk_in_python(payload, record_count)
+    found = walk_in_c(payload, record_count) if HAS_C_WALK else None
+    return walk_in_python(payload, record_count) if found is None else tuple.__new__(Survey, found)
 
 
 def walk_in_python(payload: Buffer, record_count: int) -> Survey:
@@ -115,7 +121,7 @@ def walk_in_python(payload: Buffer, record_count: int) -> Survey:
         raise _invalid(f"record {index} ends too early") from error
     if position != size:
         raise _invalid(f"{size - position} bytes behind the last record")
-    return lowest, highest, all_keyed
+    return Survey(lowest, highest, all_keyed)
 
 
 def _long_number(data: bytes, position: int) -> tuple[int, int]:

@@ -103,6 +103,7 @@ def test_what_was_written_by_this_process_stays_on_the_disk_until_it_is_sent(tmp
     for _ in range(TAIL_BATCHES_MAX + 100):
         broker.log.append_as_leader(plain(b"x"), 0, NOW)
     end_offset = broker.log.log_end_offset
+    broker.log.on_high_watermark(end_offset)
 
     def stays(offset: int) -> bool:
         return not isinstance(broker.log.read_to_send(offset, 300, end_offset, min_one_batch=True).data, Buffer)

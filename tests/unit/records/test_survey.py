@@ -43,7 +43,7 @@ def look_at_each(payload: bytes, record_count: int) -> Survey:
     if [shape.offset_delta for shape in found] != list(range(record_count)) or not found:
         raise KafkaError(ErrorCode.INVALID_RECORD)
     deltas = [shape.timestamp_delta for shape in found]
-    return min(deltas), max(deltas), all(shape.has_key for shape in found)
+    return Survey(min(deltas), max(deltas), all(shape.has_key for shape in found))
 
 
 def outcome_of(look: Callable[[Buffer, int], Survey], payload: Buffer, record_count: int) -> Survey | ErrorCode:
@@ -69,7 +69,7 @@ def check(payload: bytes, record_count: int) -> Survey | ErrorCode:
 @example(runs=[(NewRecord(b"k", b"x", 0), 9_000, 1)])
 def test_good_records(runs: list[tuple[NewRecord, int, int]]) -> None:
     payload, record_count = payload_of(runs)
-    assert isinstance(check(payload, record_count), tuple)
+    assert isinstance(check(payload, record_count), Survey)
 
 
 @given(runs=runs, at=st.integers(0), byte=st.integers(0, 255), more=st.sampled_from([-1, 0, 0, 0, 1]))
