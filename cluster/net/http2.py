@@ -19,11 +19,12 @@ from hpack import Decoder, Encoder, HPACKError
 
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
-from cluster.seams import Buffer, Payload, Stream, StreamBroken
+from cluster.seams import Buffer, Payload, StreamBroken, Unread
 
 #: What a client says first.
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-MAX_MESSAGE_BYTES: Final = 64 * 2**20
+#: Room for the largest record batch and the rest of its frame. Earlier releases take half as much.
+MAX_MESSAGE_BYTES: Final = 128 * 2**20
 #: Unread bytes of a stream, from which the other side is not told to send more; and what it may send unasked.
 #: It is renewed when half is used. The other half should hold `blumfeld.replica.in.flight.max.bytes`, as a message that
 #: does not fit is copied on both sides.
@@ -128,23 +129,8 @@ class Http2Stream:
 
     async def send(self, message: bytes) -> None:
         """See `cluster.seams.Stream`, also for the others."""
-        size = len(message)
-        if size > MAX_MESSAGE_BYTES:
-            raise ValueError(f"a message of {size} bytes is longer than {MAX_MESSAGE_BYTES}")
-        connection = self._connection
-        if self.reason is None and connection.send_message(self, message):
-            return
-        data = memoryview(_NUMBER.pack(size).rjust(_PREFIX_SIZE, b"\0") + message)
-        sent = 0
-        while sent < len(data):
-            if self.reason is not None:
-                raise StreamBroken(self.reason)
-            room = connection.room(self)
-            if room > 0:
-                connection.send_data(self, data[sent : sent + room])
-                sent += room
-            else:
-                await self._wait_for_room(sent > 0)
+        if len(message) > MAX_MESSAGE_BYTES or not self.send_at_once(message):
+            await self._send_in_frames((message,), len(message))
 
     async def send_pieces(self, pieces: Sequence[Payload]) -> None:
         connection = self._connection
@@ -154,7 +140,37 @@ class Http2Stream:
         if self.reason is None and connection.room(self) >= size + _PREFIX_SIZE:
             connection.send_pieces(self, pieces, size)
         else:
-            await Stream.send_pieces(self, pieces)
+            await self._send_in_frames(pieces, size)
+
+    async def _send_in_frames(self, pieces: Sequence[Payload], size: int) -> None:
+        """Send a message of `size` bytes as the other side has room, without ever holding a copy of all of it."""
+        if size > MAX_MESSAGE_BYTES:
+            raise ValueError(f"a message of {size} bytes is longer than {MAX_MESSAGE_BYTES}")
+        is_in_message = False
+        for piece in (_NUMBER.pack(size).rjust(_PREFIX_SIZE, b"\0"), *pieces):
+            sent, length = 0, len(piece)
+            while sent < length:
+                if self.reason is not None:
+                    raise StreamBroken(self.reason)
+                room = min(self._connection.room(self), _WRITE_BUFFER_HIGH)
+                if room <= 0:
+                    await self._wait_for_room(is_in_message)
+                    continue
+                data = memoryview(piece)[sent : sent + room] if isinstance(piece, Buffer) else self._read(piece, room)
+                self._connection.send_data(self, data)
+                sent += len(data)
+                is_in_message = True
+
+    def _read(self, piece: Unread, length: int) -> memoryview:
+        """The next bytes of a message that has begun. Aborts the stream and raises OSError when there are none."""
+        try:
+            data = piece.read(length)
+            if not data:
+                raise OSError("a file ends before the message does")
+        except OSError:
+            self.abort()
+            raise
+        return memoryview(data)
 
     async def _wait_for_room(self, is_in_message: bool) -> None:
         assert self._sender is None, "one task sends"

@@ -97,7 +97,7 @@ class SimStream(Stream):
 class SimNet:
     """The `Net` of one process, known to others as `name`. `on_error` is told what a handler raised."""
 
-    max_message_bytes: ClassVar[int] = 64 * 2**20
+    max_message_bytes: ClassVar[int] = 128 * 2**20
 
     def __init__(
         self,

@@ -194,6 +194,25 @@ def test_a_message_that_comes_in_pieces_is_one_and_keeps_its_place(run: Run, tmp
     run(scenario)
 
 
+def test_a_message_may_hold_the_largest_batch(run: Run, tmp_path: Path) -> None:
+    size = 100 * 2**20
+    file = HostDisk(str(tmp_path)).open("a", create=True)
+    file.pwrite([b"end"], size - 3)
+
+    async def tell(_peer: str, stream: Stream) -> None:
+        await stream.send_pieces((b"head", file.unread(size, 0), b"tail"))
+        await stream.recv()
+
+    async def scenario(server: Net, client: Net) -> None:
+        server.serve_stream("t.T/Talk", tell)
+        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", PATIENCE_MS)
+        message = await stream.recv()
+        assert (len(message), message[:5], message[-8:]) == (size + 8, b"head\0", b"\0endtail")
+        stream.abort()
+
+    run(scenario)
+
+
 def test_abort_on_either_side_breaks_both(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         ended = asyncio.Queue[str]()
