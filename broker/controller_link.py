@@ -13,7 +13,7 @@ from typing import TypeVar
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import CLIENT_WINDOW, Command, CommandOf, RegisterBroker, result_type
-from cluster.metadata.features import SECURITY_KNOWN_FROM
+from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
     PROBE,
@@ -68,7 +68,7 @@ class BrokerIdentity:
     node_endpoint: Endpoint
     rack: str | None = None
     #: From 2 on: its controllers know the first, the second ... of the rules that `controller.machine` judges by this.
-    feature_level_max: int = SECURITY_KNOWN_FROM
+    feature_level_max: int = LARGE_BATCHES_KNOWN_FROM
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None

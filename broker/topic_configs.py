@@ -1,12 +1,13 @@
 """What a topic's configuration means on this broker: its own keys, then the broker's, then the defaults (P)."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.replication.partition import ReplicationConfig
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value
+from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM
 from cluster.metadata.image import MetadataImage
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
@@ -27,24 +28,19 @@ _LEVELS = {
 _TIMESTAMPS = {"CreateTime": TimestampType.CREATE_TIME, "LogAppendTime": TimestampType.LOG_APPEND_TIME}
 
 #: Larger batches are refused, whatever is configured: one must fit into a message between nodes, with what else a frame
-#: holds, and not keep them busy for longer than they may be silent. Differs from Kafka, where only the length of a
-#: request is a limit.
-BATCH_BYTES_MAX = 32 * 2**20
+#: holds. It is the default limit of a request. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
+BATCH_BYTES_MAX = 100 * 2**20
+#: The limit of earlier releases, whose brokers could not copy the largest batches.
+EARLIER_BATCH_BYTES_MAX = 32 * 2**20
 #: Different configurations that are remembered.
 KEPT_MAX = 1000
-_BATCH_BYTES_KEYS = ("max.message.bytes", "message.max.bytes")
 
 
-def refusal(configs: Iterable[tuple[str, str | None]]) -> str:
-    """Why one of these keys and values cannot be followed; nothing when all can, or are refused for another reason.
-
-    Not a rule of the controllers: values that they accepted once must be accepted whenever their log is read again.
-    """
-    for name, value in configs:
-        number = (value or "").strip().removeprefix("+")
-        if name in _BATCH_BYTES_KEYS and number.isdecimal() and int(number) > BATCH_BYTES_MAX:
-            return f"{name}={number}: batches can be replicated up to {BATCH_BYTES_MAX} bytes"
-    return ""
+def batch_bytes_max(image: MetadataImage) -> int:
+    """The largest batch that every registered broker can replicate, also one that is down now."""
+    if any(broker.feature_level_max < LARGE_BATCHES_KNOWN_FROM for broker in image.brokers.values()):
+        return EARLIER_BATCH_BYTES_MAX
+    return BATCH_BYTES_MAX
 
 
 class TopicConfigs:
@@ -53,10 +49,12 @@ class TopicConfigs:
     def __init__(self, properties: BrokerProperties, broker_id: int) -> None:
         self._properties = properties
         self._broker_id = broker_id
-        #: By the topic's own keys; most topics have none. Only for as long as the brokers' keys stay what they are.
+        #: By the topic's own keys; most topics have none. Valid until the broker's keys or the batch limit change.
         self._of_topics: dict[frozenset[tuple[str, str]], tuple[LogConfig, ReplicationConfig]] = {}
         self._broker_keys: Mapping[str, str] = {}
+        self._batch_bytes_max = BATCH_BYTES_MAX
         self._seen_configs: object = None
+        self._seen_brokers: object = None
 
     def text(self, image: MetadataImage, topic: str, name: str) -> str:
         """The effective value of a topic key, as text."""
@@ -76,11 +74,11 @@ class TopicConfigs:
         return self._of(image, topic)[1]
 
     def _of(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
-        if self._seen_configs is not image.configs:
-            self._seen_configs = image.configs
-            broker_keys = image.broker_config(self._broker_id)
-            if broker_keys != self._broker_keys:
-                self._broker_keys = broker_keys
+        if self._seen_configs is not image.configs or self._seen_brokers is not image.brokers:
+            self._seen_configs, self._seen_brokers = image.configs, image.brokers
+            shared = (image.broker_config(self._broker_id), batch_bytes_max(image))
+            if shared != (self._broker_keys, self._batch_bytes_max):
+                self._broker_keys, self._batch_bytes_max = shared
                 self._of_topics.clear()
         own = frozenset(image.topic_config(topic).items())
         known = self._of_topics.get(own)
@@ -100,7 +98,7 @@ class TopicConfigs:
             index_interval_bytes=values.integer("index.interval.bytes"),
             retention_ms=values.integer("retention.ms"),
             retention_bytes=values.integer("retention.bytes"),
-            max_message_bytes=min(values.integer("max.message.bytes"), BATCH_BYTES_MAX),
+            max_message_bytes=min(values.integer("max.message.bytes"), self._batch_bytes_max),
             flush_messages=values.integer("flush.messages"),
             flush_ms=values.integer("flush.ms"),
             cleanup_policy=frozenset(CleanupPolicy(policy) for policy in values.list("cleanup.policy")),

@@ -1,14 +1,13 @@
 """What a broker looks at itself before it forwards new configurations.
 
-The bounds of a group's settings are this node's, patterns are read by a library, and how large a batch can be is a
-matter of how brokers replicate: none of it is for every controller to decide. Pure. Source: KIP-848, KIP-714.
+The bounds of a group's settings are this node's, and patterns are read by a library: neither is for every controller
+to decide. Pure. Source: KIP-848, KIP-714.
 """
 
 import re
 from collections.abc import Mapping
 from typing import Final
 
-from broker.topic_configs import refusal
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
@@ -35,8 +34,6 @@ def check_values(
         _check_group(properties, old, changes)
     elif kind == ResourceType.CLIENT_METRICS:
         _check_patterns(changes.get("match") or "")
-    elif reason := refusal(changes.items()):
-        raise KafkaError(ErrorCode.INVALID_CONFIG, reason)
     elif kind == ResourceType.BROKER:
         _check_fixed(changes)
 

@@ -18,7 +18,6 @@ from broker.api.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.api.mutation_quota import MutationQuota
 from broker.api.registry import serves
 from broker.commands import Controller, decided
-from broker.topic_configs import refusal
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.commands import (
@@ -104,12 +103,7 @@ class TopicsApi:
         return topic.num_partitions if topic.num_partitions > 0 else len(topic.assignments) or self._default_partitions
 
     async def _create(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
-        refused = {
-            topic.name: reason
-            for topic in request.topics
-            if (reason := refusal((config.name, config.value) for config in topic.configs))
-        }
-        wanted = [topic for topic in request.topics if topic.name not in INTERNAL_TOPICS and topic.name not in refused]
+        wanted = [topic for topic in request.topics if topic.name not in INTERNAL_TOPICS]
         created: Mapping[str, CreatedTopic] = {}
         failure: CommandFailed | None = None
         if wanted:
@@ -124,9 +118,7 @@ class TopicsApi:
         with_configs = context.api_version >= _FIRST_CREATE_VERSION_WITH_CONFIGS
         return CreateTopicsResponse(
             topics=[
-                CreatableTopicResult(name=name, error_code=ErrorCode.INVALID_CONFIG, error_message=refused[name])
-                if name in refused
-                else self._created(name, created.get(name), failure, request, with_configs)
+                self._created(name, created.get(name), failure, request, with_configs)
                 for name in dict.fromkeys(topic.name for topic in request.topics)
             ]
         )

@@ -11,3 +11,5 @@ TRANSACTION_VERSION_MAX: Final = 2
 TRANSACTION_VERSION_KNOWN_FROM: Final = 3
 #: That of the first brokers that know records about users, access control lists and quotas.
 SECURITY_KNOWN_FROM: Final = 4
+#: That of the first brokers that replicate batches of up to 100 MiB.
+LARGE_BATCHES_KNOWN_FROM: Final = 5

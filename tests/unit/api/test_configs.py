@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from broker.api.config_entries import ConfigEntries
-from broker.topic_configs import BATCH_BYTES_MAX, TopicConfigs
+from broker.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
@@ -314,10 +314,10 @@ async def test_resources_and_operations_that_do_not_exist_are_refused_beside_goo
 
 @on_loop
 @pytest.mark.parametrize("whole", [False, True])
-async def test_batches_that_could_not_be_replicated_are_no_setting(tmp_path: Path, whole: bool) -> None:
+async def test_a_limit_above_the_largest_batch_is_accepted(tmp_path: Path, whole: bool) -> None:
     broker = broker_with(tmp_path)
     broker.controller.script = [ConfigsAltered(resources=(AlteredConfigs(resource_type=TOPIC, resource_name="t"),))]
-    values = {"t": str(BATCH_BYTES_MAX), "u": str(BATCH_BYTES_MAX + 1)}
+    values = {"t": str(2**30)}
     request: AlterConfigsRequest | IncrementalAlterConfigsRequest = IncrementalAlterConfigsRequest(
         resources=[
             IncrementalAlterConfigsResource(
@@ -339,10 +339,8 @@ async def test_batches_that_could_not_be_replicated_are_no_setting(tmp_path: Pat
                 for name, value in values.items()
             ]
         )
-    good, refused = (await broker.await_answer(request, 1)).responses
-    assert good.error_code == ErrorCode.NONE
-    assert refused.error_code == ErrorCode.INVALID_CONFIG
-    assert str(BATCH_BYTES_MAX) in refused.error_message
+    (answer,) = (await broker.await_answer(request, 1)).responses
+    assert answer.error_code == ErrorCode.NONE
     (command,) = broker.controller.commands
     assert [resource.resource_name for resource in command.resources] == ["t"]
 

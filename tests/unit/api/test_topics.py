@@ -142,15 +142,13 @@ async def test_every_topic_has_its_own_error(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_no_topic_is_created_with_a_setting_that_cannot_be_followed(tmp_path: Path) -> None:
+async def test_a_topic_may_ask_for_larger_batches_than_there_can_be(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(created("a"),))]
-    request = new("a", "b")
-    request.topics[1].configs = [CreatableTopicConfig(name="max.message.bytes", value="104857600")]
+    request = new("a")
+    request.topics[0].configs = [CreatableTopicConfig(name="max.message.bytes", value="1073741824")]
     response = await broker.await_answer(request, 7)
-    assert [(t.name, t.error_code) for t in response.topics] == [("a", 0), ("b", ErrorCode.INVALID_CONFIG)]
-    (command,) = broker.controller.commands
-    assert [topic.name for topic in command.topics] == ["a"]
+    assert [(t.name, t.error_code) for t in response.topics] == [("a", 0)]
 
 
 @on_loop

@@ -188,6 +188,13 @@ def test_records_of_a_transaction_must_be_acknowledged(broker: Broker) -> None:
     assert not broker.enlistment.questions
 
 
+def test_a_batch_larger_than_the_bound_may_wait_alone(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(enlisting, "WAITING_BYTES_MAX", 10)
+    waiting = broker.ask_later(request(0), 12)
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.NONE]
+
+
 def test_memory_is_bounded(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(enlisting, "WAITING_BYTES_MAX", 1000)
     waiting = broker.ask_later(request(0), 12)

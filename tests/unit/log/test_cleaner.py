@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.log.cleaner import Cleaning, SyncDue, dirty_part_of
+from broker.log.cleaner import CHUNK_BYTES, Cleaning, SyncDue, dirty_part_of
 from broker.log.cleaner_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner_records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
@@ -44,6 +44,16 @@ def offsets(broker: Broker) -> list[int]:
 
 
 # --- Keys
+
+
+def test_a_large_batch_keeps_its_place_among_small_ones(tmp_path: Path) -> None:
+    broker = Broker(tmp_path, config(segment_bytes=1 << 20))
+    pairs = [(b"a", b"1"), (b"b", b"2"), (b"c", b"x" * CHUNK_BYTES), (b"a", b"3")]
+    for pair in pairs:
+        write(broker, pair)
+    broker.log.roll()
+    assert clean(broker.log).bytes_written == broker.log.size_bytes
+    assert [(record.key, record.value) for record in records_of(read_bytes(broker.log))] == pairs[1:]
 
 
 def test_the_latest_value_of_each_key_stays_at_its_offset(broker: Broker) -> None:

@@ -22,10 +22,19 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM, SECURITY_KNOWN_FROM
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.records import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
+from cluster.metadata.records import (
+    ConfigRecord,
+    PartitionChangeRecord,
+    PartitionRecord,
+    RemoveTopicRecord,
+    ResourceType,
+    TopicRecord,
+)
 from cluster.metadata.snapshot import image_of, snapshot_of
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
+from tests.unit.api.rig import cluster_image
 from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
 from tests.unit.replication.rig import WALL_MS, records
 
@@ -79,6 +88,21 @@ def test_the_damaged_log_of_a_deleted_topic_is_not_in_the_way_of_its_successor(t
         replicas.on_image(second)
         assert isinstance(replicas.partition("t", 0).role, LeaderRole)
         assert ends == []
+
+    run(scene)
+
+
+def test_the_largest_batches_are_taken_only_while_no_broker_of_an_earlier_release_is_registered(tmp_path):
+    async def scene():
+        replicas, _, _ = manager(tmp_path)
+        large = ConfigRecord(
+            resource_type=ResourceType.TOPIC, resource_name="t", key="max.message.bytes", value="1073741824"
+        )
+        image = MetadataImage().apply((*created(OLD, 0), large), 1, 1)
+        for level, mebibytes in ((SECURITY_KNOWN_FROM, 32), (LARGE_BATCHES_KNOWN_FROM, 100), (SECURITY_KNOWN_FROM, 32)):
+            other = replace(cluster_image().brokers[2], feature_level_max=level, fenced=True)
+            replicas.on_image(replace(image, brokers={2: other}))
+            assert replicas.partition("t", 0).log.config.max_message_bytes == mebibytes * 2**20
 
     run(scene)
 
