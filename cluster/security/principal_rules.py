@@ -17,10 +17,13 @@ _RULE: Final = re.compile(
     r"\s*(?:,|$)",
     re.DOTALL,
 )
-#: Of a replacement: an escaped character, or a group by its number.
-_PIECE: Final = re.compile(r"\\(?P<literal>.)|\$(?P<group>\d+)|(?P<bad>[\\$])", re.DOTALL)
-#: Of a pattern: an escaped character, or a class of characters up to a bracket that opens another class inside it.
-_ESCAPE_OR_CLASS: Final = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\\\[\]])*(?P<nested>\[)?", re.DOTALL)
+#: Of a replacement: an escaped character, or a group by its number or name.
+_PIECE: Final = re.compile(r"\\(?P<literal>.)|\$(?P<group>\d+)|\$\{(?P<name>\w+)\}|(?P<bad>[\\$])", re.DOTALL)
+#: Of a pattern: quoted text, an escaped character, the start of a named group, or a class of characters up to a bracket
+#: that opens another class inside it.
+_JAVA_SYNTAX: Final = re.compile(
+    r"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\\.|(?P<named>\(\?<(?![=!]))|\[\^?\]?(?:\\.|[^\\\[\]])*(?P<nested>\[)?", re.DOTALL
+)
 
 
 class RuleError(ValueError):
@@ -46,6 +49,8 @@ class _Rule:
         def piece(found: "re.Match[str]") -> str:
             if found["literal"] is not None:
                 return found["literal"]
+            if found["name"] is not None:
+                return match[found["name"]] or ""
             # As many digits as there is a group for; the rest is text, and all of it where there is none.
             digits = found["group"]
             for length in range(len(digits), 0, -1):
@@ -98,6 +103,8 @@ def _parse(text: str) -> list[_Rule]:
             for piece in _PIECE.finditer(replacement):
                 if piece["bad"]:
                     raise RuleError(f"has {replacement!r}: behind a $ stands the number of a group")
+                if piece["name"] and piece["name"] not in pattern.groupindex:
+                    raise RuleError(f"has {replacement!r}, but no group of that name in {match['pattern']!r}")
                 if piece["group"] and not pattern.groups and int(piece["group"]):
                     # Everybody would have the same name.
                     raise RuleError(f"has {replacement!r}, but there is no group (...) in {match['pattern']!r}")
@@ -107,13 +114,20 @@ def _parse(text: str) -> list[_Rule]:
 
 def _pattern(text: str) -> "re.Pattern[str]":
     """Raises RuleError, also for patterns that Python would read in another way than Java."""
-    if any(part["nested"] for part in _ESCAPE_OR_CLASS.finditer(text)):
-        raise RuleError(f"has the pattern {text!r} with a class inside a class: write one class, or \\[ for a bracket")
+
+    def translated(part: "re.Match[str]") -> str:
+        if part["nested"]:
+            raise RuleError(f"has the pattern {text!r} with a class inside a class: write \\[ for a bracket")
+        if part["quoted"] is not None:
+            return re.escape(part["quoted"])
+        return "(?P<" if part["named"] else part[0]
+
+    pattern = _JAVA_SYNTAX.sub(translated, text)
     try:
         with warnings.catch_warnings():
             # Python warns of the operators that Java has in classes, such as &&.
             warnings.simplefilter("error", FutureWarning)
             # In Java, \w, \d, \s and (?i) know ASCII only.
-            return re.compile(text, re.ASCII)
+            return re.compile(pattern, re.ASCII)
     except (re.error, ValueError, FutureWarning) as error:
         raise RuleError(f"has the pattern {text!r}, which is not understood here: {error}") from None

@@ -59,6 +59,8 @@ ALICE = "CN=Alice,OU=ServiceUsers,O=Org,L=B,ST=S,C=DE"
         ("RULE:^.*CN=([a-zA-Z0-9.]*).*$/$1/U", "OU=x,CN=Carol.1", "CAROL.1"),
         ("RULE:^CN=(.)(.*)$/$12-$3-\\$1/", "CN=bob", "b2-$3-$1"),
         ("RULE:^(CN=.*)$/a\\/b$1/", "CN=x", "a/bCN=x"),
+        ("RULE:^CN=(?<user>.*?)(?<!x),.*$/${user}/", "CN=bob,O=a", "bob"),
+        ("RULE:^CN=(.*)\\Q.[a]\\E$/$1/", "CN=bob.[a]", "bob"),
         ("", "CN=x", None),
         ("RULE:^CN=(\\w+)$/$1/", "CN=Müller", None),
         ("RULE:(?i)^cn=(kim)$/$1/L", "CN=\N{KELVIN SIGN}im", None),
@@ -72,7 +74,7 @@ def test_the_first_rule_that_fits_names_the_user(rules: str, name: str, user: st
 @pytest.mark.parametrize(
     "rules",
     ["foo", "RULE:a/b", "DEFAULT foo", "RULE:x/y/LL", "RULE:[/x/", "RULE:(.*)/$x/", "RULE:.*/$1/", "RULE:[a&&b]/x/",
-     "RULE:\\p{Alpha}/x/", "RULE:[a-c[x-z]]/x/"],
+     "RULE:\\p{Alpha}/x/", "RULE:[a-c[x-z]]/x/", "RULE:(?<a>.*)/${b}/"],
 )  # fmt: skip
 def test_rules_that_cannot_be_meant_are_refused(rules: str) -> None:
     with pytest.raises(RuleError):
