@@ -6,7 +6,7 @@ Owns the listening sockets, the limit of open connections (max.connections), and
 
 import asyncio
 import logging
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable
 from typing import Final, Protocol
 
@@ -16,6 +16,7 @@ from broker.login_desk import LoginDesk
 from broker.security.admission import Admission, Visitor
 from broker.security.allowances import Allowances
 from broker.security.toll import Toll
+from cluster.complaints import Complaints
 from cluster.config.node import BoundListener
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
@@ -25,11 +26,6 @@ from cluster.value_class import value_class
 
 log = logging.getLogger(__name__)
 
-#: Lines about misbehaving clients in any span of that length; the rest is counted.
-COMPLAINTS_MAX: Final = 10
-COMPLAINT_SPAN_MS: Final = 10_000
-#: Of one line: part of it is what a client sent.
-COMPLAINT_CHARS_MAX: Final = 400
 _SWEEP_MS_MIN: Final = 100
 _SWEEP_MS_MAX: Final = 10_000
 _BACKLOG: Final = 512
@@ -43,11 +39,11 @@ class ListenerLimits:
 
 
 class SecurePort(Protocol):
-    """A port whose clients speak TLS: `cluster/net/tls_port.py`."""
+    """A port that looks at a connection before it hands it out, for TLS or for other nodes: `cluster/net/port.py`."""
 
     async def bind(self, bind: Endpoint, backlog: int) -> int: ...
 
-    def start(self, connect: Callable[[], ClientConnection], guests: "Connections") -> None: ...
+    def start(self, connect: Callable[[], ClientConnection], observer: "Connections") -> None: ...
 
     def stop(self) -> None: ...
 
@@ -63,10 +59,9 @@ class Connections:
         self._clock = clock
         #: In the order of their coming, which is also that of their end.
         self._open: dict[ClientConnection, Visitor] = {}
-        #: Clients that are about to be connections, as soon as TLS is agreed on. They have a place already.
+        #: Clients that a port has accepted and not handed out yet. They count as connections already.
         self._handshakes: Counter[Visitor] = Counter()
-        self._complaints: deque[int] = deque()
-        self._unsaid = 0
+        self._complaints = Complaints(log, clock)
         #: Bytes of responses that lie in transports because their clients do not take them.
         self.unsent_bytes = 0
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
@@ -92,7 +87,10 @@ class Connections:
         for connection in tuple(self._open):
             connection.abort()
 
-    # What a port with TLS tells.
+    # What a port tells.
+
+    def has_room(self, listener: str, host: str) -> bool:
+        return not self._admission.refusal(Visitor(listener, host), self._clock.now_ms())
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
         visitor = Visitor(listener, host)
@@ -142,18 +140,7 @@ class Connections:
         self.unsent_bytes += change
 
     def complain(self, text: str) -> None:
-        now_ms = self._clock.now_ms()
-        said = self._complaints
-        while said and said[0] <= now_ms - COMPLAINT_SPAN_MS:
-            said.popleft()
-        if len(said) >= COMPLAINTS_MAX:
-            self._unsaid += 1
-            return
-        said.append(now_ms)
-        more = f" ({self._unsaid} lines like this were left out)" if self._unsaid else ""
-        self._unsaid = 0
-        shown = "".join(char if char.isprintable() else "?" for char in text[:COMPLAINT_CHARS_MAX])
-        log.warning("%s%s", shown, more)
+        self._complaints.complain(text)
 
     def _sweep(self) -> None:
         idle_since_ms = self._clock.now_ms() - self._limits.max_idle_ms
@@ -168,7 +155,7 @@ class Connections:
 class ClientListener:
     """One listening port. `table` is asked for at each connection: it may not exist yet when the port is taken.
 
-    With a `secure_port` clients speak TLS, with a `desk` they log in.
+    A listener with TLS, or one that other nodes share, needs a `secure_port`. With a `desk` clients log in.
     """
 
     def __init__(
@@ -184,10 +171,10 @@ class ClientListener:
         secure_port: SecurePort | None = None,
         desk: LoginDesk | None = None,
     ) -> None:
-        assert (listener.tls is None) == (secure_port is None), "nobody is served in the clear who asked for TLS"
+        assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
         assert (listener.sasl is None) == (desk is None), "nobody comes in unseen where clients log in"
         self._secure_port = secure_port
-        self._receive: Receive | None = self._identify if desk is None and secure_port is not None else None
+        self._receive: Receive | None = self._identify if desk is None and listener.tls is not None else None
         if desk is not None:
             self._receive = lambda connection, _: desk.receive(connection)
         self._listener = listener

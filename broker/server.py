@@ -63,8 +63,8 @@ class BrokerServer:
 
     `fail_stop` ends the process at once, with a sentence. So does `await_room`, but the node starts the next one when
     there is room on its disk. Of the `files_max` files that the process may open, clients get what logs and other nodes
-    leave. `secure_port` makes a port for TLS, `read_stores` reads its certificates, `fetch` reads an address on the
-    web; few brokers need them.
+    leave. `secure_port` makes the port of a listener that has TLS or is shared with other nodes, and returns None for
+    any other. `read_stores` reads certificates, and `fetch` an address on the web.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class BrokerServer:
         fail_stop: Callable[[str], None],
         await_room: Callable[[str], None],
         files_max: int = 1 << 20,
-        secure_port: Callable[[BoundListener], SecurePort] | None = None,
+        secure_port: Callable[[BoundListener], SecurePort | None] | None = None,
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
         read_stores: StoreReader | None = None,
     ) -> None:
@@ -131,7 +131,7 @@ class BrokerServer:
                 clock=clock,
                 spawner=spawner,
                 allowances=self._allowances,
-                secure_port=None if listener.tls is None or secure_port is None else secure_port(listener),
+                secure_port=None if secure_port is None else secure_port(listener),
                 desk=self._logins.desk(listener),
             )
             for listener in config.listeners
@@ -143,10 +143,15 @@ class BrokerServer:
         self._keeper: LogKeeper | None = None
         self._apis: ApiTable | None = None
 
+    @property
+    def image(self) -> MetadataImage:
+        """The newest metadata that this broker has."""
+        return MetadataImage() if self._link is None else self._link.image
+
     async def start(self) -> None:
         """Return when clients are served. Raises StartRefused and OSError."""
         advertised = [await self._bind(listener) for listener in self._listeners]
-        bound = await self._net.start(self._config.node_bind)
+        node_endpoint = await self._node_endpoint(advertised)
         # Before it registers: a broker that leads partitions must let their clients in.
         await self._logins.start(self._spawner)
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
@@ -170,7 +175,7 @@ class BrokerServer:
             incarnation_id=self._rng.uuid(),
             cluster_id=cluster_id,
             listeners=tuple(advertised),
-            node_endpoint=Endpoint(self._config.node_host, bound.port),
+            node_endpoint=node_endpoint,
             rack=self._config.rack,
             previous_broker_epoch=-1 if logs.previous_broker_epoch is None else logs.previous_broker_epoch,
             directory_id=logs.meta.directory_id,
@@ -218,6 +223,14 @@ class BrokerServer:
         bound = await listener.bind()
         advertised = listener.advertised
         return replace(advertised, port=bound.port) if advertised.port == 0 else advertised
+
+    async def _node_endpoint(self, advertised: list[Listener]) -> Endpoint:
+        """Where other nodes reach this broker. Starts to serve them if they have a port of their own."""
+        config = self._config
+        if config.node_bind is not None:
+            return Endpoint(config.node_host, (await self._net.start(config.node_bind)).port)
+        assert config.inter_broker_listener is not None, "every broker has one"
+        return Endpoint(config.node_host, advertised[config.listeners.index(config.inter_broker_listener)].port)
 
     def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> None:
         config, clock = self._config, self._clock

@@ -22,14 +22,19 @@ from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
+from cluster.metadata.messages import SESSION, WATCH
 from cluster.net import web
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
+from cluster.net.port import Port
 from cluster.seams import Net
 from cluster.storage import FULL
+from controller.kafka_clients import KafkaClientRefusal
+from controller.raft import transport
 from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
 from node.logs import set_up_logging
+from node.node_auth import NodeAuth
 from node.processes import EXIT_NO_ROOM, EXIT_REFUSED
 from node.readiness_file import report_readiness
 
@@ -53,6 +58,9 @@ _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 
 EXIT_FAIL_STOP = 70
 
+#: Streams run on the event loop. grpcio cannot tell a slow peer from a dead one: its pings wait behind its data.
+_STREAMS = (FOLLOW_METHOD, SESSION, WATCH, transport.METHOD)
+
 
 #: Changes the network of a role for a test.
 Through = Callable[[Net], Net]
@@ -70,15 +78,19 @@ def run_controller(config: NodeConfig, through: Through | None = None) -> int:
     def build() -> Server:
         # A broker names its cluster here, after the first controllers have founded it.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
-        return ControllerServer(
+        spawner = TaskSpawner(_fail_stop)
+        net, auth = _net("controller", config, spawner)
+        server = ControllerServer(
             config=config,
-            net=_net("controller", config, through),
+            net=net if through is None else through(net),
             disk=HostDisk(os.path.join(config.log_dir, CONTROLLER_FOLDER)),
             clock=SystemClock(),
             rng=SystemRng(),
-            spawner=TaskSpawner(_fail_stop),
+            spawner=spawner,
             is_new=data_owner is None,
         )
+        auth.image = lambda: server.image
+        return server
 
     return _run(f"controller-{config.node_id}", build)
 
@@ -88,9 +100,10 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
 
     def build() -> Server:
         spawner = TaskSpawner(_fail_stop)
+        net, auth = _net("broker", config, spawner)
         server = BrokerServer(
             config=config,
-            net=_net("broker", config, through),
+            net=net if through is None else through(net),
             disk=HostDisk(config.log_dir),
             clock=SystemClock(),
             rng=SystemRng(),
@@ -98,10 +111,11 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
             await_room=lambda reason: _end("broker", reason, EXIT_NO_ROOM),
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
-            secure_port=_secure_ports(config),
+            secure_port=_ports(config, net),
             fetch=web.fetch,
             read_stores=_read_stores,
         )
+        auth.image = lambda: server.image
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             spawner.spawn(report_readiness(readiness_file, server.why_not_ready), "readiness")
         return server
@@ -109,13 +123,22 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
     return _run(f"broker-{config.node_id}", build)
 
 
-def _secure_ports(config: NodeConfig) -> Callable[[BoundListener], SecurePort] | None:
-    if not any(listener.tls for listener in config.listeners):
-        return None
-    # A library that no other node has to carry.
-    from cluster.net.tls_port import TlsPorts
+def _ports(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
+    """Makes the ports of a broker's listeners. One of them also serves `net`, unless that has its own."""
+    tls_ports = None
+    if any(listener.tls for listener in config.listeners):
+        # Imports a library that other nodes do not need.
+        from cluster.net.tls_port import TlsPorts
 
-    return TlsPorts()
+        tls_ports = TlsPorts()
+
+    def port(listener: BoundListener) -> SecurePort | None:
+        nodes = net if listener is config.inter_broker_listener and config.node_bind is None else None
+        if listener.tls is not None and tls_ports is not None:
+            return tls_ports(listener, nodes)
+        return None if nodes is None else Port(listener.advertised.name, nodes)
+
+    return port
 
 
 def _read_stores(stores: CertificateStores) -> None:
@@ -125,17 +148,13 @@ def _read_stores(stores: CertificateStores) -> None:
     read_stores(stores)
 
 
-def _net(role: str, config: NodeConfig, through: Through | None) -> Net:
-    name = f"{role}-{config.node_id}"
-    net: Net
-    if config.certificates is None:
-        net = LoopNet(name, (FOLLOW_METHOD,), GrpcNet(name)) if role == "broker" else GrpcNet(name)
-    else:
-        # A library that no other node has to carry.
-        from cluster.net.certificates import RenewableCertificates
-
-        net = GrpcNet(name, RenewableCertificates(config.certificates, config.node_id))
-    return net if through is None else through(net)
+def _net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[LoopNet, NodeAuth]:
+    name, auth = f"{role}-{config.node_id}", NodeAuth(config, role)
+    for task_name, task in auth.tasks():
+        spawner.spawn(task, task_name)
+    if role == "controller":
+        return LoopNet(name, _STREAMS, GrpcNet(name), auth, KafkaClientRefusal), auth
+    return LoopNet(name, _STREAMS, GrpcNet(name), auth), auth
 
 
 def _run(name: str, build: Callable[[], Server]) -> int:

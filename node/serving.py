@@ -13,6 +13,7 @@ from typing import Final
 
 from client import VERSION
 from cluster.config.node import NodeConfig, node_config
+from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.host.disk import HostDisk
@@ -74,6 +75,8 @@ def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) ->
     from node.supervisor import Supervisor
 
     log.info("blumfeld %s, %s", VERSION, describe_build())
+    for line in describe_ports(config):
+        log.info("%s", line)
     for warning in config.properties.warnings:
         log.warning("%s", warning)
     lock = _take_folder(config)
@@ -112,6 +115,8 @@ def check_ports(config: NodeConfig) -> None:
     wanted = [(listener.advertised.name, listener.bind) for listener in config.listeners]
     if config.controller_bind is not None:
         wanted.append(("CONTROLLER", config.controller_bind))
+    if config.node_bind is not None:
+        wanted.append(("blumfeld.node.port", config.node_bind))
     for name, endpoint in wanted:
         check_port(name, endpoint)
 

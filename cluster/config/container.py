@@ -103,11 +103,10 @@ def additions(
     if listeners is None:
         derived = for_kafka and not told.variables.get("advertised.listeners", "").startswith("KAFKA_CFG_")
         listeners = values["listeners"] = _listeners(given, given.get("advertised.listeners") if derived else None)
-    _check_controllers(given, listeners)
     advertised = _advertised(given, listeners, _own_host(given) or hostname, for_kafka)
     if advertised != given.get("advertised.listeners", ""):
         values["advertised.listeners"] = advertised
-    security = image_security(environment, given, _protocols(given, listeners), files or {})
+    security = image_security(environment, given, *_protocols(given, listeners), files or {})
     java = sorted(name for name, value in environment.items() if _JAVA.fullmatch(name) and without_users(value))
     ignored = [f"ignored, as there is no Java here: {', '.join(java)}"] if java else []
     return Additions(values, security.values, (*ignored, *security.notes))
@@ -152,29 +151,16 @@ def _advertised(given: Mapping[str, str], listeners: str, own_host: str, for_kaf
     return re.sub(r"://(?=:[0-9]+(?:\s*,|\s*$))", f"://{own_host}", advertised)
 
 
-def _check_controllers(given: Mapping[str, str], listeners: str) -> None:
-    """Controllers speak what security.inter.broker.protocol says: another wish for them must not be ignored."""
-    protocols = dict(text.partition(":")[::2] for text in _words(given.get("listener.security.protocol.map", "")))
-    spoken = given.get("security.inter.broker.protocol", "PLAINTEXT").upper()
-    for name in _words(given.get("controller.listener.names", "CONTROLLER")):
-        wanted = protocols.get(name, "PLAINTEXT").strip().upper()
-        if wanted not in ("PLAINTEXT", spoken):
-            raise ConfigError(
-                f"listener.security.protocol.map asks for {wanted} on {name}, where nodes would speak {spoken}: for "
-                f"certificates between nodes set security.inter.broker.protocol=SSL; otherwise write {name}:PLAINTEXT"
-            )
-
-
-def _protocols(given: Mapping[str, str], listeners: str) -> dict[str, str]:
-    """What clients speak on each listener."""
+def _protocols(given: Mapping[str, str], listeners: str) -> tuple[dict[str, str], dict[str, str]]:
+    """The security protocols by name: of the listeners for clients, and of the controllers' listener."""
     told = dict(text.partition(":")[::2] for text in _words(given.get("listener.security.protocol.map", "").upper()))
     controllers = _words(given.get("controller.listener.names", "CONTROLLER").upper())
-    names = [name.upper() for name, _, _ in _split(listeners)]
-    return {
-        name: told.get(name, name if name in PROTOCOLS else "PLAINTEXT").strip()
-        for name in names
-        if name not in controllers
-    }
+    clients = [name.upper() for name, _, _ in _split(listeners) if name.upper() not in controllers]
+
+    def spoken(names: list[str]) -> dict[str, str]:
+        return {name: told.get(name, name if name in PROTOCOLS else "PLAINTEXT").strip() for name in names}
+
+    return spoken(clients), spoken(controllers[:1])
 
 
 def _split(listeners: str) -> list[tuple[str, str, str]]:

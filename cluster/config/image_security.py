@@ -49,9 +49,11 @@ _PEM: Final = ("kafka.keystore.key", "kafka.keystore.pem", "kafka.truststore.pem
 
 #: How Java is told of a file with users.
 _JAAS: Final = re.compile(r"-Djava\.security\.auth\.login\.config==?[\"']?([^\s\"']+)")
-#: Login modules whose options mean something to a server.
+#: The login module of each mechanism.
 _MODULES: Final = {
     PLAIN: "org.apache.kafka.common.security.plain.PlainLoginModule",
+    "SCRAM-SHA-256": "org.apache.kafka.common.security.scram.ScramLoginModule",
+    "SCRAM-SHA-512": "org.apache.kafka.common.security.scram.ScramLoginModule",
     OAUTHBEARER: "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
 }
 
@@ -83,36 +85,45 @@ def without_users(options: str) -> str:
 
 
 def image_security(
-    environment: Mapping[str, str], given: Mapping[str, str], protocols: Mapping[str, str], files: Mapping[str, bytes]
+    environment: Mapping[str, str],
+    given: Mapping[str, str],
+    protocols: Mapping[str, str],
+    controller_protocols: Mapping[str, str],
+    files: Mapping[str, bytes],
 ) -> ImageSecurity:
     """What to add to the keys that were `given`, or to put in their place.
 
-    `protocols` are those of the listeners for clients, by name. Raises ConfigError.
+    `protocols` are those of the listeners for clients by name, `controller_protocols` that of the controllers' one.
+    Raises ConfigError.
     """
     environment = {**environment, **_from_files(environment, files)}
     given = {key.lower(): value for key, value in given.items()}
-    logins = [name.lower() for name, protocol in protocols.items() if protocol.startswith("SASL_")]
+    logins, controller_logins = (
+        [name.lower() for name, protocol in each.items() if protocol.startswith("SASL_")]
+        for each in (protocols, controller_protocols)
+    )
     values: dict[str, str] = {}
-    if any(protocol.endswith("SSL") for protocol in protocols.values()):
+    if any(protocol.endswith("SSL") for protocol in (*protocols.values(), *controller_protocols.values())):
         values |= _stores(environment, files)
         if not any(key.startswith("ssl.keystore.") for key in (*given, *values)):
             values |= _bitnami_stores(environment, files)
-        values |= _client_auth(environment, protocols)
-    values |= _logins(_users(environment, given, logins), given, logins)
-    values |= _of_jaas_file(environment, {**given, **values}, logins, files)
-    return ImageSecurity(values, (*_notes(environment, logins), *_escapes(environment, files)))
+        values |= _client_auth(environment, {**protocols, **controller_protocols})
+    broker_login = _node_login(environment, "KAFKA_INTER_BROKER", "user")
+    values |= _logins(_users(environment, given, logins), broker_login, given, logins)
+    if controller_login := _node_login(environment, "KAFKA_CONTROLLER", "controller_user"):
+        values |= _controller_logins(controller_login, given, controller_logins)
+    values |= _of_jaas_file(environment, {**given, **values}, [*logins, *controller_logins], files)
+    return ImageSecurity(values, (*_notes(environment, logins, controller_logins), *_escapes(environment, files)))
 
 
-def _notes(environment: Mapping[str, str], logins: Sequence[str]) -> Iterator[str]:
-    for name in ("KAFKA_INTER_BROKER_USER", "KAFKA_CONTROLLER_USER"):
-        if environment.get(name):
-            yield (
-                f"{name} does not log in anywhere: nodes prove themselves to each other by certificates, with "
-                "security.inter.broker.protocol=SSL"
-            )
+def _notes(environment: Mapping[str, str], logins: Sequence[str], controller_logins: Sequence[str]) -> Iterator[str]:
+    if environment.get("KAFKA_INTER_BROKER_USER") and not logins:
+        yield "KAFKA_INTER_BROKER_USER changes nothing: the listener between brokers asks for no login"
+    if environment.get("KAFKA_CONTROLLER_USER") and not controller_logins:
+        yield "KAFKA_CONTROLLER_USER changes nothing: the listener of the controllers asks for no login"
     if environment.get("KAFKA_CLIENT_LISTENER_NAME"):
         yield "KAFKA_CLIENT_LISTENER_NAME changes nothing: it is for the scripts of another image"
-    if _users_file(environment) and not logins:
+    if _users_file(environment) and not logins and not controller_logins:
         yield "KAFKA_OPTS names a file with users, but no listener asks who somebody is"
 
 
@@ -202,15 +213,35 @@ def _users(environment: Mapping[str, str], given: Mapping[str, str], logins: Seq
             "write SASL_SSL or SASL_PLAINTEXT for one of them, or remove the variable"
         )
     users = dict(zip(names, passwords, strict=True))
-    password = environment.get("KAFKA_INTER_BROKER_PASSWORD")
-    if password and given.get("inter.broker.listener.name", "INTERNAL").lower() in logins:
+    own = _node_login(environment, "KAFKA_INTER_BROKER", "user")
+    by_protocol = given.get("security.inter.broker.protocol", "").startswith("SASL_")
+    if own and (by_protocol or given.get("inter.broker.listener.name", "INTERNAL").lower() in logins):
         # Programs may log in as this user as well.
-        users[environment.get("KAFKA_INTER_BROKER_USER") or "user"] = password
+        users[own["username"]] = own["password"]
     return users
 
 
-def _logins(users: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """What lets `users` log in, by each mechanism that has passwords."""
+def _node_login(environment: Mapping[str, str], prefix: str, default_user: str) -> dict[str, str]:
+    """The options of a login module for Bitnami's PREFIX_USER and PREFIX_PASSWORD; empty without a password."""
+    password = environment.get(f"{prefix}_PASSWORD")
+    return {"username": environment.get(f"{prefix}_USER") or default_user, "password": password} if password else {}
+
+
+def _controller_logins(
+    own: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """The keys with which nodes log in to controllers."""
+    mechanism = given.get("sasl.mechanism.controller.protocol", PLAIN)
+    for name in logins:
+        yield "sasl.mechanism.controller.protocol", mechanism
+        if mechanism in _MODULES and _jaas_key(name, mechanism) not in given:
+            yield _jaas_key(name, mechanism), render(LoginModule(_MODULES[mechanism], "required", own))
+
+
+def _logins(
+    users: Mapping[str, str], own: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """The keys that let `users` log in by each mechanism with passwords, and this broker with the options `own`."""
     if not users:
         return
     mechanisms = given.get("sasl.enabled.mechanisms")
@@ -220,11 +251,15 @@ def _logins(users: Mapping[str, str], given: Mapping[str, str], logins: Sequence
     enabled = {
         name: _words(given.get(f"listener.name.{name}.sasl.enabled.mechanisms", mechanisms).upper()) for name in logins
     }
-    module = LoginModule(_MODULES[PLAIN], "required", {f"user_{name}": users[name] for name in users})
+    options = {PLAIN: {**own, **{f"user_{name}": users[name] for name in users}}}
+    options |= {mechanism: dict(own) for mechanism in MECHANISMS if own and mechanism.startswith("SCRAM-")}
     for name in logins:
-        key = _jaas_key(name, PLAIN)
-        if PLAIN in enabled[name] and key not in given:
-            yield key, render(module)
+        for mechanism in options:
+            if mechanism in enabled[name] and _jaas_key(name, mechanism) not in given:
+                yield (
+                    _jaas_key(name, mechanism),
+                    render(LoginModule(_MODULES[mechanism], "required", options[mechanism])),
+                )
     salted = sorted({each for names in enabled.values() for each in names if each.startswith("SCRAM-")})
     if salted and "blumfeld.first.users" not in given:
         first = [f"{each}=[name={name},password={users[name]}]" for each in salted for name in users]

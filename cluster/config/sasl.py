@@ -81,6 +81,9 @@ class MechanismSettings:
     users: Mapping[str, str] = field(default_factory=dict, repr=False)
     #: For OAUTHBEARER.
     tokens: TokenSettings | None = None
+    #: The options of the login module with which this node logs in to other nodes.
+    username: str | None = None
+    password: str | None = field(default=None, repr=False)
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -93,11 +96,16 @@ class SaslSettings:
     request_bytes_max: int
 
 
-def sasl_settings(properties: BrokerProperties, listener: str, protocol: str) -> SaslSettings | None:
-    """For a listener that speaks `protocol`, None without SASL. Raises ConfigError."""
+def sasl_settings(
+    properties: BrokerProperties, listener: str, protocol: str, only: str | None = None
+) -> SaslSettings | None:
+    """For a listener that speaks `protocol`, None without SASL. Raises ConfigError.
+
+    `only` names one mechanism to use in place of `sasl.enabled.mechanisms`.
+    """
     if protocol not in ("SASL_PLAINTEXT", "SASL_SSL"):
         return None
-    names = properties.of_listener(listener).list("sasl.enabled.mechanisms")
+    names = (only,) if only else properties.of_listener(listener).list("sasl.enabled.mechanisms")
     for name in names:
         if name not in MECHANISMS:
             what = "is what Kafka takes when none is named, and needs Kerberos" if name == "GSSAPI" else "is not there"
@@ -131,6 +139,8 @@ def _mechanism(properties: BrokerProperties, listener: str, name: str) -> Mechan
         session_ms_max=own.integer("connections.max.reauth.ms"),
         users=_users(own, options) if name == PLAIN else {},
         tokens=_tokens(own, listener, options, handler) if name == OAUTHBEARER else None,
+        username=options.get("username"),
+        password=options.get("password"),
     )
 
 

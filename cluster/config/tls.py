@@ -94,12 +94,17 @@ def tls_settings(properties: BrokerProperties, listener: str, protocol: str) -> 
             f"ssl.client.auth={client_auth.value} on listener {listener} needs ssl.truststore.location, with the "
             "authorities whose certificates clients may show"
         )
-    try:
-        rules = PrincipalRules(own.string("ssl.principal.mapping.rules") or "DEFAULT")
-    except RuleError as error:
-        raise ConfigError(f"ssl.principal.mapping.rules {error}") from None
+    rules = principal_rules(own)
     versions = frozenset(own.list("ssl.enabled.protocols")) or frozenset({"TLSv1.2", "TLSv1.3"})
     return TlsSettings(stores=stores, client_auth=client_auth, versions=versions, principal_rules=rules)
+
+
+def principal_rules(properties: BrokerProperties) -> PrincipalRules:
+    """How the name in a certificate becomes a user name. Raises ConfigError."""
+    try:
+        return PrincipalRules(properties.string("ssl.principal.mapping.rules") or "DEFAULT")
+    except RuleError as error:
+        raise ConfigError(f"ssl.principal.mapping.rules {error}") from None
 
 
 def certificate_stores(properties: BrokerProperties) -> CertificateStores | None:

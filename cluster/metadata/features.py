@@ -13,3 +13,5 @@ TRANSACTION_VERSION_KNOWN_FROM: Final = 3
 SECURITY_KNOWN_FROM: Final = 4
 #: That of the first brokers that replicate batches of up to 100 MiB.
 LARGE_BATCHES_KNOWN_FROM: Final = 5
+#: That of the first brokers that show a broker's key when they connect to it.
+NODE_KEY_KNOWN_FROM: Final = 5

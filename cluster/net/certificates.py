@@ -5,7 +5,10 @@ them is the operator's choice. Files that are renewed count from the next connec
 certificate is about to expire.
 """
 
+import asyncio
 import logging
+import re
+import ssl
 import threading
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -15,7 +18,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
 from cluster.config.tls import CertificateStores, Store
-from cluster.net.identity import NodeCertificates, node_name
+from cluster.config.values import ConfigError
+from cluster.net.identity import CertificateSource, NodeCertificates, node_name
 from cluster.net.key_stores import file_states, read_authorities, read_file, read_key_pair
 
 log = logging.getLogger(__name__)
@@ -23,6 +27,9 @@ log = logging.getLogger(__name__)
 #: How long before its end a certificate is told of in the log, and how often.
 NOTICE: Final = timedelta(days=30)
 NOTICE_INTERVAL: Final = timedelta(days=1)
+#: How often the files are looked at while no connection is made.
+_WATCH_S: Final = 60.0
+_NODE_NAME: Final = re.compile(r"node-\d+")
 
 
 class CertificateRefused(ValueError):
@@ -36,8 +43,8 @@ def _utc_now() -> datetime:
 class RenewableCertificates:
     """Certificates as their files have them: a `CertificateSource`.
 
-    Those of a node must name it. Without a `node_id` they are for clients, who judge for themselves. Raises like
-    `load_certificates`.
+    Those of a node must not name another one. Without a `node_id` they are for clients, who judge for themselves.
+    Raises like `load_certificates`.
     """
 
     def __init__(self, stores: CertificateStores, node_id: int | None, now: Callable[[], datetime] = _utc_now) -> None:
@@ -100,17 +107,49 @@ class RenewableCertificates:
                 log.error(words, what, f"{end:%Y-%m-%d %H:%M}", whose)
 
 
+class RenewableContext:
+    """The `SSLContext` that `make` builds from the current certificates of `owner`. Raises ConfigError."""
+
+    def __init__(
+        self, source: CertificateSource, make: Callable[[NodeCertificates], ssl.SSLContext], owner: str
+    ) -> None:
+        self._source = source
+        self._make = make
+        self._owner = owner
+        self._certificates = source.current()
+        self._context = make(self._certificates)
+
+    def current(self) -> ssl.SSLContext:
+        """The context for a new connection. If OpenSSL refuses renewed certificates, the earlier ones stay."""
+        certificates = self._source.current()
+        if certificates is not self._certificates:
+            self._certificates = certificates
+            try:
+                self._context = self._make(certificates)
+            except ConfigError as error:
+                log.error("the renewed certificates of %s cannot be used: %s", self._owner, error)
+        return self._context
+
+
+async def watch_expiry(source: CertificateSource) -> None:
+    """Look at the certificates regularly, so that the log warns of an expiry even while no connection is made."""
+    while True:
+        source.current()
+        await asyncio.sleep(_WATCH_S)
+
+
 def _ends(certificates: NodeCertificates, stores: CertificateStores) -> list[tuple[datetime, str]]:
     """When each certificate expires, and which it is."""
     return [
-        (
-            certificate.not_valid_after_utc,
-            f"the certificate of {', '.join(_names(certificate)) or certificate.subject.rfc4514_string()} in {store}",
-        )
+        (certificate.not_valid_after_utc, f"the certificate of {_owner(certificate)} in {store}")
         for pem, store in ((certificates.chain, stores.key_store), (certificates.authorities, stores.trust_store))
         if pem
         for certificate in x509.load_pem_x509_certificates(pem)
     ]
+
+
+def _owner(certificate: x509.Certificate) -> str:
+    return ", ".join(dns_names(certificate)) or certificate.subject.rfc4514_string()
 
 
 def read_stores(stores: CertificateStores) -> NodeCertificates:
@@ -149,15 +188,16 @@ def load_certificates(
             f"the certificate in {stores.key_store} is valid from {own.not_valid_before_utc:%Y-%m-%d %H:%M} to "
             f"{own.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and it is {now():%Y-%m-%d %H:%M}: renew it"
         )
-    if node_name(node_id) not in _names(own):
+    if node_name(node_id) not in dns_names(own) and any(map(_NODE_NAME.fullmatch, dns_names(own))):
         raise CertificateRefused(
-            f"the certificate in {stores.key_store} is for {', '.join(_names(own)) or 'nobody'}: node {node_id} needs "
+            f"the certificate in {stores.key_store} is for {', '.join(dns_names(own))}: node {node_id} needs "
             f"one with the alternative name DNS:{node_name(node_id)}"
         )
     return found
 
 
-def _names(certificate: x509.Certificate) -> list[str]:
+def dns_names(certificate: x509.Certificate) -> list[str]:
+    """The DNS names among its subject alternative names."""
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:

@@ -31,8 +31,8 @@ MAX_MESSAGE_BYTES: Final = 128 * 2**20
 WINDOW_BYTES: Final = 32 * 2**20
 #: Streams that a client may have at the same time.
 STREAMS_MAX: Final = 1000
-#: Silence is looked at so often, and is an end when nothing was heard so many times in a row. What counts is how often
-#: this side could have read, so that one that was held up itself does not take the other for dead.
+#: The keepalive interval, and how many silent intervals in a row end a connection. Intervals are counted, not timed, so
+#: that a process that was paused reads what has arrived before it takes its peer for dead.
 KEEPALIVE_S: Final = 0.5
 SILENCE_MAX: Final = 4
 
@@ -43,6 +43,8 @@ _COPIED_SIZE_MAX: Final = 16 * 1024
 _HEADERS_SIZE_MAX: Final = 64 * 1024
 _FRAME_SIZE_MAX: Final = 2**24 - 1
 _WINDOW_MAX: Final = 2**31 - 1
+#: A client makes a new connection well before the stream ids run out.
+_STREAM_ID_LAST: Final = 2**30
 _FIRST_WINDOW: Final = 65535
 _FIRST_FRAME_SIZE: Final = 16384
 
@@ -334,8 +336,14 @@ class Http2Connection(asyncio.BufferedProtocol):
         #: From the first message on that has unread bytes; and what was sent and is not with the transport yet.
         self._files: PayloadWriter | None = None
         self._waiting: deque[Payload] = deque()
+        #: Whether anything was received, and sent, in this keepalive interval.
         self._heard = True
+        self._said = False
         self._silence = 0
+        self._is_going_away = False
+        self._end_reason = "the other side is going away"
+        #: How many more bytes the peer may send; None for no limit.
+        self.receive_budget: int | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_lost = False
         #: Called once, when the connection is gone.
@@ -369,6 +377,10 @@ class Http2Connection(asyncio.BufferedProtocol):
         except (ProtocolError, HPACKError) as error:
             self._send_frame(_GOAWAY, 0, 0, _NUMBER.pack(self._last_id) + _NUMBER.pack(_PROTOCOL_ERROR))
             self.close(f"it broke the protocol: {error}")
+        if self.receive_budget is not None:
+            self.receive_budget -= nbytes
+            if self.receive_budget < 0:
+                self.abort("it sent too much before it proved itself")
 
     def pause_writing(self) -> None:
         self._is_paused = True
@@ -387,8 +399,27 @@ class Http2Connection(asyncio.BufferedProtocol):
 
     # What its owner and its streams call.
 
+    @property
+    def transport(self) -> asyncio.Transport | None:
+        return self._transport
+
+    @property
+    def last_stream_id(self) -> int:
+        return self._last_id
+
+    @property
+    def has_streams(self) -> bool:
+        return bool(self._streams)
+
+    @property
+    def takes_streams(self) -> bool:
+        """Whether a client can open another stream."""
+        return not self._is_lost and not self._is_going_away and self._last_id < _STREAM_ID_LAST
+
     def open(self, headers: HeaderList) -> Http2Stream:
-        """Begin a call; for a client."""
+        """Begin a call; for a client. Raises StreamBroken if the connection has ended."""
+        if self._is_lost or self._is_going_away:
+            raise StreamBroken(self._end_reason)
         self._last_id = self._last_id + 2 if self._last_id else 1
         stream = self._streams[self._last_id] = Http2Stream(self, self._last_id, self._stream_window)
         self.send_headers(stream, headers)
@@ -400,6 +431,11 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._send_frame(_HEADERS, _END_HEADERS | (_END_STREAM if is_last else 0), stream.id, block)
         if is_last:
             self._streams.pop(stream.id, None)
+
+    def end_request(self, stream: Http2Stream) -> None:
+        """Tell the server that no more messages follow on `stream`."""
+        if stream.reason is None:
+            self._send_frame(_DATA, _END_STREAM, stream.id, b"")
 
     @property
     def is_full(self) -> bool:
@@ -418,6 +454,7 @@ class Http2Connection(asyncio.BufferedProtocol):
             return False
         self._window -= length
         stream.window -= length
+        self._said = True
         head = _MESSAGE.pack(length << 8, 0, stream.id, 0, size)
         if size <= _COPIED_SIZE_MAX:
             self._transport.write(head + message)
@@ -433,6 +470,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         length = size + _PREFIX_SIZE
         self._window -= length
         stream.window -= length
+        self._said = True
         self._waiting.append(_MESSAGE.pack(length << 8, 0, stream.id, 0, size))
         self._waiting += pieces
         self._write_waiting()
@@ -475,6 +513,7 @@ class Http2Connection(asyncio.BufferedProtocol):
             self.on_lost()
 
     def _end_streams(self, reason: str) -> None:
+        self._is_going_away, self._end_reason = True, reason
         streams, self._streams = self._streams, {}
         for stream in streams.values():
             stream.end(reason)
@@ -489,13 +528,16 @@ class Http2Connection(asyncio.BufferedProtocol):
         if self._silence >= SILENCE_MAX:
             self.abort(f"nothing was heard for {SILENCE_MAX * KEEPALIVE_S:g} s")
             return
-        if self._silence:
+        # On a slow link the peer's own PING waits behind its data. So a side that only receives speaks up unasked.
+        if self._silence or not self._said:
             self._send_frame(_PING, 0, 0, bytes(8))
+        self._said = False
         self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
 
     # Frames.
 
     def _write(self, data: Buffer) -> None:
+        self._said = True
         if self._waiting:
             self._waiting.append(data)
         elif self._transport is not None:
@@ -629,6 +671,7 @@ class Http2Connection(asyncio.BufferedProtocol):
     def _on_goaway(self, last_id: int) -> None:
         """Streams that the other side has taken up go on."""
         if self._server is None:
+            self._is_going_away = True
             for stream_id in [stream_id for stream_id in self._streams if stream_id > last_id]:
                 self._streams.pop(stream_id).end("the other side is going away")
 

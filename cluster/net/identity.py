@@ -1,7 +1,7 @@
 """Who a node is to the others: the rule by which a certificate proves it (mutual TLS).
 
-A certificate names its node as the DNS name `node-N`, beside the hosts under which others dial it; both roles of node
-N, `controller-N` and `broker-N`, are proven by it.
+A certificate may name its node with the DNS name `node-N`, beside the hosts under which others dial it. That name
+proves both roles of the node, `controller-N` and `broker-N`.
 """
 
 import re

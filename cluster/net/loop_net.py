@@ -1,148 +1,291 @@
-"""Traffic between brokers on the event loop: the `Net` seam over gRPC whose streams and server need no threads.
+"""The `Net` seam over gRPC on the event loop: `cluster/net/http2.py` with TLS, logins and ports shared with clients.
 
-Everything that is served, and the streams of `methods`, run over `cluster/net/http2.py`; whatever else this process
-asks of others goes through gRPC's library, as does everything where nodes have certificates. Both speak the same gRPC,
-so either side may be the other one.
+Everything that this process serves runs here, as do the streams of `methods` and whatever needs credentials. Other
+outgoing traffic goes through grpcio. Both speak the same gRPC, so a peer may use either.
 """
 
 import asyncio
-import errno
 import logging
 import socket
-from collections.abc import Collection
-from typing import Final
+from collections.abc import Awaitable, Callable, Collection, Coroutine
+from functools import partial
+from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
+from cluster.complaints import Complaints
+from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
+from cluster.net.dialer import Dialer
 from cluster.net.grpc_net import PEER_KEY, GrpcNet
 from cluster.net.http2 import MAX_MESSAGE_BYTES, HeaderList, Headers, Http2Connection, Http2Stream
-from cluster.net.loopback import stop_pacing_on_loopback
+from cluster.net.node_security import (
+    KEY_HEADER,
+    LOGIN_METHOD,
+    Caller,
+    Credentials,
+    LoginFailed,
+    NodeSecurity,
+    NoSecurity,
+)
+from cluster.net.port import Port
 from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)
 
+ResultT = TypeVar("ResultT")
+
+#: Limits for incoming connections that have not proven themselves yet: how many, for how long, and how many bytes each.
+UNPROVEN_MAX: Final = 256
+UNPROVEN_S: Final = 15.0
+UNPROVEN_BYTES_MAX: Final = 64 * 1024
+
 _BACKLOG: Final = 1024
+_ANY_ADDRESS: Final = ("0.0.0.0", "::")
 #: How long a handler may go on after its stream broke.
 _HANDLER_END_S: Final = 5.0
 _REASON_CHARS_MAX: Final = 500
 _CONTENT_TYPE: Final = ("content-type", "application/grpc")
 _BEGIN: Final = ((":status", "200"), _CONTENT_TYPE)
 _DONE: Final = (("grpc-status", "0"),)
-#: gRPC's numbers for a method that is not served, and for a handler that failed.
-_UNIMPLEMENTED: Final = 12
+#: gRPC's status codes.
 _UNKNOWN: Final = 2
+_UNIMPLEMENTED: Final = 12
+_UNAUTHENTICATED: Final = 16
+
+#: Makes the protocol for a Kafka client on a port for nodes. It receives a function that logs one line.
+KafkaClientProtocol = Callable[[Callable[[str], None]], asyncio.BaseProtocol]
+
+
+class _Closing(asyncio.Protocol):
+    """The default `KafkaClientProtocol`."""
+
+    def __init__(self, complain: Callable[[str], None]) -> None:
+        self._complain = complain
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = transport
+
+    def data_received(self, data: bytes) -> None:
+        self._complain(f"this port is for other nodes, and the client is none: its first bytes are {data[:8]!r}")
+        self._transport.close()
+
+    def eof_received(self) -> bool:
+        return False
 
 
 class LoopNet:
-    """The `Net` of one process, known to others as `name`; `calls` is how it asks what is no stream of `methods`."""
+    """The `Net` of one process, known to others as `name`. `calls` carries what does not run here."""
 
     max_message_bytes = MAX_MESSAGE_BYTES
 
-    def __init__(self, name: str, methods: Collection[str], calls: GrpcNet) -> None:
+    def __init__(
+        self,
+        name: str,
+        methods: Collection[str],
+        calls: GrpcNet,
+        security: NodeSecurity | None = None,
+        kafka_clients: KafkaClientProtocol = _Closing,
+    ) -> None:
         self._name = name
         self._methods = frozenset(methods)
         self._net = calls
+        self._security = security or NoSecurity()
+        self._kafka_clients = kafka_clients
         self._calls: dict[str, CallHandler] = {}
         self._handlers: dict[str, StreamHandler] = {}
-        self._server: asyncio.AbstractServer | None = None
-        #: Both those that came in and those that went out.
+        self._port: Port | None = None
+        self._dialer = Dialer(self._connection)
+        self._complaints = Complaints(log, SystemClock())
+        #: Both incoming and outgoing ones.
         self._connections: set[Http2Connection] = set()
+        #: The oldest first.
+        self._unproven: dict[Http2Connection, asyncio.TimerHandle] = {}
+        self._handshakes = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
+    # Outgoing.
+
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
-        return await self._net.call(peer, method, request, timeout_ms)
+        credentials = self._security.credentials(peer)
+        if credentials is None:
+            return await self._net.call(peer, method, request, timeout_ms)
+        return await _within(timeout_ms, f"{method} at {peer}", self._call(peer, method, request, credentials))
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
-        if method not in self._methods:
+        credentials = self._security.credentials(peer)
+        if credentials is None and method not in self._methods:
             return await self._net.open(peer, method, timeout_ms)
-        connection = self._connection()
+        return await _within(timeout_ms, f"{method} at {peer}", self._open(peer, method, credentials or Credentials()))
+
+    async def _call(self, peer: Endpoint, method: str, request: bytes, credentials: Credentials) -> bytes:
+        connection = await self._dialer.shared(peer, credentials.tls, partial(self._log_in, peer, credentials))
+        stream = connection.open(self._request_headers(peer, method, credentials))
         try:
-            async with asyncio.timeout(timeout_ms / 1000):
-                await asyncio.get_running_loop().create_connection(lambda: connection, peer.host, peer.port)
-                stream = connection.open(
-                    (
-                        (":method", "POST"),
-                        (":scheme", "http"),
-                        (":path", f"/{method}"),
-                        (":authority", str(peer)),
-                        ("te", "trailers"),
-                        _CONTENT_TYPE,
-                        (PEER_KEY, self._name),
-                    )
-                )
-                # An empty message says that the stream is accepted.
-                await stream.recv()
-        except TimeoutError:
-            reason = f"no answer in {timeout_ms} ms"
-        except (OSError, StreamBroken) as error:
-            reason = str(error)
-        except asyncio.CancelledError:
-            connection.abort("given up")
+            await stream.send(request)
+            connection.end_request(stream)
+            return await stream.recv()
+        except BaseException:
+            stream.abort()
             raise
-        else:
-            # It has this connection for itself.
+
+    async def _open(self, peer: Endpoint, method: str, credentials: Credentials) -> Stream:
+        log_in = partial(self._log_in, peer, credentials)
+        connection = await self._dialer.exclusive(peer, method, credentials.tls, log_in)
+        try:
+            stream = connection.open(self._request_headers(peer, method, credentials))
             stream.on_end = lambda: connection.close("the stream ended")
-            return stream
-        connection.abort(reason)
-        raise Unavailable(f"{method} at {peer}: {reason}")
+            # An empty message says that the stream is accepted.
+            await stream.recv()
+        except BaseException:
+            connection.abort("the stream was not opened")
+            raise
+        return stream
+
+    async def _log_in(self, peer: Endpoint, credentials: Credentials, connection: Http2Connection) -> None:
+        if credentials.log_in is not None:
+            try:
+                await credentials.log_in(connection.open(self._request_headers(peer, LOGIN_METHOD, credentials)))
+            except (LoginFailed, StreamBroken) as error:
+                raise OSError(f"the login failed: {error}") from None
+
+    def _request_headers(self, peer: Endpoint, method: str, credentials: Credentials) -> HeaderList:
+        return (
+            (":method", "POST"),
+            (":scheme", "http" if credentials.tls is None else "https"),
+            (":path", f"/{method}"),
+            (":authority", str(peer)),
+            ("te", "trailers"),
+            _CONTENT_TYPE,
+            (PEER_KEY, self._name),
+            *(() if credentials.key is None else ((KEY_HEADER, credentials.key),)),
+        )
+
+    # Starting and stopping.
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
-        self._calls[f"/{method}"] = handler
+        self._calls[method] = handler
 
     def serve_stream(self, method: str, handler: StreamHandler) -> None:
-        self._handlers[f"/{method}"] = handler
+        self._handlers[method] = handler
 
     async def start(self, listen: Endpoint) -> Endpoint:
-        try:
-            listening = _listen(listen)
-        except OSError as error:
-            raise OSError(
-                error.errno or errno.EADDRINUSE, f"cannot listen on {listen} for other nodes: {error}"
-            ) from None
-        stop_pacing_on_loopback(listening)
-        loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: self._connection(self), sock=listening, backlog=_BACKLOG)
-        port: int = listening.getsockname()[1]
-        return Endpoint(listen.host, port)
+        """Serve on a port of the nodes' own. Not needed where a client listener calls `accept`."""
+        port = self._port = self._security.port(self)
+        # As in Java, either wildcard address means both IPv4 and IPv6.
+        number = await port.bind(Endpoint("" if listen.host in _ANY_ADDRESS else listen.host, listen.port), _BACKLOG)
+        complain = self._complaints.complain
+        port.start(lambda: self._kafka_clients(complain), _Unlimited(complain))
+        return Endpoint(listen.host, number)
 
     async def stop(self) -> None:
-        if self._server is not None:
-            self._server.close()
-            self._server = None
+        if self._port is not None:
+            self._port.stop()
+            self._port = None
+        self._dialer.stop()
         for connection in tuple(self._connections):
             connection.abort("this node stops")
         for task in tuple(self._tasks):
             task.cancel()
         await self._net.stop()
 
-    def _connection(self, streams: "LoopNet | None" = None) -> Http2Connection:
+    def _connection(self, streams: "_Incoming | None" = None) -> Http2Connection:
         connection = Http2Connection(streams)
         self._connections.add(connection)
-        connection.on_lost = lambda: self._connections.discard(connection)
+        connection.on_lost = lambda: self._on_lost(connection)
         return connection
 
-    # What connections call.
+    def _on_lost(self, connection: Http2Connection) -> None:
+        self._connections.discard(connection)
+        self._lift_limits(connection)
 
-    def on_open(self, stream: Http2Stream, headers: Headers) -> None:
-        """A client calls."""
-        method, peer = headers.get(":path", ""), headers.get(PEER_KEY, "")
-        if (call := self._calls.get(method)) is not None:
-            work = self._answer(call, peer, stream)
-        elif (handler := self._handlers.get(method)) is not None:
-            work = self._converse(handler, peer, stream)
-        else:
-            stream.finish((*_BEGIN, *_failed(_UNIMPLEMENTED, f"{method} is not served here")))
+    # Incoming.
+
+    async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
+        """Serve a socket that a port has accepted from another node."""
+        if self._handshakes >= UNPROVEN_MAX:
+            connection.close()
             return
+        incoming = _Incoming(self, address, is_tls)
+        protocol = incoming.connection = self._connection(incoming)
+        is_connected = False
+        self._handshakes += 1
+        try:
+            if is_tls:
+                complain = partial(self._complain, address)
+                is_connected = await self._security.accept_tls(connection, lambda: self._limited(protocol), complain)
+            else:
+                await asyncio.get_running_loop().connect_accepted_socket(lambda: self._limited(protocol), connection)
+                is_connected = True
+        except OSError:
+            connection.close()
+        finally:
+            self._handshakes -= 1
+            if not is_connected:
+                protocol.abort("it could not be set up")
+
+    def _limited(self, connection: Http2Connection) -> Http2Connection:
+        """Bound what a connection costs until its first request is admitted."""
+        if len(self._unproven) >= UNPROVEN_MAX:
+            next(iter(self._unproven)).abort("too many connections have not proven themselves")
+        connection.receive_budget = UNPROVEN_BYTES_MAX
+        loop = asyncio.get_running_loop()
+        self._unproven[connection] = loop.call_later(UNPROVEN_S, connection.abort, "it did not prove itself in time")
+        return connection
+
+    def _lift_limits(self, connection: Http2Connection) -> None:
+        if (timer := self._unproven.pop(connection, None)) is not None:
+            timer.cancel()
+            connection.receive_budget = None
+
+    def _complain(self, address: Endpoint, reason: str) -> None:
+        self._complaints.complain(f"a node at {address} is refused: {reason}")
+
+    def on_open(self, stream: Http2Stream, headers: Headers, incoming: "_Incoming") -> None:
+        """Admit or refuse a request, and start its handler."""
+        method, peer = headers.get(":path", "").removeprefix("/"), headers.get(PEER_KEY, "")
+        if incoming.caller is None:
+            transport = incoming.connection.transport if incoming.is_tls else None
+            incoming.caller = self._security.caller(incoming.address.host, transport)
+        if method == LOGIN_METHOD and not incoming.has_tried_login:
+            incoming.has_tried_login = True
+            self._run(self._serve_login(incoming.caller, incoming.address, stream))
+            return
+        refusal = incoming.caller.refusal(peer, method, headers.get(KEY_HEADER))
+        if refusal is not None:
+            self._complain(incoming.address, f"{method[:60]} as {peer[:40]}: {refusal}")
+            stream.finish((*_BEGIN, *_failed(_UNAUTHENTICATED, refusal)))
+            return
+        self._lift_limits(incoming.connection)
+        if (call := self._calls.get(method)) is not None:
+            self._run(self._answer(call, peer, stream))
+        elif (handler := self._handlers.get(method)) is not None:
+            self._run(self._converse(handler, peer, stream))
+        else:
+            stream.finish((*_BEGIN, *_failed(_UNIMPLEMENTED, f"/{method} is not served here")))
+
+    def _run(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
+    async def _serve_login(self, caller: Caller, address: Endpoint, stream: Http2Stream) -> None:
+        stream.begin(_BEGIN)
+        try:
+            await caller.serve_login(stream)
+        except StreamBroken:
+            return
+        except LoginFailed as error:
+            self._complain(address, f"its login failed: {error.__cause__ or error}")
+            stream.finish(_failed(_UNAUTHENTICATED, str(error)))
+        else:
+            stream.finish(_DONE)
+
     async def _answer(self, handler: CallHandler, peer: str, stream: Http2Stream) -> None:
         task = asyncio.current_task()
-        assert task is not None, "started as one"
-        # The caller gives up.
+        assert task is not None, "started as a task"
+        # Cancel the handler if the caller gives up.
         stream.on_end = lambda: _cancel(task)
-        #: What is still to be said before anything else.
+        #: The response headers, until they are sent.
         beginning: HeaderList = _BEGIN
         try:
             answer = await handler(peer, await stream.recv())
@@ -151,10 +294,12 @@ class LoopNet:
             await stream.send(answer)
             trailers: HeaderList = _DONE
         except StreamBroken:
+            stream.on_end = None
+            stream.abort()
             return
         except Exception as error:
             if not isinstance(error, Unavailable):
-                log.exception("a question of %s failed in a way that nobody foresaw", peer)
+                log.exception("a request of %s failed unexpectedly", peer)
             trailers = (*beginning, *_failed(_UNKNOWN, str(error)))
         stream.on_end = None
         stream.finish(trailers)
@@ -173,7 +318,7 @@ class LoopNet:
         except StreamBroken:
             pass
         except Exception as error:
-            log.exception("a stream of %s failed in a way that nobody foresaw", peer)
+            log.exception("a stream of %s failed unexpectedly", peer)
             trailers = _failed(_UNKNOWN, str(error))
         finally:
             running.cancel()
@@ -182,9 +327,57 @@ class LoopNet:
 
     @staticmethod
     def _end_soon(handler: "asyncio.Future[None]") -> None:
-        """The handler sees StreamBroken; it may not go on for ever."""
+        """The handler sees StreamBroken; cancel it if it has not returned a little later."""
         timer = asyncio.get_running_loop().call_later(_HANDLER_END_S, handler.cancel)
         handler.add_done_callback(lambda _: timer.cancel())
+
+
+class _Incoming:
+    """The state of one connection that another node has made."""
+
+    connection: Http2Connection
+
+    def __init__(self, net: LoopNet, address: Endpoint, is_tls: bool) -> None:
+        self._net = net
+        self.address = address
+        self.is_tls = is_tls
+        #: Made with the first request.
+        self.caller: Caller | None = None
+        #: A connection gets one attempt.
+        self.has_tried_login = False
+
+    def on_open(self, stream: Http2Stream, headers: Headers) -> None:
+        self._net.on_open(stream, headers, self)
+
+
+class _Unlimited:
+    """The `HandshakeObserver` of a port for nodes. It has no clients to count."""
+
+    def __init__(self, complain: Callable[[str], None]) -> None:
+        self._complain = complain
+
+    def has_room(self, listener: str, host: str) -> bool:
+        return True
+
+    def on_handshake(self, client: str, listener: str, host: str) -> bool:
+        return True
+
+    def on_handshake_failure(self, listener: str, host: str) -> None:
+        pass
+
+    def complain(self, text: str) -> None:
+        self._complain(text)
+
+
+async def _within(timeout_ms: int, what: str, work: Awaitable[ResultT]) -> ResultT:
+    """The result of `work`. Raises Unavailable, which names `what` and why it failed."""
+    try:
+        async with asyncio.timeout(timeout_ms / 1000):
+            return await work
+    except TimeoutError:
+        raise Unavailable(f"{what}: no answer in {timeout_ms} ms") from None
+    except (OSError, StreamBroken) as error:
+        raise Unavailable(f"{what}: {error}") from None
 
 
 def _cancel(task: "asyncio.Task[None]") -> None:
@@ -193,13 +386,3 @@ def _cancel(task: "asyncio.Task[None]") -> None:
 
 def _failed(status: int, message: str) -> HeaderList:
     return (("grpc-status", str(status)), ("grpc-message", quote(message[:_REASON_CHARS_MAX])))
-
-
-def _listen(listen: Endpoint) -> socket.socket:
-    """A socket for IPv4 and IPv6 where no host is named. Raises OSError."""
-    if listen.host:
-        family, *_, address = socket.getaddrinfo(listen.host, listen.port, type=socket.SOCK_STREAM)[0]
-        return socket.create_server(address[:2], family=family, backlog=_BACKLOG)
-    if socket.has_dualstack_ipv6():
-        return socket.create_server(("", listen.port), family=socket.AF_INET6, backlog=_BACKLOG, dualstack_ipv6=True)
-    return socket.create_server(("", listen.port), backlog=_BACKLOG)

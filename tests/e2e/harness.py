@@ -243,6 +243,18 @@ class Load:
         return [*operations, Operation(process="final", kind=Kind.OK, reads=reads, final=True)]
 
 
+def write_in_a_transaction(bootstrap: str, topic: str, partitions: int) -> None:
+    """Commit one record to each partition. Brokers then have to verify partitions and write markers for each other."""
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": topic, "retry.backoff.ms": 20})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    for partition in range(partitions):
+        producer.produce(topic, b"committed", partition=partition)
+    producer.commit_transaction(60)
+    # The next start of the same id waits until the markers are written.
+    Producer({"bootstrap.servers": bootstrap, "transactional.id": topic}).init_transactions(60)
+
+
 def partitions_told_by(bootstrap: str, topic: str) -> dict[int, tuple[int, list[int]]]:
     """Partition -> (leader, ISR), by the first broker that answers."""
     found = AdminClient({"bootstrap.servers": bootstrap}).list_topics(topic, timeout=10).topics[topic].partitions

@@ -34,7 +34,17 @@ class SecuredCluster(Cluster):
 def secured_cluster(
     folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3
 ) -> Iterator[SecuredCluster]:
-    """The first listener must be one that asks for nothing: there it is seen whether a node is in service."""
+    """A running `lay_out`."""
+    cluster = lay_out(folder, listeners, settings, nodes)
+    try:
+        cluster.start(*(node.node_id for node in cluster.local.nodes))
+        yield cluster
+    finally:
+        blumfeld("down", "--dir", str(folder))
+
+
+def lay_out(folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3) -> SecuredCluster:
+    """The files of a cluster. Its first listener must ask for nothing: tests check there that a node is in service."""
     local = create(folder, nodes, free_ports(nodes * len(listeners)), CLUSTER_ID, {})
     for node in local.nodes:
         own = node.settings()
@@ -46,9 +56,4 @@ def secured_cluster(
             **settings,
         }
         node.properties_file.write_text(render_properties(own))
-    cluster = SecuredCluster(local, listeners)
-    cluster.start(*(node.node_id for node in local.nodes))
-    try:
-        yield cluster
-    finally:
-        blumfeld("down", "--dir", str(folder))
+    return SecuredCluster(local, listeners)

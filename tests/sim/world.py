@@ -356,6 +356,8 @@ def _config(node: int, properties: dict[str, str]) -> NodeConfig:
                 "node.id": str(node),
                 "blumfeld.cluster.id": CLUSTER_ID,
                 "listeners": f"PLAINTEXT://node-{node}:{CLIENT_PORT},CONTROLLER://node-{node}:{CONTROLLER_PORT}",
+                # The simulated network carries messages between nodes, not the bytes that a shared port looks at.
+                "blumfeld.node.port": "0",
                 "controller.quorum.voters": ",".join(f"{each}@node-{each}:{CONTROLLER_PORT}" for each in NODES),
                 **properties,
             }

@@ -13,10 +13,11 @@ import uvloop
 from broker.api.api_versions import ApiVersionsApi
 from broker.api.registry import ApiTable
 from broker.connection import ClientConnection, ConnectionLimits
-from broker.listener import COMPLAINT_SPAN_MS, COMPLAINTS_MAX, ClientListener, Connections, ListenerLimits
+from broker.listener import ClientListener, Connections, ListenerLimits
 from broker.security.admission import Admission
 from broker.security.allowances import Allowances
 from broker.security.toll import Toll
+from cluster.complaints import COMPLAINT_SPAN_MS, COMPLAINTS_MAX
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock

@@ -106,7 +106,7 @@ def test_data_goes_where_a_volume_is(volume: str, folder: str) -> None:
 
 def test_encryption_that_would_not_be_there_is_refused() -> None:
     protocols = {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT"}
-    with pytest.raises(ConfigError, match=r"SASL_SSL on CONTROLLER.*security\.inter\.broker\.protocol=SSL"):
+    with pytest.raises(ConfigError, match="listener CONTROLLER speaks SASL_SSL and has no certificate"):
         node(**{**APACHE, **protocols})
 
 

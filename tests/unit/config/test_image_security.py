@@ -94,7 +94,7 @@ def test_passwords_may_be_in_files() -> None:
 
 
 def test_the_user_of_brokers_is_one_where_brokers_would_log_in() -> None:
-    """Programs use it, too. Without certificates the node says itself that nodes speak in the clear."""
+    """Programs use it, too."""
     protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("T:PLAINTEXT", "T:SASL_PLAINTEXT")
     brokers = {
         "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": protocols,
@@ -102,10 +102,37 @@ def test_the_user_of_brokers_is_one_where_brokers_would_log_in() -> None:
         "KAFKA_INTER_BROKER_USER": "broker",
         "KAFKA_INTER_BROKER_PASSWORD": "three",
     }
-    with pytest.raises(ConfigError, match=r"security\.inter\.broker\.protocol=SSL"):
-        node({**BITNAMI, **brokers})
-    config = node({**BITNAMI, **brokers, "KAFKA_CFG_SECURITY_INTER_BROKER_PROTOCOL": "PLAINTEXT"})
+    config = node({**BITNAMI, **brokers})
     assert plain_users(config, "PLAINTEXT") == {"broker": "three"}
+    for mechanism in ("PLAIN", "SCRAM-SHA-512"):
+        login = node(
+            {**BITNAMI, **brokers, "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL": mechanism}
+        ).broker_link.login
+        assert (login.mechanism, login.username, login.password) == (mechanism, "broker", "three")
+
+
+def test_the_user_of_controllers_logs_in_to_controllers_and_clients_do_not() -> None:
+    protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("R:PLAINTEXT", "R:SASL_PLAINTEXT")
+    variables = {
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": protocols,
+        "KAFKA_CONTROLLER_PASSWORD": "four",
+        "KAFKA_CLIENT_USERS": "alice",
+        "KAFKA_CLIENT_PASSWORDS": "one",
+    }
+    login = node({**BITNAMI, **variables}).controller_link.login
+    assert (login.mechanism, login.username, login.password, login.users) == ("PLAIN", "controller_user", "four", {})
+
+
+def test_nodes_log_in_with_the_credentials_in_the_jaas_file() -> None:
+    variables = {
+        "KAFKA_SECURITY_INTER_BROKER_PROTOCOL": "SASL_SSL",
+        "KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL": "PLAIN",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_PLAINTEXT",
+        "KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM": "",
+    }
+    config = node({**CONFLUENT, **variables}, SECRETS)
+    assert config.broker_link.login.username == config.controller_link.login.username == "admin"
+    assert not config.broker_link.verifies_host
 
 
 @pytest.mark.parametrize(

@@ -157,7 +157,7 @@ def test_tokens_without_a_signature_are_taken_only_when_that_is_said(values: dic
         ({"sasl.enabled.mechanisms": "OAUTHBEARER"}, "needs sasl.oauthbearer.jwks.endpoint.url"),
         ({**TOKENS, "sasl.oauthbearer.jwks.endpoint.url": "issuer"}, "none of http, https and file"),
         ({**TOKENS, "sasl.oauthbearer.jwt.validator.class": "com.example.Own"}, "class=com.example.Own is refused"),
-        ({"inter.broker.listener.name": "SASL_SSL"}, "asks for SASL_SSL between nodes"),
+        ({"inter.broker.listener.name": "SASL_SSL"}, "on listener SASL_SSL, and this one has no credentials"),
     ],
 )
 def test_refused(values: dict[str, str], words: str) -> None:
@@ -178,8 +178,7 @@ def test_what_is_refused_on_secured_listeners_alone_changes_nothing_on_others() 
     [
         ({"listener.name.inside.ssl.client.auth": "none"}, "listener.name.inside. begins keys of a listener"),
         ({"blumfeld.sasl.plain.users": ""}, "nobody can log in by PLAIN on listener SASL_SSL"),
-        ({"controller.quorum.voters": "1@a:9096,2@b:9096"}, "nodes believe each other without proof"),
-        ({"listener.security.protocol.map": "OUT:SSL,CONTROLLER:SSL"}, "asks for SSL on CONTROLLER"),
+        ({"controller.quorum.voters": "1@a:9096,2@b:9096"}, "brokers send records to each other unencrypted"),
         ({"authorizer.class.name": AUTHORIZER}, "super.users is empty: nobody may make the first entry"),
         ({"super.users": "User:admin"}, "everybody may do everything"),
     ],

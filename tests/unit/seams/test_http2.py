@@ -299,8 +299,8 @@ def test_who_is_gone_before_its_stream_has_a_handler_is_no_failure() -> None:
         on_open = server.on_open
         begun: asyncio.Future[asyncio.Task[None]] = asyncio.get_running_loop().create_future()
 
-        def lose(stream: Http2Stream, headers: Headers) -> None:
-            on_open(stream, headers)
+        def lose(*request) -> None:
+            on_open(*request)
             begun.set_result(next(iter(server._tasks)))
             for connection in tuple(server._connections):
                 connection.abort("the connection ended")

@@ -63,6 +63,9 @@ class Guests:
         self.count = 0
         self.full = False
 
+    def has_room(self, listener: str, host: str) -> bool:
+        return not self.full
+
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
         self.count += not self.full
         return not self.full
@@ -227,3 +230,22 @@ async def test_an_expired_certificate_of_this_node_is_renewed_without_a_restart(
         assert "the certificate of this node" in await door.refused(client())
         door.show(BROKER)
         assert (await door.hear(client()))[0] == b"User:ANONYMOUS\n"
+
+
+@on_both_loops
+async def test_a_refused_client_gets_an_alert(folder: Path) -> None:
+    """Java clients fail at once on an alert, and retry until their timeout after a closed connection."""
+
+    def told(context: ssl.SSLContext) -> str:
+        with socket.create_connection(("127.0.0.1", door.number), 10) as plain, pytest.raises(ssl.SSLError) as caught:  # noqa: PT012
+            stream = context.wrap_socket(plain, server_hostname="localhost")
+            stream.send(b"a request, which TLS 1.3 lets a client send before it is refused")
+            stream.recv(1)
+        return caught.value.reason
+
+    async with Door(folder, ClientAuth.REQUIRED).open() as door:
+        for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+            for issued in (None, STRANGER.issue("alice"), AUTHORITY.issue("alice", days=(-3, -1))):
+                context = client(issued, folder=folder)
+                context.maximum_version = version
+                assert "ALERT" in await asyncio.to_thread(told, context)

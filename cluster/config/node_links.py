@@ -1,0 +1,150 @@
+"""How nodes secure their connections to each other: to controllers, and to brokers. Pure.
+
+The keys are Kafka's. Connections to controllers follow the first listener of `controller.listener.names`; connections
+to brokers follow the inter-broker listener. Differs from Kafka: `security.inter.broker.protocol=SSL` secures both with
+the node's own `ssl.*` stores, whatever the listeners speak to clients.
+"""
+
+from collections.abc import Mapping
+from dataclasses import field, replace
+from typing import Final
+
+from cluster.config.properties import BrokerProperties
+from cluster.config.sasl import MECHANISMS, OAUTHBEARER, MechanismSettings, sasl_settings
+from cluster.config.tls import ClientAuth, TlsSettings, certificate_stores, principal_rules, tls_settings
+from cluster.config.values import ConfigError
+from cluster.value_class import value_class
+
+PROTOCOL_KEY: Final = "security.inter.broker.protocol"
+LISTENER_KEY: Final = "inter.broker.listener.name"
+_BROKER_MECHANISM_KEY: Final = "sasl.mechanism.inter.broker.protocol"
+_CONTROLLER_MECHANISM_KEY: Final = "sasl.mechanism.controller.protocol"
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class NodeLogin:
+    """The SASL login that this node uses with other nodes, and expects of them."""
+
+    mechanism: str
+    username: str
+    password: str = field(repr=False)
+    #: Name -> password of the listener's other PLAIN users.
+    users: Mapping[str, str] = field(repr=False)
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class NodeLink:
+    """The security of the connections to one role. Without `tls` and `login` they are plaintext."""
+
+    protocol: str = "PLAINTEXT"
+    tls: TlsSettings | None = None
+    #: Whether the caller checks that the certificate is for the host that it dialled.
+    verifies_host: bool = True
+    login: NodeLogin | None = None
+
+
+def inter_broker_listener(properties: BrokerProperties, protocols: Mapping[str, str]) -> str:
+    """The name of the listener on which brokers reach each other. Raises ConfigError.
+
+    `protocols` has the security protocol of each client listener, by name. Kafka takes the listener that the key names,
+    or else the one named like the protocol, and stops if there is none. Here the first listener that fits comes next.
+    """
+    name = properties.string(LISTENER_KEY)
+    if name is not None:
+        if name.upper() not in protocols:
+            raise ConfigError(f"{LISTENER_KEY}={name} is not one of the client listeners")
+        return name.upper()
+    protocol = properties.string(PROTOCOL_KEY) or "PLAINTEXT"
+    if protocol in protocols:
+        return protocol
+    return next((name for name in protocols if protocols[name] == protocol), next(iter(protocols)))
+
+
+def broker_link(properties: BrokerProperties, listener: str, listener_protocol: str) -> NodeLink:
+    """The security of connections to brokers, given the inter-broker listener. Raises ConfigError."""
+    follows_listener = LISTENER_KEY in properties.explicit and PROTOCOL_KEY not in properties.explicit
+    protocol = listener_protocol if follows_listener else properties.string(PROTOCOL_KEY) or "PLAINTEXT"
+    if (link := cluster_wide_link(properties)) is not None:
+        return link
+    if protocol not in ("PLAINTEXT", listener_protocol):
+        if protocol == "SSL":
+            raise _no_stores(f"{PROTOCOL_KEY}=SSL")
+        raise ConfigError(
+            f"{PROTOCOL_KEY}={protocol}, but brokers would meet on listener {listener}, which speaks "
+            f"{listener_protocol}: add a {protocol} listener, or name it in {LISTENER_KEY}"
+        )
+    return _link(properties, listener, protocol, _BROKER_MECHANISM_KEY)
+
+
+def controller_link(properties: BrokerProperties, listener: str, listener_protocol: str) -> NodeLink:
+    """The security of connections to controllers, given their listener. Raises ConfigError."""
+    return cluster_wide_link(properties) or _link(properties, listener, listener_protocol, _CONTROLLER_MECHANISM_KEY)
+
+
+def cluster_wide_link(properties: BrokerProperties) -> NodeLink | None:
+    """The one link of `security.inter.broker.protocol=SSL` with the node's own stores; None without them."""
+    stores = certificate_stores(properties) if properties.string(PROTOCOL_KEY) == "SSL" else None
+    if stores is None:
+        return None
+    if stores.trust_store is None:
+        raise _no_stores(f"{PROTOCOL_KEY}=SSL")
+    tls = TlsSettings(
+        stores=stores,
+        client_auth=ClientAuth.REQUIRED,
+        versions=frozenset({"TLSv1.2", "TLSv1.3"}),
+        principal_rules=principal_rules(properties),
+    )
+    return NodeLink(protocol="SSL", tls=tls, verifies_host=_verifies_host(properties))
+
+
+def _link(properties: BrokerProperties, listener: str, protocol: str, mechanism_key: str) -> NodeLink:
+    tls = tls_settings(properties, listener, protocol)
+    if tls is not None and protocol == "SSL":
+        if tls.stores.trust_store is None:
+            raise _no_stores(f"SSL between nodes on listener {listener}")
+        # The certificate is a node's only proof, so a node must show one even where clients need not.
+        tls = replace(tls, client_auth=ClientAuth.REQUIRED)
+    return NodeLink(
+        protocol=protocol,
+        tls=tls,
+        verifies_host=_verifies_host(properties.of_listener(listener)),
+        login=_login(properties, listener, protocol, mechanism_key),
+    )
+
+
+def _verifies_host(properties: BrokerProperties) -> bool:
+    return bool(properties.string("ssl.endpoint.identification.algorithm"))
+
+
+def _login(properties: BrokerProperties, listener: str, protocol: str, mechanism_key: str) -> NodeLogin | None:
+    if not protocol.startswith("SASL_"):
+        return None
+    wanted = properties.string(mechanism_key)
+    if wanted and (wanted not in MECHANISMS or wanted == OAUTHBEARER):
+        raise ConfigError(
+            f"{mechanism_key}={wanted} is refused: nodes log in to each other by PLAIN, SCRAM-SHA-256 or "
+            "SCRAM-SHA-512, or use certificates"
+        )
+    sasl = sasl_settings(properties, listener, protocol, wanted)
+    assert sasl is not None, "the protocol has SASL"
+    for mechanism, settings in sasl.mechanisms.items():
+        if (login := _login_by(mechanism, settings)) is not None:
+            return login
+    mechanism = (wanted or next(iter(sasl.mechanisms))).lower()
+    raise ConfigError(
+        f'nodes log in to each other on listener {listener}, and this one has no credentials: write username="NAME" '
+        f'password="PASSWORD" in the login module of listener.name.{listener.lower()}.{mechanism}.sasl.jaas.config'
+    )
+
+
+def _login_by(mechanism: str, settings: MechanismSettings) -> NodeLogin | None:
+    if mechanism == OAUTHBEARER or not settings.username or not settings.password:
+        return None
+    return NodeLogin(mechanism=mechanism, username=settings.username, password=settings.password, users=settings.users)
+
+
+def _no_stores(cause: str) -> ConfigError:
+    return ConfigError(
+        f"{cause} needs ssl.keystore.location, with this node's private key and certificate, and "
+        "ssl.truststore.location, with the authority that signed those of all nodes"
+    )

@@ -1,0 +1,62 @@
+"""Every port that a node opens, who may use it, and what is unprotected, for `config check` and the log. Pure."""
+
+from collections.abc import Iterator
+
+from cluster.config.node import BoundListener, NodeConfig, is_loopback
+from cluster.config.node_links import NodeLink
+from cluster.config.tls import ClientAuth
+
+
+def describe_ports(config: NodeConfig) -> Iterator[str]:
+    """One line for each use of a port. The node opens no other."""
+    has_authorizer = bool(config.properties.string("authorizer.class.name"))
+    for listener in config.listeners:
+        told = listener.advertised
+        yield (
+            f"listener {told.name} at {listener.bind}{_client_proof(listener)}, told to clients as "
+            f"{told.host}:{told.port}: {_client_rights(listener, has_authorizer)}"
+        )
+    if (shared := config.inter_broker_listener) is not None:
+        place = f"on listener {shared.advertised.name}"
+        if config.node_bind is not None:
+            place = f"at {config.node_bind} (blumfeld.node.port{'' if config.node_bind.port else '=0: any free port'})"
+        link = config.broker_link
+        if link.protocol != "PLAINTEXT":
+            proof = _node_proof(link)
+        elif config.requires_node_key:
+            proof = "not encrypted; callers show a key that they get from the controllers"
+        else:
+            proof = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
+        yield f"other nodes reach this broker {place}: {proof}"
+    if config.controller_bind is not None:
+        link = config.controller_link
+        proof = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
+        yield f"controller at {config.controller_bind}: {proof if link.protocol == 'PLAINTEXT' else _node_proof(link)}"
+
+
+def _client_proof(listener: BoundListener) -> str:
+    words = "" if listener.tls is None else " by TLS"
+    if listener.tls is not None and listener.tls.client_auth is not ClientAuth.NONE:
+        words += f" with a certificate, which is {listener.tls.client_auth.value}"
+    return words if listener.sasl is None else f"{words} with a login by {' or '.join(listener.sasl.mechanisms)}"
+
+
+def _client_rights(listener: BoundListener, has_authorizer: bool) -> str:
+    needs_certificate = listener.tls is not None and listener.tls.client_auth is ClientAuth.REQUIRED
+    if listener.sasl is not None or needs_certificate:
+        return "ACLs decide what each user may do" if has_authorizer else "every user may do everything"
+    anyone = _anyone(listener.bind.host)
+    if has_authorizer:
+        return f"{anyone} may do what is allowed to User:ANONYMOUS"
+    return f"unprotected: {anyone} may do everything"
+
+
+def _node_proof(link: NodeLink) -> str:
+    encryption = "not encrypted" if link.tls is None else "TLS"
+    if link.login is None:
+        return f"{encryption}; callers show a trusted certificate"
+    return f"{encryption}; callers log in by {link.login.mechanism}, this node as {link.login.username}"
+
+
+def _anyone(host: str) -> str:
+    return "anyone on this machine" if is_loopback(host) else "anyone who reaches it"

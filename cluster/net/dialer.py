@@ -1,0 +1,170 @@
+"""Makes the connections of one process to other nodes: name lookup, TCP, TLS and login.
+
+An attempt goes on when its caller times out, and the next caller gets its result. So nodes that are far apart connect
+even though the handshakes take more round trips than any single request may.
+"""
+
+import asyncio
+import os
+import socket
+import ssl
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from ipaddress import ip_address
+from threading import Thread
+from typing import Final
+
+from cluster.await_shared import await_shared
+from cluster.ids import Endpoint
+from cluster.net.http2 import Http2Connection
+
+#: The limit for a TCP connection to one address. The system repeats its first packet once in that time.
+CONNECT_S: Final = 2.0
+#: The limit for the TLS handshake, and for the login.
+HANDSHAKE_S: Final = 10.0
+#: A connection that nothing uses for this long is closed. Brokers may come back at other addresses.
+IDLE_S: Final = 60.0
+
+#: The peer, and the method that the connection is for; "" for the connection that all calls share.
+_Key = tuple[Endpoint, str]
+#: Makes a new connection ready for use. Raises OSError.
+Prepare = Callable[[Http2Connection], Awaitable[None]]
+
+
+class Dialer:
+    """`new_connection` makes the protocol of each connection. Its owner aborts them all in the end."""
+
+    def __init__(self, new_connection: Callable[[], Http2Connection]) -> None:
+        self._new_connection = new_connection
+        #: Attempts in progress, and those that succeeded and whose connections are not taken for a stream.
+        self._attempts: dict[_Key, asyncio.Task[Http2Connection]] = {}
+
+    async def shared(
+        self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+    ) -> Http2Connection:
+        """The connection that all calls to `peer` share. Raises OSError."""
+        return await await_shared(self._attempt((peer, ""), tls, prepare))
+
+    async def exclusive(
+        self, peer: Endpoint, method: str, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+    ) -> Http2Connection:
+        """A connection for one stream, which the caller closes. Raises OSError."""
+        key = (peer, method)
+        while True:
+            attempt = self._attempt(key, tls, prepare)
+            connection = await await_shared(attempt)
+            if self._attempts.get(key) is attempt:
+                del self._attempts[key]
+                return connection
+
+    def stop(self) -> None:
+        """Cancel the attempts in progress."""
+        attempts, self._attempts = self._attempts, {}
+        for attempt in attempts.values():
+            attempt.cancel()
+
+    def _attempt(
+        self, key: _Key, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+    ) -> "asyncio.Task[Http2Connection]":
+        attempt = self._attempts.get(key)
+        if attempt is None or (attempt.done() and (_has_failed(attempt) or not attempt.result().takes_streams)):
+            attempt = self._attempts[key] = asyncio.ensure_future(self._connect(key[0], tls, prepare))
+            attempt.add_done_callback(lambda done: self._on_done(key, done))
+        return attempt
+
+    def _on_done(self, key: _Key, attempt: "asyncio.Task[Http2Connection]") -> None:
+        if _has_failed(attempt):
+            self._forget(key, attempt)
+        else:
+            self._close_when_idle(key, attempt, -1)
+
+    def _close_when_idle(self, key: _Key, attempt: "asyncio.Task[Http2Connection]", last_stream_id: int) -> None:
+        connection = attempt.result()
+        if connection.last_stream_id == last_stream_id and not connection.has_streams:
+            self._forget(key, attempt)
+            connection.close("it was idle")
+        else:
+            later = asyncio.get_running_loop().call_later
+            later(IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id)
+
+    def _forget(self, key: _Key, attempt: "asyncio.Task[Http2Connection]") -> None:
+        if self._attempts.get(key) is attempt:
+            del self._attempts[key]
+
+    async def _connect(
+        self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+    ) -> Http2Connection:
+        connected = await _connect_socket(peer)
+        connection = self._new_connection()
+        try:
+            async with asyncio.timeout(HANDSHAKE_S):
+                await asyncio.get_running_loop().create_connection(
+                    lambda: connection,
+                    sock=connected,
+                    ssl=None if tls is None else tls(),
+                    server_hostname=None if tls is None else peer.host,
+                )
+                await prepare(connection)
+        except BaseException as error:
+            connection.abort("it could not be set up")
+            if isinstance(error, TimeoutError):
+                raise OSError(f"no handshake within {HANDSHAKE_S:g} s") from None
+            if isinstance(error, ssl.SSLCertVerificationError):
+                raise OSError(f"its certificate is not believed: {error.verify_message}") from None
+            if isinstance(error, ConnectionError) and tls is not None:
+                raise OSError("it closed the connection during the TLS handshake") from None
+            raise
+        return connection
+
+
+def _has_failed(attempt: "asyncio.Task[Http2Connection]") -> bool:
+    return attempt.cancelled() or attempt.exception() is not None
+
+
+async def _connect_socket(peer: Endpoint) -> socket.socket:
+    """A socket that is connected to the first address of `peer` that answers. Raises OSError."""
+    reason = "the name has no address"
+    for family, host in await _addresses(peer.host):
+        try:
+            return await _connect_to(family, Endpoint(host, peer.port))
+        except TimeoutError:
+            reason = f"no connection within {CONNECT_S:g} s"
+        except OSError as error:
+            reason = os.strerror(error.errno) if error.errno else str(error)
+    raise OSError(reason)
+
+
+async def _connect_to(family: socket.AddressFamily, address: Endpoint) -> socket.socket:
+    connected = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        connected.setblocking(False)
+        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        async with asyncio.timeout(CONNECT_S):
+            await asyncio.get_running_loop().sock_connect(connected, (address.host, address.port))
+    except BaseException:
+        connected.close()
+        raise
+    return connected
+
+
+async def _addresses(host: str) -> list[tuple[socket.AddressFamily, str]]:
+    """Raises OSError.
+
+    Each lookup has its own thread. The event loop's pool runs two at a time, so the slow lookups of a dead node's name
+    would hold up the connections to the nodes that must replace it.
+    """
+    with suppress(ValueError):
+        return [(socket.AF_INET6 if ip_address(host).version == 6 else socket.AF_INET, host)]
+    result: Future[list[tuple[socket.AddressFamily, str]]] = Future()
+    result.set_running_or_notify_cancel()
+
+    def look_up() -> None:
+        try:
+            found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+            result.set_result(list(dict.fromkeys((info[0], str(info[4][0])) for info in found)))
+        except (OSError, UnicodeError) as error:
+            result.set_exception(OSError(f"the name {host} cannot be resolved: {getattr(error, 'strerror', error)}"))
+
+    Thread(target=look_up, name="name-lookup", daemon=True).start()
+    return await asyncio.wrap_future(result)

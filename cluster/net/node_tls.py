@@ -1,0 +1,83 @@
+"""TLS between nodes: both sides of one link, with certificates that may be renewed while the node runs."""
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Callable
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from cluster.config.node_links import NodeLink
+from cluster.net.certificates import RenewableCertificates, RenewableContext, dns_names, watch_expiry
+from cluster.net.identity import NodeCertificates, node_name
+from cluster.net.key_stores import trust
+from cluster.net.port import Connect, NodeServer, Port
+from cluster.net.tls_port import TlsPort
+from cluster.net.tls_server import accept_tls, certificate_principal, load_own_side, peer_certificate, server_context
+
+_ALPN = ["h2"]
+
+
+class NodeTls:
+    """Raises ConfigError and CertificateRefused when other nodes would not accept the certificates of `link`."""
+
+    def __init__(self, link: NodeLink, node_id: int) -> None:
+        assert link.tls is not None, "only made for links with TLS"
+        self._link = link
+        self._settings = link.tls
+        self._node_id = node_id
+        self._source = RenewableCertificates(link.tls.stores, node_id)
+        self._server = RenewableContext(self._source, self._server_context, "this node")
+        self._client = RenewableContext(self._source, self._client_context, "this node")
+
+    def client_context(self) -> ssl.SSLContext:
+        return self._client.current()
+
+    async def accept(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+        """See `accept_tls`."""
+        return await accept_tls(connection, connect, self._server.current(), complain)
+
+    def port(self, name: str, nodes: NodeServer) -> Port:
+        """A port for `nodes`, on which Kafka clients with TLS get far enough to be told that it is not for them."""
+        return TlsPort(name, self._link.protocol, self._settings, self._source, nodes)
+
+    async def watch_expiry(self) -> None:
+        await watch_expiry(self._source)
+
+    @property
+    def names_nodes(self) -> bool:
+        """Whether this node's certificate has the name `node-N`. Then it expects the same of other nodes."""
+        return node_name(self._node_id) in dns_names(self._own_certificate())
+
+    @property
+    def principal(self) -> str | None:
+        """The principal of this node's own certificate."""
+        return certificate_principal(self._own_certificate().public_bytes(Encoding.DER), self._settings.principal_rules)
+
+    def peer(self, transport: asyncio.BaseTransport) -> tuple[str | None, list[str]]:
+        """The principal and the DNS names in the peer's certificate."""
+        certificate = peer_certificate(transport)
+        if certificate is None:
+            return None, []
+        principal = certificate_principal(certificate, self._settings.principal_rules)
+        return principal, dns_names(x509.load_der_x509_certificate(certificate))
+
+    def _own_certificate(self) -> x509.Certificate:
+        return x509.load_pem_x509_certificates(self._source.current().chain)[0]
+
+    def _server_context(self, certificates: NodeCertificates) -> ssl.SSLContext:
+        context = server_context(certificates, self._settings)
+        context.set_alpn_protocols(_ALPN)
+        return context
+
+    def _client_context(self, certificates: NodeCertificates) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = self._link.verifies_host
+        context.set_alpn_protocols(_ALPN)
+        load_own_side(context, certificates, self._settings)
+        if certificates.authorities:
+            trust(context, certificates.authorities, str(self._settings.stores.trust_store))
+        else:
+            context.load_default_certs()
+        return context

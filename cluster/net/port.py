@@ -1,0 +1,208 @@
+"""A listening port that Kafka clients may share with other nodes.
+
+Owns the listening sockets, and each accepted socket until its first bytes show who it is from. A node's connection then
+goes to the `Net`, a client's to the protocol that `connect` makes. Nodes do not count against the limits of clients.
+"""
+
+import asyncio
+import errno
+import socket
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, Final, Protocol
+
+from cluster.ids import Endpoint
+from cluster.net.first_bytes import FIRST_BYTES_MAX, TLS_HANDSHAKE, is_node
+from cluster.net.loopback import stop_pacing_on_loopback
+from cluster.security.hosts import client_host
+from cluster.security.principals import ANONYMOUS
+
+#: A node speaks as soon as it has connected. A connection that is silent for longer is a client's.
+FIRST_BYTES_S: Final = 2.0
+#: The same while no more clients are admitted: these sockets are above the limit, so they are not kept long.
+_FIRST_BYTES_WHEN_FULL_S: Final = 0.1
+_PARTIAL_POLL_S: Final = 0.01
+#: Errors of a process that has no room for another socket, and the backoff after them.
+_NO_ROOM: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_NO_ROOM_S: Final = 0.5
+#: Errors for an address family that this machine lacks.
+_NO_FAMILY: Final = (errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT, errno.EADDRNOTAVAIL)
+
+Connect = Callable[[], asyncio.BaseProtocol]
+
+
+class HandshakeObserver(Protocol):
+    """Counts the connections of clients from the moment they are accepted, and logs their failures."""
+
+    def has_room(self, listener: str, host: str) -> bool:
+        """Whether `on_handshake` would admit a client now."""
+        ...
+
+    def on_handshake(self, client: str, listener: str, host: str) -> bool:
+        """Admit one more client, if there is room. It counts until `on_handshake_failure` or its connection ends."""
+        ...
+
+    def on_handshake_failure(self, listener: str, host: str) -> None: ...
+
+    def complain(self, text: str) -> None:
+        """Log one line, unless there are too many."""
+        ...
+
+
+class NodeServer(Protocol):
+    """Serves the connections of other nodes."""
+
+    async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
+        """Take over the socket. Never raises OSError."""
+        ...
+
+
+class Port:
+    """The port of the listener `name`. Without `nodes` every connection is a client's."""
+
+    def __init__(self, name: str, nodes: NodeServer | None = None) -> None:
+        self._name = name
+        self._nodes = nodes
+        self._sockets: list[socket.socket] = []
+        self._backlog = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def bind(self, bind: Endpoint, backlog: int) -> int:
+        """Take the port without accepting yet; returns its number. Raises OSError."""
+        self._sockets = _bind(bind)
+        self._backlog = backlog
+        port: int = self._sockets[0].getsockname()[1]
+        return port
+
+    def start(self, connect: Connect, observer: HandshakeObserver) -> None:
+        """Accept connections; `connect` makes the protocol for each client. Raises OSError."""
+        for each in self._sockets:
+            # Not earlier, because health checks take an open port for a node in service.
+            each.listen(self._backlog)
+            self._run(self._accept(each, connect, observer))
+
+    def stop(self) -> None:
+        """Accept no more connections, and close those that were not handed over yet."""
+        for task in tuple(self._tasks):
+            task.cancel()
+        for each in self._sockets:
+            each.close()
+        self._sockets.clear()
+
+    def principal(self, transport: asyncio.BaseTransport) -> str | None:
+        """The principal of a client that does not log in."""
+        return ANONYMOUS
+
+    async def _connect_client(self, client: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+        """Hand the socket to its protocol, or close it. Returns whether it was handed over."""
+        try:
+            await asyncio.get_running_loop().connect_accepted_socket(connect, client)
+        except OSError:
+            client.close()
+            return False
+        return True
+
+    def _run(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.ensure_future(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _accept(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
+        loop = asyncio.get_running_loop()
+        while True:
+            try:
+                client, address = await loop.sock_accept(listening)
+            except OSError as error:
+                if error.errno in _NO_ROOM:
+                    await asyncio.sleep(_NO_ROOM_S)
+                continue
+            client.setblocking(False)
+            with suppress(OSError):
+                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._run(self._receive(client, Endpoint(client_host(address[0]), address[1]), connect, observer))
+
+    async def _receive(
+        self, client: socket.socket, address: Endpoint, connect: Connect, observer: HandshakeObserver
+    ) -> None:
+        name, host = f"client {address} on {self._name}", address.host
+        if not observer.has_room(self._name, host) and await self._take_node(client, address, _FIRST_BYTES_WHEN_FULL_S):
+            return
+        if not observer.on_handshake(name, self._name, host):
+            client.close()
+            return
+        is_connected = False
+        try:
+            if not await self._take_node(client, address, FIRST_BYTES_S):
+                is_connected = await self._connect_client(
+                    client, connect, lambda reason: observer.complain(f"{name}: {reason}")
+                )
+        finally:
+            if not is_connected:
+                observer.on_handshake_failure(self._name, host)
+
+    async def _take_node(self, client: socket.socket, address: Endpoint, timeout_s: float) -> bool:
+        """If the first bytes are those of a node, hand the socket over and return True."""
+        if self._nodes is None:
+            return False
+        try:
+            async with asyncio.timeout(timeout_s):
+                while (first := await peek(client)) and is_node(first) is None:  # noqa: ASYNC110
+                    # A socket with unread bytes is always readable, so there is no event to wait for.
+                    await asyncio.sleep(_PARTIAL_POLL_S)
+        except OSError:
+            return False
+        except asyncio.CancelledError:
+            client.close()
+            raise
+        if not is_node(first):
+            return False
+        await self._nodes.accept(client, address, first.startswith(TLS_HANDSHAKE))
+        return True
+
+
+async def peek(client: socket.socket) -> bytes:
+    """Wait for the first bytes and return them without consuming them; empty if the peer closed. Raises OSError."""
+    with suppress(BlockingIOError):
+        return client.recv(FIRST_BYTES_MAX, socket.MSG_PEEK)
+    loop = asyncio.get_running_loop()
+    readable = asyncio.Event()
+    loop.add_reader(client.fileno(), readable.set)
+    try:
+        await readable.wait()
+    finally:
+        loop.remove_reader(client.fileno())
+    return client.recv(FIRST_BYTES_MAX, socket.MSG_PEEK)
+
+
+def _bind(bind: Endpoint) -> list[socket.socket]:
+    """A bound socket for each address of the host, all with one port number. Raises OSError."""
+    found = socket.getaddrinfo(bind.host or None, bind.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    sockets: list[socket.socket] = []
+    errors: list[OSError] = []
+    for family, address in dict.fromkeys((info[0], info[4]) for info in found):
+        port = sockets[0].getsockname()[1] if sockets else bind.port
+        try:
+            sockets.append(_bound_socket(family, (address[0], port, *address[2:])))
+        except OSError as error:
+            errors.append(error)
+    fatal = [error for error in errors if not sockets or error.errno not in _NO_FAMILY]
+    if fatal:
+        for each in sockets:
+            each.close()
+        raise OSError(fatal[0].errno, f"cannot listen on {bind}: {fatal[0].strerror}")
+    return sockets
+
+
+def _bound_socket(family: socket.AddressFamily, address: tuple[Any, ...]) -> socket.socket:
+    bound = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if family == socket.AF_INET6:
+            bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        bound.bind(address)
+    except OSError:
+        bound.close()
+        raise
+    bound.setblocking(False)
+    stop_pacing_on_loopback(bound)
+    return bound

@@ -1,0 +1,145 @@
+"""The server's side of a TLS handshake, which tells a refused peer why with an alert.
+
+Event loops close the socket as soon as a handshake fails, and drop the alert that OpenSSL made for the peer. A Java
+client takes a closed connection for a network fault and retries until its timeout; on an alert it fails at once.
+"""
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from cluster.config.tls import ClientAuth, TlsSettings
+from cluster.net.identity import NodeCertificates
+from cluster.net.key_stores import read_key_pair, trust
+from cluster.security.distinguished_names import distinguished_name
+from cluster.security.principal_rules import PrincipalRules
+from cluster.security.principals import user
+
+#: How long the handshake may take, and the shutdown.
+HANDSHAKE_S: Final = 30.0
+SHUTDOWN_S: Final = 5.0
+#: How long a refused peer has to read the alert and close, and how much it may still send.
+_LINGER_S: Final = 1.0
+_LINGER_READS_MAX: Final = 16
+_READ_SIZE: Final = 64 * 1024
+
+_VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
+_NOT_BELIEVED: Final = "it does not believe the certificate of this node, or that it is for this host"
+#: OpenSSL's reasons in plain words.
+_REASONS: Final = {
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it shows no certificate, and ssl.client.auth=required",
+    "UNSUPPORTED_PROTOCOL": "it speaks no version of TLS that ssl.enabled.protocols has",
+    "NO_SHARED_CIPHER": "it has no cipher that fits the certificate of this node",
+    "TLSV1_ALERT_UNKNOWN_CA": _NOT_BELIEVED,
+    "SSLV3_ALERT_BAD_CERTIFICATE": _NOT_BELIEVED,
+    "SSLV3_ALERT_CERTIFICATE_UNKNOWN": _NOT_BELIEVED,
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "it says that the certificate of this node has expired",
+}
+
+
+class _AlertKeepingObject(ssl.SSLObject):
+    """Attaches the bytes that are still unsent, the alert among them, to the error of a failed handshake."""
+
+    outgoing: ssl.MemoryBIO
+
+    def do_handshake(self) -> None:
+        try:
+            super().do_handshake()
+        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            raise
+        except ssl.SSLError as error:
+            vars(error)["unsent"] = self.outgoing.read()
+            raise
+
+
+class _AlertKeepingContext(ssl.SSLContext):
+    sslobject_class = _AlertKeepingObject
+
+    def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *rest: Any, **more: Any) -> ssl.SSLObject:
+        wrapped = super().wrap_bio(incoming, outgoing, *rest, **more)
+        assert isinstance(wrapped, _AlertKeepingObject), "made from sslobject_class"
+        wrapped.outgoing = outgoing
+        return wrapped
+
+
+def server_context(certificates: NodeCertificates, settings: TlsSettings) -> ssl.SSLContext:
+    """A context for `accept_tls`. Raises ConfigError."""
+    context = _AlertKeepingContext(ssl.PROTOCOL_TLS_SERVER)
+    load_own_side(context, certificates, settings)
+    if settings.client_auth is not ClientAuth.NONE:
+        is_required = settings.client_auth is ClientAuth.REQUIRED
+        context.verify_mode = ssl.CERT_REQUIRED if is_required else ssl.CERT_OPTIONAL
+        trust(context, certificates.authorities, str(settings.stores.trust_store))
+    return context
+
+
+def load_own_side(context: ssl.SSLContext, certificates: NodeCertificates, settings: TlsSettings) -> None:
+    """Give `context` this node's TLS versions, key and certificate. Raises ConfigError."""
+    versions = [_VERSIONS[version] for version in sorted(settings.versions)]
+    context.minimum_version, context.maximum_version = versions[0], versions[-1]
+    read_key_pair(certificates.private_key, certificates.chain, str(settings.stores.key_store)).load_into(context)
+
+
+async def accept_tls(
+    client: socket.socket,
+    connect: Callable[[], asyncio.BaseProtocol],
+    context: ssl.SSLContext,
+    complain: Callable[[str], None],
+) -> bool:
+    """Do the handshake and hand the socket to the protocol that `connect` makes; False if it failed and was closed."""
+    try:
+        # The event loop closes `client` after a failure. The alert leaves through this second descriptor.
+        with client.dup() as spare:
+            try:
+                await asyncio.get_running_loop().connect_accepted_socket(
+                    connect, client, ssl=context, ssl_handshake_timeout=HANDSHAKE_S, ssl_shutdown_timeout=SHUTDOWN_S
+                )
+                return True
+            except OSError as error:
+                complain(f"no TLS connection: {_explain(error)}")
+                if alert := vars(error).get("unsent"):
+                    await send_alert(spare, alert)
+    except OSError as error:
+        complain(f"no TLS connection: {error.strerror}")
+        client.close()
+    return False
+
+
+async def send_alert(client: socket.socket, alert: bytes) -> None:
+    """Send `alert` and wait briefly for the peer to close: closing with unread data would reset the connection."""
+    loop = asyncio.get_running_loop()
+    with suppress(OSError):
+        async with asyncio.timeout(_LINGER_S):
+            await loop.sock_sendall(client, alert)
+            client.shutdown(socket.SHUT_WR)
+            for _ in range(_LINGER_READS_MAX):
+                if not await loop.sock_recv(client, _READ_SIZE):
+                    break
+
+
+def peer_certificate(transport: asyncio.BaseTransport) -> bytes | None:
+    """The verified certificate of the peer, as DER; None if it showed none."""
+    certificate: bytes | None = transport.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    return certificate
+
+
+def certificate_principal(certificate: bytes, rules: PrincipalRules) -> str | None:
+    """The principal that `rules` make of a DER certificate; None if no rule fits."""
+    from cryptography.x509 import load_der_x509_certificate
+
+    name = rules.name(distinguished_name(load_der_x509_certificate(certificate).subject.public_bytes()))
+    return None if name is None else user(name)
+
+
+def _explain(error: OSError) -> str:
+    """Why a handshake failed."""
+    if isinstance(error, TimeoutError) or "is taking longer" in str(error):
+        return f"no handshake within {HANDSHAKE_S:g} s"
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"its certificate is not believed: {error.verify_message}"
+    if isinstance(error, ssl.SSLError) and error.reason:
+        return _REASONS.get(error.reason, error.reason.replace("_", " ").lower())
+    return f"it went away in the middle of the handshake, perhaps as {_NOT_BELIEVED}"

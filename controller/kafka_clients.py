@@ -1,0 +1,86 @@
+"""Tells a Kafka client that connects to a controller's listener to use a broker instead.
+
+Differs from Kafka, whose controllers serve some admin requests (KIP-919): here brokers serve all of them. The responses
+are those that end Java's admin client at once. After a closed connection it would retry until its timeout.
+"""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, cast
+
+from cluster.errors import ErrorCode
+from cluster.wire.api_versions import API_VERSIONS, ApiVersion, ApiVersionsResponse
+from cluster.wire.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterResponse
+from cluster.wire.frames import FrameError, NeedMore, find_frame
+from cluster.wire.headers import encode_response
+from cluster.wire.primitives import DecodeError
+from cluster.wire.requests import RequestHeader, decode_request_header
+from cluster.wire.schema import Api, Response
+
+REFUSAL: Final = (
+    "this is a controller's listener, which serves other nodes only: use --bootstrap-server with the address of a "
+    "broker, which serves all admin requests"
+)
+#: Limits of one connection: all that it may send, and how long it may stay.
+_RECEIVED_BYTES_MAX: Final = 16 * 1024
+_LIFETIME_S: Final = 10.0
+
+
+class KafkaClientRefusal(asyncio.Protocol):
+    """One connection. `complain` logs a line."""
+
+    def __init__(self, complain: Callable[[str], None]) -> None:
+        self._complain = complain
+        self._received = bytearray()
+        #: Where the next request begins in `_received`.
+        self._position = 0
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        self._timer = asyncio.get_running_loop().call_later(_LIFETIME_S, self._transport.abort)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._timer.cancel()
+
+    def data_received(self, data: bytes) -> None:
+        if not self._received:
+            host = (self._transport.get_extra_info("peername") or ("an unknown address",))[0]
+            self._complain(f"a client at {host} is refused: {REFUSAL}")
+        self._received += data
+        if len(self._received) > _RECEIVED_BYTES_MAX or not self._respond():
+            self._transport.close()
+
+    def _respond(self) -> bool:
+        """Respond to the complete requests. Returns False at one that gets no response."""
+        received = memoryview(bytes(self._received))
+        while True:
+            try:
+                frame = find_frame(received, self._position, len(received), _RECEIVED_BYTES_MAX, 1)
+                if isinstance(frame, NeedMore):
+                    return True
+                header = decode_request_header(received[frame.start : frame.end])
+            except (FrameError, DecodeError):
+                return False
+            found = _response(header)
+            if found is None:
+                return False
+            self._transport.writelines(encode_response(*found, header.correlation_id))
+            self._position = frame.end
+
+
+def _response(header: RequestHeader) -> tuple[Response, int] | None:
+    """The response, and the version to encode it in."""
+    version = header.api_version
+    if header.api_key == API_VERSIONS.key:
+        served = [_versions(API_VERSIONS), _versions(DESCRIBE_CLUSTER)]
+        if version in API_VERSIONS.versions:
+            return ApiVersionsResponse(api_keys=served), version
+        return ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=served[:1]), 0
+    if header.api_key == DESCRIBE_CLUSTER.key and version in DESCRIBE_CLUSTER.versions:
+        response = DescribeClusterResponse(error_code=ErrorCode.UNSUPPORTED_ENDPOINT_TYPE, error_message=REFUSAL)
+        return response, version
+    return None
+
+
+def _versions(api: Api) -> ApiVersion:
+    return ApiVersion(api_key=api.key, min_version=min(api.versions), max_version=max(api.versions))

@@ -1,0 +1,131 @@
+"""Secured nodes listen only where their configuration says, and serve no stranger on any of those ports."""
+
+import asyncio
+import itertools
+import os
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import grpc
+import pytest
+
+from broker.peers import ASK
+from broker.replication.frames import FOLLOW_METHOD
+from cluster.metadata.messages import HISTORY, PROBE, SESSION, STATUS, SUBMIT, WATCH
+from cluster.net.grpc_net import PEER_KEY
+from controller.raft.transport import METHOD as RAFT
+from node.local_cluster import CONTROLLER_PORT_OFFSET, HOST
+from tests.e2e.harness import Load, wait_for, write_in_a_transaction
+from tests.e2e.secured import secured_cluster
+from tests.unit.security.authority import Authority
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
+
+METHODS = (ASK, FOLLOW_METHOD, PROBE, HISTORY, SESSION, STATUS, SUBMIT, WATCH, RAFT)
+AUTHORITY = Authority()
+NODE = AUTHORITY.issue("kafka")
+MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'
+SETTINGS = {
+    "inter.broker.listener.name": "INTERNAL",
+    "ssl.keystore.key": NODE.key_pem().decode(),
+    "ssl.keystore.certificate.chain": NODE.chain.decode(),
+    "ssl.truststore.certificates": AUTHORITY.pem.decode(),
+    "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+    "listener.name.internal.scram-sha-512.sasl.jaas.config": MODULE.format("scram.ScramLoginModule"),
+    "sasl.mechanism.controller.protocol": "PLAIN",
+    "listener.name.controller.plain.sasl.jaas.config": MODULE.format("plain.PlainLoginModule"),
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    # The tests' own clients use the listener HOST.
+    "super.users": "User:ANONYMOUS",
+}
+
+
+def listening_ports(node):
+    """The TCP ports that the processes of a node listen on, with the addresses as /proc has them."""
+    inodes = set()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if os.getpgid(int(process.name)) == node.pid:
+                for descriptor in (process / "fd").iterdir():
+                    with suppress(OSError):
+                        inodes.add(os.readlink(descriptor))
+    tables = [Path("/proc/net", name) for name in ("tcp", "tcp6")]
+    rows = [line.split() for table in tables if table.exists() for line in table.read_text().splitlines()[1:]]
+    places = [row[1].split(":") for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in inodes]
+    return {(address, int(port, 16)) for address, port in places}
+
+
+async def served_to_strangers(ports):
+    """What any of the ports serves to a caller that claims to be a node: in plaintext, and with TLS of its own."""
+    foreign = Authority("foreign").issue("kafka", hosts=("node-2", HOST))
+    credentials = [
+        None,
+        grpc.ssl_channel_credentials(AUTHORITY.pem),
+        grpc.ssl_channel_credentials(AUTHORITY.pem, foreign.key_pem(), foreign.chain),
+    ]
+    served, options = [], [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
+    for port, shown in itertools.product(ports, credentials):
+        target = f"{HOST}:{port}"
+        channel = (
+            grpc.aio.insecure_channel(target, options)
+            if shown is None
+            else grpc.aio.secure_channel(target, shown, options)
+        )
+        async with channel:
+            for method, name in itertools.product(METHODS, ("broker-2", "controller-2")):
+                call = channel.unary_stream(f"/{method}")(b"", metadata=[(PEER_KEY, name)], timeout=20)
+                with suppress(grpc.aio.AioRpcError):
+                    await call.read()
+                    call.cancel()
+                if await call.code() not in (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.UNAVAILABLE):
+                    served.append((port, method, name, await call.code()))
+    return served
+
+
+@pytest.mark.parametrize(
+    ("brokers", "controllers"), [("SASL_PLAINTEXT", "SSL"), ("SASL_SSL", "SASL_SSL"), ("SSL", "SASL_PLAINTEXT")]
+)
+def test_a_secured_cluster_replicates_and_fails_over_and_serves_no_stranger(tmp_path, brokers, controllers):
+    protocols = {"listener.security.protocol.map": f"HOST:PLAINTEXT,INTERNAL:{brokers},CONTROLLER:{controllers}"}
+    with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": brokers}, SETTINGS | protocols) as cluster:
+        for node, *ports in zip(cluster.local.nodes, cluster.ports("HOST"), cluster.ports("INTERNAL"), strict=True):
+            named = (*ports, node.port + CONTROLLER_PORT_OFFSET)
+            assert listening_ports(node) == {("0100007F", port) for port in named}
+        assert not asyncio.run(served_to_strangers(port for _, port in listening_ports(cluster.node(1))))
+
+        cluster.create_topic("orders", partitions=3)
+        cluster.create_topic("copies", partitions=3)
+        write_in_a_transaction(cluster.bootstrap, "copies", 3)
+        with Load(cluster.bootstrap, "orders", 3) as load:
+            cluster.kill(cluster.active_controller())
+            before = len(load.times)
+            wait_for(lambda: len(load.times) > before + 100 or None, "writes after the failover")
+        load.check()
+        assert "Traceback" not in cluster.logs()
+
+
+def test_a_single_node_without_credentials_for_nodes_serves_none_on_its_listener(tmp_path):
+    settings = SETTINGS | {"security.inter.broker.protocol": "PLAINTEXT"}
+    with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": "SASL_SSL"}, settings, nodes=1) as cluster:
+        controller = cluster.node(1).port + CONTROLLER_PORT_OFFSET
+        served = asyncio.run(served_to_strangers(port for _, port in listening_ports(cluster.node(1))))
+        assert {port for port, *_ in served} == {controller}
+        assert f"controller at {HOST}:{controller}: unprotected: anyone on this machine" in cluster.logs()
+
+
+def test_a_follower_that_cannot_reach_its_leader_says_whom_it_tries_and_why(tmp_path):
+    listeners = {"HOST": "PLAINTEXT", "INTERNAL": "SASL_PLAINTEXT"}
+    with secured_cluster(tmp_path, listeners, SETTINGS) as cluster:
+        cluster.create_topic("orders", partitions=3)
+        cluster.kill(3)
+        file = cluster.node(3).properties_file
+        file.write_text(file.read_text().replace('password="secret"', 'password="wrong"'))
+        cluster.start(3)
+        words = f"from their leader, broker 1 at {HOST}:{cluster.ports('INTERNAL')[0]}"
+        line = wait_for(
+            lambda: next((line for line in cluster.node(3).log_file.read_text().splitlines() if words in line), None),
+            "a warning",
+        )
+        assert "the login failed: Authentication failed" in line
+        assert all(3 not in isr for _, isr in cluster.partitions("orders").values())

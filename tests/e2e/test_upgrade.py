@@ -1,0 +1,66 @@
+"""A cluster of the last release is upgraded node by node under load, with its configuration unchanged."""
+
+import subprocess
+import tarfile
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from node.local_cluster import secure
+from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
+from tests.e2e.secured import lay_out
+
+LAST_RELEASE = "a4c0d31"
+PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node")
+#: Brokers meet on a listener with logins, and have no credentials for it.
+BESIDE_LOGINS = {
+    "inter.broker.listener.name": "USERS",
+    "security.inter.broker.protocol": "PLAINTEXT",
+    "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+}
+
+
+@pytest.fixture(scope="module")
+def last_release(tmp_path_factory):
+    """A folder with its sources."""
+    archive = subprocess.run(
+        ["git", "archive", LAST_RELEASE, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True
+    )
+    if archive.returncode:
+        pytest.skip(f"this checkout does not have commit {LAST_RELEASE}")
+    folder = tmp_path_factory.mktemp("last-release")
+    with tarfile.open(fileobj=BytesIO(archive.stdout)) as sources:
+        sources.extractall(folder, filter="data")
+    return folder
+
+
+@pytest.mark.parametrize("has_certificates", [False, True], ids=["logins-for-clients-only", "certificates"])
+def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path, monkeypatch, has_certificates):
+    cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, BESIDE_LOGINS)
+    if has_certificates:
+        secure(cluster.local)
+    try:
+        with monkeypatch.context() as patched:
+            patched.setenv("PYTHONPATH", str(last_release))
+            cluster.start(1, 2, 3)
+        assert "other nodes reach this broker" not in cluster.logs(), "the last release runs"
+        cluster.create_topic("orders", partitions=3)
+        cluster.create_topic("copies", partitions=3)
+        with Load(cluster.bootstrap, "orders", 3) as load:
+            for node_id in (1, 2, 3):
+                blumfeld("node", "stop", str(node_id), "--dir", str(tmp_path))
+                cluster.start(node_id)
+                for topic in ("orders", "copies"):
+                    cluster.wait_full_isr(topic)
+                    # The upgraded node leads again, so old nodes have to reach it.
+                    blumfeld("topic", "elect", topic, "--dir", str(tmp_path))
+                assert node_id in {leader for leader, _ in cluster.partitions("orders").values()}
+                write_in_a_transaction(cluster.bootstrap, "copies", 3)
+                before = len(load.times)
+                wait_for(lambda before=before: len(load.times) > before + 30 or None, "writes to every partition")
+        load.check()
+        assert cluster.logs().count("other nodes reach this broker") == 3
+        assert "Traceback" not in cluster.logs()
+    finally:
+        blumfeld("down", "--dir", str(tmp_path))

@@ -1,0 +1,108 @@
+"""Where nodes reach each other, how they prove themselves, and what is said of each port."""
+
+import pytest
+
+from cluster.config.node import node_config
+from cluster.config.ports import describe_ports
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from cluster.ids import Endpoint
+
+MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+LOGIN = {"sasl.enabled.mechanisms": "PLAIN", "sasl.jaas.config": f'{MODULE} username="node" password="SECRET";'}
+STORES = {"ssl.keystore.location": "/k.pem", "ssl.truststore.location": "/t.pem"}
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+NAME, PROTOCOL, MAP = "inter.broker.listener.name", "security.inter.broker.protocol", "listener.security.protocol.map"
+
+
+def config(listeners, values=None):
+    places = [f"{name}://10.0.0.{number}:9092" for number, name in enumerate(listeners.split(), start=1)]
+    base = {"listeners": ",".join([*places, "CONTROLLER://0.0.0.0:9093"])}
+    return node_config(BrokerProperties.of(base | LOGIN | STORES | (values or {})))
+
+
+@pytest.mark.parametrize(
+    ("listeners", "values", "listener", "protocol"),
+    [
+        ("HOST INTERNAL", {NAME: "internal"}, "INTERNAL", "PLAINTEXT"),
+        ("HOST PLAINTEXT", {}, "PLAINTEXT", "PLAINTEXT"),
+        ("SASL_SSL INSIDE", {}, "INSIDE", "PLAINTEXT"),
+        ("SASL_SSL SSL", {}, "SASL_SSL", "PLAINTEXT"),
+        ("PLAINTEXT SASL_SSL", {PROTOCOL: "SASL_SSL"}, "SASL_SSL", "SASL_SSL"),
+        ("PLAINTEXT IN", {PROTOCOL: "SASL_PLAINTEXT", MAP: "IN:SASL_PLAINTEXT"}, "IN", "SASL_PLAINTEXT"),
+        ("PLAINTEXT IN", {NAME: "IN", MAP: "IN:SSL"}, "IN", "SSL"),
+        ("PLAINTEXT", {PROTOCOL: "SSL"}, "PLAINTEXT", "SSL"),
+        ("SASL_SSL", {NAME: "SASL_SSL", PROTOCOL: "PLAINTEXT"}, "SASL_SSL", "PLAINTEXT"),
+    ],
+)
+def test_brokers_meet_on_the_listener_that_kafka_would_use(listeners, values, listener, protocol):
+    found = config(listeners, values)
+    assert (found.inter_broker_listener.advertised.name, found.broker_link.protocol) == (listener, protocol)
+    assert found.node_bind is None
+
+
+def test_a_port_of_their_own_is_on_the_host_of_that_listener():
+    found = config("HOST INTERNAL", {NAME: "INTERNAL", "blumfeld.node.port": "9094"})
+    assert (found.node_bind, found.node_host) == (Endpoint("10.0.0.2", 9094), "10.0.0.2")
+
+
+@pytest.mark.parametrize(
+    ("values", "protocol"),
+    [
+        ({}, "PLAINTEXT"),
+        ({MAP: "CONTROLLER:SASL_SSL"}, "SASL_SSL"),
+        ({MAP: "CONTROLLER:SSL"}, "SSL"),
+        ({PROTOCOL: "SSL"}, "SSL"),
+    ],
+)
+def test_controllers_speak_the_protocol_of_their_listener_also_for_a_pure_broker(values, protocol):
+    broker = {"process.roles": "broker", "listeners": "PLAINTEXT://:9092", "controller.quorum.voters": "9@c:9093"}
+    for more in ({}, broker):
+        assert config("PLAINTEXT", values | more).controller_link.protocol == protocol
+
+
+@pytest.mark.parametrize(
+    ("listeners", "values", "words"),
+    [
+        ("PLAINTEXT", {PROTOCOL: "SASL_SSL"}, "add a SASL_SSL listener"),
+        ("SASL_SSL", {PROTOCOL: "SASL_SSL", "sasl.jaas.config": ""}, "this one has no credentials"),
+        ("SASL_SSL", {PROTOCOL: "SASL_SSL", "sasl.mechanism.inter.broker.protocol": "GSSAPI"}, "GSSAPI is refused"),
+        ("SSL", {NAME: "SSL", "ssl.truststore.location": ""}, "ssl.truststore.location"),
+    ],
+)
+def test_security_between_nodes_that_cannot_work_is_refused(listeners, values, words):
+    with pytest.raises(ConfigError, match=words):
+        config(listeners, values)
+
+
+@pytest.mark.parametrize(
+    ("listeners", "values", "unprotected"),
+    [
+        ("PLAINTEXT", {}, ["listener", "other", "controller"]),
+        ("PLAINTEXT", AUTHORIZER, ["controller"]),
+        ("SSL", {}, ["listener", "controller"]),
+        ("SASL_SSL", {}, ["controller"]),
+        ("SASL_SSL", {PROTOCOL: "SSL"}, []),
+        ("SASL_SSL", {PROTOCOL: "SASL_SSL", MAP: "CONTROLLER:SASL_PLAINTEXT"}, []),
+    ],
+)
+def test_every_port_is_listed_and_the_unprotected_ones_are_called_so(listeners, values, unprotected):
+    lines = list(describe_ports(config(listeners, values)))
+    assert len(lines) == 3
+    assert [line.split()[0] for line in lines if "unprotected" in line] == unprotected
+    assert "SECRET" not in "".join(lines)
+
+
+def test_an_open_controller_beside_checked_clients_is_warned_of_also_on_a_single_node():
+    def warns(found):
+        return any("anyone who reaches the controller" in warning for warning in found.properties.warnings)
+
+    assert warns(config("SASL_SSL"))
+    assert not warns(config("PLAINTEXT"))
+    assert not warns(config("", {"listeners": "SASL_SSL://a:9092,CONTROLLER://127.0.0.1:9093"}))
+
+
+def test_a_broker_that_other_machines_cannot_reach_is_warned_of():
+    values = {"advertised.listeners": "HOST://localhost:9092", "controller.quorum.voters": "1@a:9093,2@b:9093"}
+    assert "cannot replicate from this one" in "".join(config("HOST INTERNAL", values).properties.warnings)
+    assert "cannot replicate" not in "".join(config("HOST INTERNAL", values | {NAME: "INTERNAL"}).properties.warnings)
