@@ -21,6 +21,7 @@ from client.admin_calls import error_or_none
 from client.admin_cluster import ClusterAdmin
 from client.admin_features import FeatureAdmin
 from client.admin_groups import GroupAdmin
+from client.admin_quorum import QuorumAdmin
 from client.admin_quotas import QuotaAdmin
 from client.admin_transactions import TransactionAdmin
 from client.admin_users import UserAdmin
@@ -140,7 +141,7 @@ class CreatedTopic:
     configs: tuple[ConfigEntry, ...]
 
 
-class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, UserAdmin, AclAdmin, QuotaAdmin):
+class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmin, UserAdmin, AclAdmin, QuotaAdmin):
     """`Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`, used with `async with`.
 
     Every call takes a `timeout_ms` for all its attempts, default.api.timeout.ms when left out, and raises KafkaError.
@@ -270,8 +271,9 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, UserAdmin,
     ) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
         """The configuration of each resource, by key; of brokers, what the broker itself says. `names` None is all."""
         deadline = self._cluster.deadline(timeout_ms)
-        results: dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError] = {}
-        for node_id, asked in _by_node(resources):
+        by_node = _by_node(resources)
+
+        async def ask(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
             request = DescribeConfigsRequest(
                 resources=[
                     DescribeConfigsResource(
@@ -279,16 +281,21 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, UserAdmin,
                         resource_name=resource.name,
                         configuration_keys=None if names is None else list(names),
                     )
-                    for resource in asked
+                    for resource in by_node[node_id]
                 ]
             )
-            response = await self._cluster.retrying(partial(self._ask, node_id, request, deadline), deadline)
-            for answer in response.results:
-                resource = ConfigResource(ResourceType(answer.resource_type), answer.resource_name)
-                if answer.error_code != ErrorCode.NONE:
-                    results[resource] = failure(answer.error_code, resource.name, answer.error_message)
-                    continue
-                results[resource] = _entries(answer.configs)
+            return {
+                ConfigResource(ResourceType(answer.resource_type), answer.resource_name): (
+                    error_or_none(answer.error_code, answer.resource_name, answer.error_message)
+                    or _entries(answer.configs)
+                )
+                for answer in (await self._ask(node_id, request, deadline)).results
+            }
+
+        results = await self._cluster.retrying(partial(ask, None), deadline) if None in by_node else {}
+        brokers = [node_id for node_id in by_node if node_id is not None]
+        for node_id, found in (await self._of_brokers(brokers, ask, deadline)).items():
+            results |= dict.fromkeys(by_node[node_id], found) if isinstance(found, KafkaError) else found
         return results
 
     async def alter_configs(
@@ -441,8 +448,8 @@ def _node_of(resource: ConfigResource) -> int | None:
     return None
 
 
-def _by_node(resources: Sequence[ConfigResource]) -> list[tuple[int | None, list[ConfigResource]]]:
+def _by_node(resources: Sequence[ConfigResource]) -> dict[int | None, list[ConfigResource]]:
     groups: dict[int | None, list[ConfigResource]] = {}
     for resource in resources:
         groups.setdefault(_node_of(resource), []).append(resource)
-    return list(groups.items())
+    return groups

@@ -83,6 +83,47 @@ class AdminCalls:
     async def _retrying(self, attempt: Callable[[], Awaitable[T]], deadline: Deadline) -> T:
         return await self._cluster.retrying(attempt, deadline, RETRIED)
 
+    async def _of_brokers(
+        self, node_ids: Collection[int], ask: Callable[[int], Awaitable[T]], deadline: Deadline
+    ) -> dict[int, T | KafkaError]:
+        """What `ask` returns or raises for each broker. A broker is retried only while it is in service."""
+
+        async def attempt(node_id: int) -> T | KafkaError:
+            try:
+                return await ask(node_id)
+            except KafkaError as error:
+                if error.code is ErrorCode.NETWORK_EXCEPTION and node_id not in await self._in_service(deadline):
+                    return error
+                raise
+
+        async def one(node_id: int) -> T | KafkaError:
+            try:
+                return await self._cluster.retrying(lambda: attempt(node_id), deadline)
+            except KafkaError as error:
+                return error
+
+        return dict(zip(node_ids, await asyncio.gather(*map(one, node_ids)), strict=True))
+
+    async def _of_all_coordinators(self, ask: Callable[[int], Awaitable[list[T]]], deadline: Deadline) -> list[T]:
+        """What `ask` returns for all brokers in service, together.
+
+        If one fails, all are asked again: the others may have taken over what it coordinated.
+        """
+
+        async def attempt() -> list[T]:
+            asked = map(ask, await self._in_service(deadline))
+            items: list[T] = []
+            for found in await asyncio.gather(*asked, return_exceptions=True):
+                if isinstance(found, BaseException):
+                    raise found
+                items += found
+            return items
+
+        return await self._cluster.retrying(attempt, deadline)
+
+    async def _in_service(self, deadline: Deadline) -> list[int]:
+        return [broker.node_id for broker in (await self._cluster.describe(deadline)).brokers]
+
     async def _of_each(self, names: Collection[str], ask: Callable[[str], Awaitable[T]]) -> dict[str, T | KafkaError]:
         """What `ask` returns or raises for each name, a few at a time."""
         limit = asyncio.Semaphore(_AT_ONCE)

@@ -4,16 +4,14 @@ Owns the part of `Admin` that concerns the cluster itself. Source: KIP-113 and K
 (elections), KIP-455 (reassignments), KIP-700.
 """
 
-import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
 from client.admin_calls import AdminCalls, error_or_none
-from client.cluster import brokers_of
 from client.errors import failure
 from client.group.protocol import by_topic
-from client.metadata import Broker
+from client.metadata import ClusterDescription as ClusterDescription
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.cluster_admin import (
@@ -24,6 +22,7 @@ from cluster.wire.cluster_admin import (
     ReassignablePartition,
     ReassignableTopic,
     TopicPartitions,
+    UnregisterBrokerRequest,
 )
 from cluster.wire.log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 
@@ -35,15 +34,6 @@ class ElectionType(IntEnum):
     PREFERRED = 0
     #: Any replica, where there is none in sync: acknowledged records may be lost.
     UNCLEAN = 1
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClusterDescription:
-    """`brokers` are those that clients can reach, by id."""
-
-    cluster_id: str | None
-    controller_id: int
-    brokers: tuple[Broker, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,36 +71,34 @@ class ClusterAdmin(AdminCalls):
     """The calls of `Admin` about brokers and replicas."""
 
     async def describe_cluster(self, *, timeout_ms: int | None = None) -> ClusterDescription:
-        response = await self._cluster.describe_topics([], self._cluster.deadline(timeout_ms))
-        return ClusterDescription(
-            cluster_id=response.cluster_id,
-            controller_id=response.controller_id,
-            brokers=tuple(brokers_of(response)),
-        )
+        deadline = self._cluster.deadline(timeout_ms)
+        return await self._cluster.retrying(lambda: self._cluster.describe(deadline), deadline)
+
+    async def unregister_broker(self, node_id: int, *, timeout_ms: int | None = None) -> None:
+        """Make the cluster forget a broker. Its replicas stay assigned to it, and a running broker registers again."""
+        deadline = self._cluster.deadline(timeout_ms)
+
+        async def attempt() -> None:
+            response = await self._ask_controller(UnregisterBrokerRequest(broker_id=node_id), deadline)
+            if response.error_code != ErrorCode.NONE:
+                raise failure(response.error_code, f"broker {node_id}", response.error_message)
+
+        await self._cluster.retrying(attempt, deadline)
 
     async def describe_log_dirs(
         self, node_ids: Collection[int] | None = None, *, timeout_ms: int | None = None
     ) -> dict[int, list[LogDir] | KafkaError]:
-        """The log directories of brokers, by default of all, with what is in them."""
+        """The log directories of brokers, by default of all that are in service, with what is in them."""
         deadline = self._cluster.deadline(timeout_ms)
         if node_ids is None:
-            await self._cluster.retrying(lambda: self._cluster.refresh(deadline), deadline)
-            node_ids = sorted(self._cluster.metadata.brokers)
+            cluster = await self.describe_cluster(timeout_ms=timeout_ms)
+            node_ids = [broker.node_id for broker in cluster.brokers]
+        request = DescribeLogDirsRequest(topics=None, include_strays=True)
 
-        async def ask(node_id: int) -> list[LogDir] | KafkaError:
-            async def attempt() -> list[LogDir]:
-                return _log_dirs(
-                    await self._ask(node_id, DescribeLogDirsRequest(topics=None, include_strays=True), deadline),
-                    node_id,
-                )
+        async def ask(node_id: int) -> list[LogDir]:
+            return _log_dirs(await self._ask(node_id, request, deadline), node_id)
 
-            try:
-                return await self._cluster.retrying(attempt, deadline)
-            except KafkaError as error:
-                return error
-
-        found = await asyncio.gather(*map(ask, node_ids))
-        return dict(zip(node_ids, found, strict=True))
+        return await self._of_brokers(node_ids, ask, deadline)
 
     async def elect_leaders(
         self,

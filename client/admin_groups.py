@@ -6,7 +6,6 @@ of a group can be changed only while it has no members, or of topics that none o
 Source: KIP-222, KIP-496 (OffsetDelete), KIP-518 (states), KIP-571 (removing members), KIP-848, KIP-1043.
 """
 
-import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
@@ -130,22 +129,17 @@ class GroupAdmin(AdminCalls):
         """All groups, by name; `states` and `types` as Kafka spells them, as in Stable, Empty; classic, consumer."""
         deadline = self._cluster.deadline(timeout_ms)
         request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
-        await self._cluster.retrying(lambda: self._cluster.refresh(deadline), deadline)
 
         async def of_broker(node_id: int) -> list[GroupListing]:
-            async def attempt() -> list[GroupListing]:
-                response = await self._ask(node_id, request, deadline)
-                if response.error_code != ErrorCode.NONE:
-                    raise failure(response.error_code, f"broker {node_id}")
-                return [
-                    GroupListing(group.group_id, group.protocol_type, group.group_state, group.group_type)
-                    for group in response.groups
-                ]
+            response = await self._ask(node_id, request, deadline)
+            if response.error_code != ErrorCode.NONE:
+                raise failure(response.error_code, f"broker {node_id}")
+            return [
+                GroupListing(group.group_id, group.protocol_type, group.group_state, group.group_type)
+                for group in response.groups
+            ]
 
-            return await self._cluster.retrying(attempt, deadline)
-
-        found = await asyncio.gather(*map(of_broker, sorted(self._cluster.metadata.brokers)))
-        return sorted({group for groups in found for group in groups}, key=lambda group: group.group_id)
+        return sorted(set(await self._of_all_coordinators(of_broker, deadline)), key=lambda group: group.group_id)
 
     async def describe_groups(
         self, group_ids: Collection[str], *, timeout_ms: int | None = None

@@ -7,10 +7,8 @@ is open for a leader and over for every coordinator; nobody but an administrator
 Source: KIP-664 (tools for hanging transactions), KIP-588 and KIP-707 (fencing), KIP-994, KIP-1152 (filters).
 """
 
-import asyncio
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from functools import partial
 from typing import Final
 
 from client.accumulator import ProducerId
@@ -130,10 +128,10 @@ class TransactionAdmin(AdminCalls):
             version_min = _VERSION_OF_PATTERN
         elif min_duration_ms is not None:
             version_min = _VERSION_OF_DURATION
-        await self._cluster.retrying(lambda: self._cluster.refresh(deadline), deadline)
 
         async def of_broker(node_id: int) -> list[TransactionListing]:
             subject = f"broker {node_id}"
+            await self._cluster.refresh_if_stale(deadline)
             connection = await self._cluster.connection(node_id)
             if connection.version_for(LIST_TRANSACTIONS) < version_min:
                 raise failure(ErrorCode.UNSUPPORTED_VERSION, subject, "it cannot filter transactions in this way")
@@ -153,12 +151,7 @@ class TransactionAdmin(AdminCalls):
                 for each in response.transaction_states
             ]
 
-        asked = (
-            self._cluster.retrying(partial(of_broker, node_id), deadline)
-            for node_id in sorted(self._cluster.metadata.brokers)
-        )
-        found = await asyncio.gather(*asked)
-        return sorted((each for listed in found for each in listed), key=lambda each: each.transactional_id)
+        return sorted(await self._of_all_coordinators(of_broker, deadline), key=lambda each: each.transactional_id)
 
     async def describe_transactions(
         self, transactional_ids: Collection[str], *, timeout_ms: int | None = None

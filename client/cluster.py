@@ -8,21 +8,22 @@ Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), K
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from client.config import ClientConfig
 from client.connection import Connection, ConnectionSettings
 from client.errors import BROKER_GONE, NOBODY_THERE, AuthenticationError, ClientError, disconnected, failure
-from client.metadata import Broker, MetadataCache, TopicMetadata
+from client.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
 from client.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_ABSENT, Backoff, Deadline
+from client.stalls import StallWatch
 from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.seams import Clock, Rng
+from cluster.wire.cluster_admin import DescribeClusterRequest
 from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 
 if TYPE_CHECKING:
@@ -33,6 +34,8 @@ T = TypeVar("T")
 
 #: How long one address may stay silent before the next one is tried beside it.
 _NEXT_ADDRESS_MS_MAX: Final = 250
+_FIRST_VERSION_WITH_FENCED: Final = 2
+_FENCED: Final = "it does not respond, and the cluster has fenced it"
 
 
 class Channel(Enum):
@@ -76,6 +79,9 @@ class Cluster:
         )
         self._connections: dict[tuple[Endpoint, Channel], Connection] = {}
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
+        #: For each connection that is being opened, the means to give up early.
+        self._open_timeouts: dict[tuple[Endpoint, Channel], asyncio.Timeout] = {}
+        self._stalls = StallWatch(self.clock, self._waits, self._leave_fenced)
         self._topics: set[str] = set()
         self._stale = True
         self._refreshed_ms = 0
@@ -91,6 +97,7 @@ class Cluster:
     async def close(self) -> None:
         """Idempotent. Requests under way fail."""
         self._closed = True
+        await self._stalls.stop()
         tasks: list[asyncio.Task[Any]] = [*self._opening.values()]
         if self._refresher is not None:
             tasks.append(self._refresher)
@@ -196,17 +203,16 @@ class Cluster:
         return await self._first_of(endpoints)
 
     async def _metadata_connection(self) -> Connection:
-        """To another broker than last time, if there is one: who is cut off from the others believes in old leaders.
+        """To another broker than last time, if one responds: a broker that is cut off reports outdated leaders.
 
         Raises ClientError.
         """
         last = self._told_by
         known = [broker.endpoint for broker in self.metadata.brokers.values() if broker.endpoint != last]
-        connection = None
         if last is not None and known:
-            with suppress(ClientError):
-                connection = await self._first_of(self._shuffled(known))
-        if connection is None:
+            fallbacks = (last, *self._shuffled(self.config.bootstrap_servers))
+            connection = await self._first_of(list(dict.fromkeys((*self._shuffled(known), *fallbacks))))
+        else:
             connection = await self.any_connection()
         self._told_by = connection.endpoint
         return connection
@@ -312,6 +318,36 @@ class Cluster:
         self.metadata.cluster_id = response.cluster_id
         return response
 
+    async def describe(self, deadline: Deadline) -> ClusterDescription:
+        """The brokers that are in service and those that are fenced; one attempt. Raises ClientError."""
+        return await self._describe_at(await self._metadata_connection(), deadline)
+
+    async def _describe_at(self, connection: Connection, deadline: Deadline) -> ClusterDescription:
+        """Metadata may still list a fenced broker, so DescribeCluster is used where the broker has it."""
+        timeout_ms = deadline.cap(self.config.request_timeout_ms)
+        try:
+            version = connection.version_for(DescribeClusterRequest.api)
+        except ClientError:
+            metadata = await connection.call(
+                MetadataRequest(topics=[], allow_auto_topic_creation=False), timeout_ms=timeout_ms
+            )
+            return ClusterDescription(
+                cluster_id=metadata.cluster_id, controller_id=metadata.controller_id, brokers=brokers_of(metadata)
+            )
+        request = DescribeClusterRequest(include_fenced_brokers=version >= _FIRST_VERSION_WITH_FENCED)
+        response = await connection.call(request, timeout_ms=timeout_ms)
+        if response.error_code != ErrorCode.NONE:
+            raise failure(response.error_code, "cluster", response.error_message)
+        brokers: dict[bool, list[Broker]] = {False: [], True: []}
+        for each in sorted(response.brokers, key=lambda each: each.broker_id):
+            brokers[each.is_fenced].append(Broker(each.broker_id, Endpoint(each.host, each.port), each.rack))
+        return ClusterDescription(
+            cluster_id=response.cluster_id,
+            controller_id=response.controller_id,
+            brokers=tuple(brokers[False]),
+            fenced=tuple(brokers[True]),
+        )
+
     async def _ask_metadata(
         self, names: Collection[str] | None, deadline: Deadline, *, allow_auto_topic_creation: bool
     ) -> MetadataResponse:
@@ -367,16 +403,22 @@ class Cluster:
             task = asyncio.get_running_loop().create_task(self._open(key), name=f"connect to {endpoint}")
             self._opening[key] = task
             task.add_done_callback(lambda done: self._on_opened(key, done))
+            self._stalls.start()
         # Several callers may wait for the same connection: one that gives up must not take it from the others.
         return await await_shared(task)
 
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
         try:
-            connection = await Connection.open(key[0], self._settings, self.clock)
+            async with asyncio.timeout(None) as self._open_timeouts[key]:
+                connection = await Connection.open(key[0], self._settings, self.clock)
+        except TimeoutError:
+            raise disconnected(f"broker {key[0]}", _FENCED) from None
         except AuthenticationError as error:
             self._refusal = error
             self._notify()
             raise
+        finally:
+            del self._open_timeouts[key]
         self._refusal = None
         self._connections[key] = connection
         if connection.features_epoch >= self._features_epoch:
@@ -388,6 +430,36 @@ class Cluster:
         if not task.cancelled():
             # Its failure was told to those who waited; there may be none left.
             task.exception()
+
+    def _waits(self) -> dict[Hashable, Endpoint] | None:
+        """See `StallWatch`."""
+        connections = [connection for connection in self._connections.values() if connection.is_open]
+        if not connections and not self._opening:
+            return None
+        waits: dict[Hashable, Endpoint] = {task: endpoint for (endpoint, _), task in self._opening.items()}
+        for connection in connections:
+            if connection.oldest_in_flight is not None:
+                waits[connection, connection.oldest_in_flight] = connection.endpoint
+        return waits
+
+    async def _leave_fenced(self, stalled: set[Endpoint]) -> None:
+        """Ask another broker, and end the connections to those of `stalled` that are fenced. Raises ClientError."""
+        known = [broker.endpoint for broker in self.metadata.brokers.values()]
+        others = [each for each in known or self.config.bootstrap_servers if each not in stalled]
+        if not others:
+            return
+        description = await self._describe_at(await self._first_of(self._shuffled(others)), self.deadline())
+        registered = {*known, *(broker.endpoint for broker in description.fenced)}
+        fenced = (stalled & registered) - {broker.endpoint for broker in description.brokers}
+        if not fenced or not description.brokers:
+            return
+        self._stale = True
+        for (endpoint, _), connection in tuple(self._connections.items()):
+            if endpoint in fenced:
+                connection.abort(_FENCED)
+        for (endpoint, _), timeout in self._open_timeouts.items():
+            if endpoint in fenced and not timeout.expired():
+                timeout.reschedule(0)
 
     async def _first_of(self, endpoints: list[Endpoint]) -> Connection:
         """The first connection that opens. Addresses are tried one after the other, a silent one beside the next."""
@@ -423,10 +495,10 @@ class Cluster:
         return [rest.pop(self.rng.randint(0, len(rest) - 1)) for _ in range(len(rest))]
 
 
-def brokers_of(response: MetadataResponse) -> list[Broker]:
+def brokers_of(response: MetadataResponse) -> tuple[Broker, ...]:
     """The brokers of a response, by id."""
     brokers = (Broker(broker.node_id, Endpoint(broker.host, broker.port), broker.rack) for broker in response.brokers)
-    return sorted(brokers, key=lambda broker: broker.node_id)
+    return tuple(sorted(brokers, key=lambda broker: broker.node_id))
 
 
 def _system_rng() -> Rng:

@@ -228,6 +228,11 @@ class Connection:
         """Requests that wait for an answer."""
         return len(self._in_flight) + (len(self._held) if self._held else 0)
 
+    @property
+    def oldest_in_flight(self) -> int | None:
+        """The correlation id of the request whose response comes next; None if there is none."""
+        return self._in_flight[0].correlation_id if self._in_flight else None
+
     def version_for(self, api: Api, version_max: int | None = None) -> int:
         """The highest version that both sides know, `version_max` at most.
 

@@ -25,6 +25,19 @@ class Broker:
     rack: str | None = None
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterDescription:
+    """The brokers of a cluster, by id."""
+
+    cluster_id: str | None
+    #: The broker that takes administrative requests. It need not be a controller; see `Admin.describe_quorum`.
+    controller_id: int
+    #: In service.
+    brokers: tuple[Broker, ...]
+    #: Registered, but down or still starting. Apache Kafka reports them from 4.0 on.
+    fenced: tuple[Broker, ...] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class PartitionMetadata:
     """One partition. `leader_id` is -1 while there is none, `leader_epoch` -1 where the broker does not tell."""

@@ -116,6 +116,8 @@ class Admin(_Facade[admin.Admin]):
             self._stop()
 
     describe_cluster = _waiting(admin.Admin.describe_cluster)
+    describe_quorum = _waiting(admin.Admin.describe_quorum)
+    unregister_broker = _waiting(admin.Admin.unregister_broker)
     describe_features = _waiting(admin.Admin.describe_features)
     update_features = _waiting(admin.Admin.update_features)
     describe_log_dirs = _waiting(admin.Admin.describe_log_dirs)

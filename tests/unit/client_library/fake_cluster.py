@@ -19,14 +19,17 @@ from cluster.records.batch import checksum_matches, iterate_batches, parse_heade
 from cluster.records.record import decode_records
 from cluster.wire import (
     acls,
+    cluster_admin,
     configs,
     features,
     fetch,
     groups,
     list_offsets,
+    log_dirs,
     metadata,
     offsets,
     produce,
+    quorum,
     quotas,
     scram,
     topics,
@@ -56,6 +59,12 @@ SERVED: tuple[Api, ...] = (
     list_offsets.LIST_OFFSETS,
     metadata.METADATA,
     API_VERSIONS,
+    cluster_admin.DESCRIBE_CLUSTER,
+    cluster_admin.UNREGISTER_BROKER,
+    cluster_admin.ALTER_PARTITION_REASSIGNMENTS,
+    cluster_admin.LIST_PARTITION_REASSIGNMENTS,
+    log_dirs.DESCRIBE_LOG_DIRS,
+    quorum.DESCRIBE_QUORUM,
     topics.CREATE_TOPICS,
     topics.DELETE_TOPICS,
     topics.DELETE_RECORDS,
@@ -189,6 +198,10 @@ class FakeCluster:
         #: Broker 1 coordinates them, too.
         self.transactions = FakeTransactions()
         self.auto_create = False
+        #: Brokers that DescribeCluster reports as fenced. Metadata still lists them, as in a real cluster.
+        self.fenced: set[int] = set()
+        #: Controller id -> for how many ms it has been silent. The first is the active one.
+        self.controllers = dict.fromkeys(self.brokers, 0)
         #: (node id, request), in the order of arrival.
         self.requests: list[tuple[int, Request[Any]]] = []
         self.scripts: dict[Api, deque[Answer | Mishap]] = defaultdict(deque)
@@ -240,6 +253,8 @@ class FakeBroker:
         self.cluster = cluster
         self.endpoint = Endpoint("127.0.0.1", 0)
         self.connections = 0
+        #: It accepts connections and answers nothing.
+        self.is_paused = False
         #: Of each connection, where clients log in.
         self.logins: list[FakeLogin] = []
         self._server: asyncio.Server | None = None
@@ -281,6 +296,8 @@ class FakeBroker:
 
     async def _answer(self, frame: bytes, writer: asyncio.StreamWriter, login: FakeLogin | None) -> bool:
         """Whether the connection goes on."""
+        if self.is_paused:
+            return True
         header = decode_request_header(frame)
         api = APIS[header.api_key]
         version = header.api_version
@@ -358,6 +375,54 @@ def answer_metadata(broker: FakeBroker, request: metadata.MetadataRequest) -> me
         cluster_id="fake",
         controller_id=1,
         topics=[_topic_metadata(cluster, name) for name in names],
+    )
+
+
+def answer_describe_cluster(broker: FakeBroker, request: cluster_admin.DescribeClusterRequest) -> Response:
+    fenced = broker.cluster.fenced
+    brokers = [
+        cluster_admin.DescribeClusterBroker(
+            broker_id=node_id, host=peer.endpoint.host, port=peer.endpoint.port, is_fenced=node_id in fenced
+        )
+        for node_id, peer in broker.cluster.brokers.items()
+        if request.include_fenced_brokers or node_id not in fenced
+    ]
+    return cluster_admin.DescribeClusterResponse(cluster_id="fake", controller_id=1, brokers=brokers)
+
+
+def answer_describe_quorum(broker: FakeBroker, request: Any) -> Response:
+    voters = [
+        quorum.ReplicaState(
+            replica_id=node_id,
+            log_end_offset=5,
+            last_fetch_timestamp=10**9 - silent_ms,
+            last_caught_up_timestamp=10**9 - silent_ms,
+        )
+        for node_id, silent_ms in broker.cluster.controllers.items()
+    ]
+    log = quorum.QuorumPartitionDescription(leader_id=voters[0].replica_id, current_voters=voters)
+    return quorum.DescribeQuorumResponse(topics=[quorum.QuorumTopicDescription(partitions=[log])])
+
+
+def answer_log_dirs(broker: FakeBroker, request: Any) -> Response:
+    return log_dirs.DescribeLogDirsResponse(
+        results=[log_dirs.DescribeLogDirsResult(log_dir="/data", total_bytes=2**32, usable_bytes=2**31)]
+    )
+
+
+def answer_reassignments(broker: FakeBroker, request: cluster_admin.AlterPartitionReassignmentsRequest) -> Response:
+    """Accepts all, and moves nothing."""
+    return cluster_admin.AlterPartitionReassignmentsResponse(
+        responses=[
+            cluster_admin.ReassignableTopicResponse(
+                name=topic.name,
+                partitions=[
+                    cluster_admin.ReassignablePartitionResponse(partition_index=each.partition_index)
+                    for each in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ]
     )
 
 
@@ -641,6 +706,12 @@ _HANDLERS: dict[Api, Callable[[FakeBroker, Any], Any]] = {
     API_VERSIONS: answer_versions,
     SASL_HANDSHAKE: answer_handshake,
     metadata.METADATA: answer_metadata,
+    cluster_admin.DESCRIBE_CLUSTER: answer_describe_cluster,
+    cluster_admin.UNREGISTER_BROKER: lambda *_: cluster_admin.UnregisterBrokerResponse(),
+    cluster_admin.ALTER_PARTITION_REASSIGNMENTS: answer_reassignments,
+    cluster_admin.LIST_PARTITION_REASSIGNMENTS: lambda *_: cluster_admin.ListPartitionReassignmentsResponse(),
+    log_dirs.DESCRIBE_LOG_DIRS: answer_log_dirs,
+    quorum.DESCRIBE_QUORUM: answer_describe_quorum,
     produce.PRODUCE: answer_produce,
     fetch.FETCH: answer_fetch,
     list_offsets.LIST_OFFSETS: answer_list_offsets,
