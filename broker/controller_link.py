@@ -329,7 +329,11 @@ class ControllerLink:
                 return None
             return status
 
-        return await self._ask_active(attempt, self._clock.now_ms() + timeout_ms, "no controller is active")
+        try:
+            return await self._ask_active(attempt, self._clock.now_ms() + timeout_ms, "no controller is active")
+        except KafkaError as error:
+            outage = describe_outage(self._voters, dict(sorted(self._unreached.items())), timeout_ms)
+            raise KafkaError(error.code, f"broker {self._identity.broker_id} finds {outage}") from None
 
     async def _submit(
         self, command: CommandOf[R], sequence: int, deadline_ms: int, wait_applied: bool

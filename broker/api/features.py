@@ -16,7 +16,7 @@ from broker.commands import Controller, decided
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import UpdateFeature
 from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_KNOWN_FROM, TRANSACTION_VERSION_MAX
-from cluster.metadata.image import MetadataImage
+from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.results import CommandFailed
 from cluster.wire.features import (
     UPDATE_FEATURES,
@@ -95,14 +95,22 @@ class FeaturesApi:
             return "A feature version cannot be less than 0."
         if update.feature == TRANSACTION_VERSION:
             brokers = self._controller.image.brokers.values()
-            lacking = sorted(b.broker_id for b in brokers if b.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM)
-            return f"Broker {lacking[0]} does not support this feature." if lacking else ""
+            lacking = [broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM]
+            return " ".join(map(_lacks_feature, sorted(lacking, key=lambda broker: broker.broker_id)))
         fixed = _FIXED.get(update.feature)
         if fixed is None:
             return "The cluster does not support this feature."
         if update.max_version_level != fixed.level:
             return f"The cluster supports version {fixed.level} alone."
         return ""
+
+
+def _lacks_feature(broker: BrokerImage) -> str:
+    problem = f"Broker {broker.broker_id} does not support this feature."
+    if not broker.fenced:
+        return problem
+    command = f"blumfeld cluster unregister {broker.broker_id}"
+    return f"{problem} It is down: upgrade and start it, or remove it with `{command}`."
 
 
 def _failed(failure: CommandFailed) -> UpdateFeaturesResponse:

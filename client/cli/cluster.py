@@ -7,7 +7,7 @@ from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assign
 
 @click.group(context_settings=HELP_OPTIONS)
 def cluster() -> None:
-    """Say how a cluster is, and change the settings of its brokers."""
+    """Say how a cluster is; configure and unregister its brokers."""
 
 
 @cluster.command()
@@ -17,7 +17,8 @@ def cluster() -> None:
 def status(wait: bool, style: str, target: Target) -> None:
     """Say whether the cluster is healthy, and what it lacks if not.
 
-    Ends with 0 when it is healthy, with 10 when it is not, and with 1 when it could not be asked.
+    Checks controllers, brokers, disks and partitions, and names what this user may not see. Ends with 0 when it found
+    no problem, with 10 when it found one, and with 1 when the cluster could not be asked.
 
     \b
       blumfeld cluster status
@@ -26,6 +27,24 @@ def status(wait: bool, style: str, target: Target) -> None:
     from client.cli import cluster_commands, failures
 
     failures.run(cluster_commands.status(target, wait=wait, style=style))
+
+
+@cluster.command()
+@click.argument("broker", type=click.IntRange(0, 2**31 - 1))
+@click.option("--force", is_flag=True, help="Also if partitions are still assigned to it.")
+@target_options
+def unregister(broker: int, force: bool, target: Target) -> None:
+    """Forget a broker that is gone for good.
+
+    Until then the cluster counts it as down, may place new replicas on it, and uses no feature that it lacks. If the
+    node is also a controller, it stays one.
+
+    \b
+      blumfeld cluster unregister 4
+    """
+    from client.cli import cluster_commands, failures
+
+    failures.run(cluster_commands.unregister(target, broker, force=force))
 
 
 @cluster.command()

@@ -6,17 +6,44 @@ Pure. Speaks of producers with acks=all; with less every topic promises less.
 from dataclasses import dataclass
 from typing import Final
 
+from client.cli.output import count, joined
+from cluster.outage import majority
+
 _NEVER: Final = (1 << 63) - 1
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Controllers:
+    """The controllers of the cluster: without a majority of them no leader is replaced and no ISR shrinks."""
+
+    ids: tuple[int, ...]
+    #: How many of them are brokers, too.
+    combined: int
+
+    @property
+    def spare(self) -> int:
+        """How many may be down."""
+        return len(self.ids) - majority(len(self.ids))
+
+    def __str__(self) -> str:
+        """What has to be running."""
+        if len(self.ids) == 1:
+            return f"the only controller (node {self.ids[0]})"
+        return f"{majority(len(self.ids))} of the {len(self.ids)} controllers (nodes {joined(self.ids)})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Durability:
     """What a promise depends on. `flush_messages` and `flush_ms` are 2^63 - 1 where the topic does not set them."""
 
+    #: Of the partition with the fewest replicas.
     replication_factor: int
     min_insync_replicas: int
     flush_messages: int = _NEVER
     flush_ms: int = _NEVER
+    unclean_elections: bool = False
+    #: None if they are not known.
+    controllers: Controllers | None = None
 
     @property
     def flush(self) -> str:
@@ -26,7 +53,8 @@ class Durability:
         return "interval" if self.flush_messages < _NEVER or self.flush_ms < _NEVER else "os"
 
     def in_words(self) -> str:
-        return f"{self._loss_of_brokers()} {self._loss_of_power()}"
+        sentences = (self._loss_of_brokers(), self._loss_of_controllers(), self._elections(), self._loss_of_power())
+        return " ".join(filter(None, sentences))
 
     def _loss_of_brokers(self) -> str:
         copies = self.replication_factor
@@ -39,12 +67,31 @@ class Durability:
                 "acks=all counts a record as soon as the in-sync replicas have it, and that may be the leader alone: "
                 "its disk may then take acknowledged records with it (min.insync.replicas=2 prevents)."
             )
-        spare = copies - needed
-        goes_on = f"writes go on with {_number(spare, 'broker')} down" if spare else "writes need every replica"
-        return (
-            f"acks=all survives the loss of {_number(needed - 1, 'disk')}; {goes_on}; "
-            f"with {spare + 1} down they stop and nothing acknowledged is lost."
-        )
+        survives = f"acks=all survives the loss of {count(needed - 1, 'disk')}"
+        kept = "" if self.unclean_elections else " and nothing acknowledged is lost"
+        spare, controllers = copies - needed, self.controllers
+        if controllers is not None and controllers.spare < min(spare, controllers.combined):
+            goes_on = f"writes go on with {count(controllers.spare, 'broker')} down; " if controllers.spare else ""
+            down = count(controllers.spare + 1, "broker")
+            return f"{survives}; {goes_on}with {down} down writes may stop for lack of controllers{kept}."
+        goes_on = f"writes go on with {count(spare, 'broker')} down" if spare else "writes need every replica"
+        return f"{survives}; {goes_on}; with {spare + 1} down they stop{kept}."
+
+    def _loss_of_controllers(self) -> str:
+        controllers = self.controllers
+        if self.replication_factor == 1:
+            return ""
+        sentence = f"Failover needs {controllers or 'a majority of the controllers'}"
+        disks = min(self.min_insync_replicas, self.replication_factor) - 1
+        if controllers is not None and disks > controllers.spare:
+            lost = count(controllers.spare + 1, "controller's disk", "controllers' disks")
+            return f"{sentence}; after the loss of {lost} the records have to be salvaged."
+        return f"{sentence}."
+
+    def _elections(self) -> str:
+        if not self.unclean_elections or self.replication_factor == 1:
+            return ""
+        return "An unclean election may lose acknowledged records (unclean.leader.election.enable=false prevents)."
 
     def _loss_of_power(self) -> str:
         whose = "its broker" if self.replication_factor == 1 else "every in-sync broker at once"
@@ -55,7 +102,3 @@ class Durability:
                 return f"Power loss of {whose} may lose what came after the last flush (flush.messages=1 prevents)."
             case _:
                 return f"Power loss of {whose} may lose the last moments (flush.messages=1 prevents)."
-
-
-def _number(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

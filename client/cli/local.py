@@ -1,7 +1,7 @@
 """What the folder of a local cluster tells: how to log in, and why none of its brokers answers."""
 
+import fcntl
 import json
-import os
 from pathlib import Path
 from typing import Final
 
@@ -10,6 +10,8 @@ from cluster.config.text import decode_text
 CLUSTER_FILE: Final = "cluster.json"
 #: What clients of a cluster with logins have to be told; see `blumfeld up --secure`.
 CLIENT_FILE: Final = "client.properties"
+#: Key in click's `Context.meta` of the folder of the local cluster that a command uses.
+LOCAL_FOLDER: Final = "blumfeld.folder"
 
 
 def way_on(folder: Path) -> str | None:
@@ -30,6 +32,21 @@ def way_on(folder: Path) -> str | None:
     )
 
 
+def holds_own_cluster(folder: Path, user_id: int) -> bool:
+    """Whether `folder` has the file of a local cluster, and this user owns it.
+
+    Another user's file could send credentials to that user's broker, and other programs use the same file name.
+    """
+    file = folder / CLUSTER_FILE
+    try:
+        if not file.is_file() or file.stat().st_uid != user_id:
+            return False
+        content = json.loads(decode_text(file.read_bytes(), CLUSTER_FILE))
+    except (OSError, ValueError, RecursionError):
+        return False
+    return isinstance(content, dict) and "bootstrap_servers" in content
+
+
 def temporary_cluster(server: str, root: Path, user_id: int) -> Path | None:
     """The folder below `root` of the cluster that `blumfeld up --secure` runs at `server` for this user."""
     for file in root.glob(f"blumfeld-*/{CLIENT_FILE}"):
@@ -48,9 +65,10 @@ def temporary_cluster(server: str, root: Path, user_id: int) -> Path | None:
 
 
 def _runs(lock: Path) -> bool:
-    """Whether the process that wrote its number into `lock` is there."""
+    """Whether a node holds the lock. The process id in the file may be another process's by now."""
     try:
-        os.kill(int(lock.read_text()), 0)
-    except (OSError, ValueError):
-        return False
-    return True
+        with lock.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False

@@ -209,11 +209,18 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
 @topic.command()
 @click.argument("name", required=False)
 @_PARTITIONS
-@click.option("--to", "replicas", metavar="ID,ID,...", help="The brokers that shall have a copy; the first one leads.")
+@click.option(
+    "--to",
+    "replicas",
+    metavar="ID,ID,...",
+    help="The brokers that each get a replica; the first is the preferred leader.",
+)
 @click.option("--cancel", is_flag=True, help="Take back what is under way.")
 @target_options
 def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None, cancel: bool, target: Target) -> None:
     """Move partitions to other brokers while they are in use. Without a NAME, list what is on its way.
+
+    Every partition gets one replica on each broker of --to, so a longer or shorter list changes the number of replicas.
 
     \b
       blumfeld topic reassign orders --to 2,3,4

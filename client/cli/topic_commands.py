@@ -1,6 +1,8 @@
 """What the `topic` commands do: ask the cluster, print what it says. Imported when one of them runs."""
 
+import asyncio
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from client.admin import (
@@ -14,8 +16,12 @@ from client.admin import (
     ResourceType,
 )
 from client.admin_cluster import ElectionType
+from client.admin_quorum import QuorumDescription
 from client.cli import topic_view
+from client.cli.cluster_commands import quorum_of
 from client.cli.failures import end_with
+from client.cli.guarantee import Controllers
+from client.cli.health import is_full, is_outage
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import as_json, count, joined, table
@@ -23,14 +29,15 @@ from client.cli.position import Position
 from client.cli.terminal import say
 from client.cli.topic_view import TopicView
 from client.errors import ClientError, failure
-from client.metadata import Broker, TopicMetadata
+from client.metadata import ClusterDescription, TopicMetadata
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.storage import ROOM_BYTES
 
 _REPLICATION_FACTOR: Final = 3
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+#: For questions whose answers only add to what a command shows: it does not wait long for a node that is down.
+_ASIDE_TIMEOUT_MS: Final = 1500
 
 
 async def create(
@@ -44,8 +51,8 @@ async def create(
 ) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        brokers = (await admin.describe_cluster()).brokers
-        copies = replication_factor or min(_REPLICATION_FACTOR, len(brokers))
+        cluster = await admin.describe_cluster()
+        copies = replication_factor or _default_replication_factor(cluster)
         note = ""
         if copies >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
             # Kafka's default of 1 lets an acknowledged record live on the leader's disk alone.
@@ -61,43 +68,54 @@ async def create(
             return
         found = await admin.wait_for_topic(name)
         entries = made.configs or tuple(ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items())
-        view = _view(found, entries, brokers)
+        view = _view(found, entries, cluster, await quorum_of(admin, _ASIDE_TIMEOUT_MS))
+        view = replace(view, is_config_complete=bool(made.configs))
         if style == "json":
             say(as_json(topic_view.topic_json(view)))
         else:
             say(topic_view.created(view, wide=style == "wide", note=note))
 
 
+def _default_replication_factor(cluster: ClusterDescription) -> int:
+    """A broker that is down for the moment counts, if the others are enough to write with min.insync.replicas=2."""
+    running = len(cluster.brokers)
+    return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)
+
+
 async def list_topics(target: Target, internal: bool, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topics = await admin.list_topics(internal=internal)
-        full = await full_disks(admin) if topics and style == "table" else ()
+        troubles = await _broker_troubles(admin) if topics and style == "table" else {}
     if style == "json":
         say(topic_view.list_json(topics))
     elif style == "kafka":
         for topic in topics:
             say(topic.name)
     elif topics:
-        say(topic_view.listed(topics, full))
+        say(topic_view.listed(topics, troubles))
     else:
         say("no topics yet -> make one: blumfeld topic create orders", err=True)
 
 
-async def full_disks(admin: Admin) -> list[int]:
-    """The brokers that say that their disk is full; those that do not answer are somebody else's matter."""
-    found = await admin.describe_log_dirs()
-    return [
-        node_id
-        for node_id, dirs in found.items()
-        if not isinstance(dirs, KafkaError) and any(0 <= each.usable_bytes < ROOM_BYTES for each in dirs)
-    ]
+async def _broker_troubles(admin: Admin) -> dict[int, str]:
+    """Brokers that the metadata shows in service, but that do not answer or cannot write."""
+    troubles = {}
+    in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
+    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_ASIDE_TIMEOUT_MS)).items():
+        if not isinstance(dirs, KafkaError):
+            if any(map(is_full, dirs)):
+                troubles[node_id] = "disk full on"
+        elif dirs.code in (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT):
+            troubles[node_id] = "no answer from"
+    return troubles
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        brokers = (await admin.describe_cluster()).brokers
+        quorum = await quorum_of(admin, _ASIDE_TIMEOUT_MS)
+        cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
         found: list[TopicMetadata] = []
         if names:
@@ -108,7 +126,12 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
                     found.append(result)
         else:
             found = await admin.list_topics()
-        views = [await _look_at(admin, topic, brokers, with_offsets=style != "kafka") for topic in found]
+        views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in found]
+        if style != "kafka":
+            # Without a controller a dead leader is not replaced, so there is nothing to wait for.
+            views = await _with_offsets(admin, views, _ASIDE_TIMEOUT_MS if is_outage(quorum) else None)
+    if is_outage(quorum):
+        say("no active controller answers: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
     if style == "json":
         say(as_json([topic_view.topic_json(view) for view in views]))
     elif style == "kafka":
@@ -207,11 +230,16 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
         await admin.open(target.timeout_ms)
         topic = await _find(admin, name, partitions)
         wanted = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
+        moving = await admin.list_partition_reassignments(wanted)
         results = await admin.alter_partition_reassignments(wanted)
-    told = "stays where it is" if replicas is None else f"moves to {joined(replicas)}"
-    for partition, error in results.items():
-        if error is None:
-            say(f"{partition.topic}/{partition.partition} {told}")
+    accepted = [partition for partition, error in results.items() if error is None]
+    for partition in accepted:
+        # While a partition moves, the metadata lists its old and its new replicas.
+        adding = moving[partition].adding if partition in moving else ()
+        before = len(set(topic.partitions[partition.partition].replicas) - set(adding))
+        say(f"{partition.topic}/{partition.partition} {topic_view.move(before, replicas)}")
+    if replicas and len(replicas) > 1 and len(accepted) > 1:
+        say(f"broker {replicas[0]} is the preferred leader of all {len(accepted)}; -p moves one at a time", err=True)
     end_with([error for error in results.values() if error is not None])
 
 
@@ -257,42 +285,46 @@ async def delete(target: Target, names: Sequence[str]) -> None:
     end_with([error for error in results.values() if error is not None])
 
 
-def _view(topic: TopicMetadata, configs: tuple[ConfigEntry, ...], brokers: Sequence[Broker]) -> TopicView:
-    return TopicView(
-        topic=topic,
-        configs=configs,
-        brokers={broker.node_id: broker for broker in brokers},
-        starts={},
-        ends={},
-    )
+def _view(
+    topic: TopicMetadata,
+    configs: tuple[ConfigEntry, ...],
+    cluster: ClusterDescription,
+    quorum: QuorumDescription | KafkaError,
+) -> TopicView:
+    brokers = {broker.node_id: broker for broker in (*cluster.brokers, *cluster.fenced)}
+    controllers = None
+    if isinstance(quorum, QuorumDescription):
+        ids = tuple(voter.node_id for voter in quorum.voters)
+        controllers = Controllers(ids=ids, combined=len(brokers.keys() & ids))
+    return TopicView(topic=topic, configs=configs, brokers=brokers, starts={}, ends={}, controllers=controllers)
 
 
-async def _look_at(admin: Admin, topic: TopicMetadata, brokers: Sequence[Broker], *, with_offsets: bool) -> TopicView:
-    resource = ConfigResource(ResourceType.TOPIC, topic.name)
+async def _configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
+    resource = ConfigResource(ResourceType.TOPIC, name)
     configs = (await admin.describe_configs([resource])).get(resource, ())
     if isinstance(configs, KafkaError):
         raise configs
-    starts: dict[int, int] = {}
-    ends: dict[int, int] = {}
+    return configs
+
+
+async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: int | None) -> list[TopicView]:
+    """The views with the first and the next offset of each partition whose leader answers."""
     led = [
-        TopicPartition(topic.name, partition.partition)
-        for partition in topic.partitions.values()
+        TopicPartition(view.topic.name, partition.partition)
+        for view in views
+        for partition in view.topic.partitions.values()
         if partition.leader_id >= 0
     ]
-    if with_offsets and led:
-        for offsets, target in ((starts, EARLIEST), (ends, LATEST)):
-            results = await admin.list_offsets(dict.fromkeys(led, target))
-            for partition, found in results.items():
-                # A partition that does not tell is shown with a question mark; the others are worth seeing.
-                if not isinstance(found, KafkaError):
-                    offsets[partition.partition] = found.offset
-    return TopicView(
-        topic=topic,
-        configs=configs,
-        brokers={broker.node_id: broker for broker in brokers},
-        starts=starts,
-        ends=ends,
-    )
+
+    async def offsets(position: int) -> dict[str, dict[int, int]]:
+        by_topic: dict[str, dict[int, int]] = {view.topic.name: {} for view in views}
+        for partition, found in (await admin.list_offsets(dict.fromkeys(led, position), timeout_ms=timeout_ms)).items():
+            if not isinstance(found, KafkaError):
+                by_topic[partition.topic][partition.partition] = found.offset
+        return by_topic
+
+    starts, ends = await asyncio.gather(offsets(EARLIEST), offsets(LATEST))
+    return [replace(view, starts=starts[view.topic.name], ends=ends[view.topic.name]) for view in views]
 
 
 def _explained(error: KafkaError, keys: Collection[str]) -> Exception:

@@ -3,12 +3,12 @@
 `kafka` is the text of Apache Kafka's own kafka-topics tool, for scripts that read it.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from client.admin import ConfigEntry, ConfigSource
-from client.cli.guarantee import Durability
+from client.cli.guarantee import Controllers, Durability
 from client.cli.output import as_json, joined, table
 from client.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.ids import format_uuid
@@ -27,6 +27,9 @@ class TopicView:
     brokers: Mapping[int, Broker]
     starts: Mapping[int, int]
     ends: Mapping[int, int]
+    controllers: Controllers | None = None
+    #: False if `configs` has only what this user set, as the rest may not be read.
+    is_config_complete: bool = True
 
     @property
     def replication_factor(self) -> int:
@@ -36,11 +39,18 @@ class TopicView:
     def durability(self) -> Durability:
         values = {entry.name: entry.value for entry in self.configs}
         return Durability(
-            replication_factor=self.replication_factor,
+            replication_factor=min((len(each.replicas) for each in self.topic.partitions.values()), default=0),
             min_insync_replicas=int(values.get("min.insync.replicas") or 1),
             flush_messages=int(values.get("flush.messages") or _NEVER),
             flush_ms=int(values.get("flush.ms") or _NEVER),
+            unclean_elections=(values.get("unclean.leader.election.enable") or "").strip().lower() == "true",
+            controllers=self.controllers,
         )
+
+    @property
+    def guarantee(self) -> str:
+        caveat = " This assumes default settings: this user may not read those of the topic."
+        return self.durability.in_words() + ("" if self.is_config_complete else caveat)
 
     @property
     def own_configs(self) -> dict[str, str]:
@@ -59,13 +69,11 @@ def headline(view: TopicView, note: str = "") -> str:
 
 
 def created(view: TopicView, *, wide: bool, note: str) -> str:
-    return "\n".join(
-        (f"created {headline(view, note)}", f"guarantee  {view.durability.in_words()}", _replicas(view, wide=wide))
-    )
+    return "\n".join((f"created {headline(view, note)}", f"guarantee  {view.guarantee}", _replicas(view, wide=wide)))
 
 
 def described(view: TopicView, *, wide: bool) -> str:
-    lines = [headline(view), f"guarantee  {view.durability.in_words()}"]
+    lines = [headline(view), f"guarantee  {view.guarantee}"]
     others = {name: value for name, value in view.own_configs.items() if name not in DURABILITY_KEYS}
     if others:
         lines.append("config  " + " ".join(f"{name}={value}" for name, value in others.items()))
@@ -73,9 +81,17 @@ def described(view: TopicView, *, wide: bool) -> str:
     return "\n".join(lines)
 
 
-def listed(topics: Sequence[TopicMetadata], full_disks: Collection[int] = ()) -> str:
-    """`full_disks` are the brokers that cannot write any more."""
-    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, full_disks) for topic in topics])
+def listed(topics: Sequence[TopicMetadata], troubles: Mapping[int, str]) -> str:
+    """`troubles` says by broker what the metadata does not show, as in "disk full on"."""
+    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, troubles) for topic in topics])
+
+
+def move(copies: int, replicas: Sequence[int] | None) -> str:
+    """What a reassignment to `replicas` does to a partition with so many copies; None cancels one."""
+    if replicas is None:
+        return "stays where it is"
+    change = f": the number of replicas changes from {copies} to {len(replicas)}, and with it the topic's guarantee"
+    return f"moves to {joined(replicas)}{'' if len(replicas) == copies else change}"
 
 
 def topic_json(view: TopicView) -> dict[str, Any]:
@@ -87,7 +103,7 @@ def topic_json(view: TopicView) -> dict[str, Any]:
         "replication_factor": view.replication_factor,
         "min_insync_replicas": view.durability.min_insync_replicas,
         "flush": view.durability.flush,
-        "guarantee": view.durability.in_words(),
+        "guarantee": view.guarantee,
         "configs": view.own_configs,
         "partitions": [
             {
@@ -239,16 +255,16 @@ def _leaderless(topic: TopicMetadata) -> int:
     return sum(partition.leader_id < 0 for partition in topic.partitions.values())
 
 
-def _list_row(topic: TopicMetadata, full_disks: Collection[int]) -> tuple[str, str, str, str]:
+def _list_row(topic: TopicMetadata, troubles: Mapping[int, str]) -> tuple[str, str, str, str]:
     problems = [
         f"{number} {what}"
         for number, what in ((_leaderless(topic), "without a leader"), (_under_replicated(topic), "under-replicated"))
         if number
     ]
-    full = sorted(
-        {replica for partition in topic.partitions.values() for replica in partition.replicas} & {*full_disks}
-    )
-    if full:
-        problems.append(f"disk full on {', '.join(map(_node, full))}")
+    replicas = {replica for partition in topic.partitions.values() for replica in partition.replicas}
+    affected: dict[str, list[str]] = {}
+    for node_id in sorted(replicas & troubles.keys()):
+        affected.setdefault(troubles[node_id], []).append(_node(node_id))
+    problems += [f"{trouble} {', '.join(nodes)}" for trouble, nodes in affected.items()]
     words = ", ".join(problems) or "ok"
     return topic.name, str(len(topic.partitions)), str(_replication_factor(topic)), words

@@ -15,10 +15,11 @@ from tests.unit.broker.wire_rig import on_loop
 TRANSACTIONS = "transaction.version"
 
 
-def broker_of(folder: Path, feature_level_max: int = 3) -> Broker:
+def broker_of(folder: Path, feature_level_max: int = 3, *, fenced: bool = False) -> Broker:
     brokers = [replace(broker_image(broker_id), feature_level_max=3) for broker_id in (1, 2)]
     return Broker(
-        folder, cluster_image(brokers=[*brokers, replace(broker_image(3), feature_level_max=feature_level_max)])
+        folder,
+        cluster_image(brokers=[*brokers, replace(broker_image(3), feature_level_max=feature_level_max, fenced=fenced)]),
     )
 
 
@@ -93,3 +94,10 @@ async def test_a_broker_that_does_not_know_transaction_versions_is_named(tmp_pat
     response = await broker_of(tmp_path, feature_level_max=2).await_answer(wish(TRANSACTIONS, 2), 2)
     assert response.error_code == ErrorCode.INVALID_UPDATE_VERSION
     assert "Broker 3 does not support this feature." in response.error_message
+    assert "unregister" not in response.error_message
+
+
+@on_loop
+async def test_a_stale_broker_that_blocks_an_update_comes_with_the_way_to_remove_it(tmp_path: Path) -> None:
+    response = await broker_of(tmp_path, feature_level_max=2, fenced=True).await_answer(wish(TRANSACTIONS, 2), 2)
+    assert "blumfeld cluster unregister 3" in response.error_message

@@ -3,14 +3,17 @@
 import contextlib
 import json
 import os
+from functools import partial
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from client.cli import options
+from client.cli.local import holds_own_cluster
 from client.cli.options import DEFAULT_SERVER, ENVIRONMENT, duration_ms
 from client.cli.topic import topic
+from node import node_lock
 from tests.unit.cli.conftest import Run
 from tests.unit.client_library.fake_cluster import FakeCluster
 
@@ -50,7 +53,7 @@ def test_without_a_word_the_cluster_of_this_machine_is_asked() -> None:
 @pytest.mark.parametrize(
     ("there", "asked"),
     [
-        ((19092, 19093, 19094, 9092), "127.0.0.1:19092"),
+        ((19092, 19093, 19094, 9092), "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094"),
         ((19094, 9092), "127.0.0.1:19094"),
         ((9092,), "127.0.0.1:9092"),
         ((), "127.0.0.1:19092"),
@@ -65,7 +68,7 @@ def test_the_cluster_of_this_machine_is_found_by_any_of_its_nodes(
         return contextlib.nullcontext()
 
     monkeypatch.setattr(options.socket, "create_connection", connect)
-    assert options._local_server() == asked
+    assert ",".join(options._local_servers()) == asked
 
 
 def test_brokers_may_be_given_one_by_one_or_in_a_list() -> None:
@@ -78,6 +81,28 @@ def test_a_local_cluster_is_found_by_its_folder(fake: FakeCluster, run: Run, tmp
     fake.add_topic("orders")
     (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": fake.bootstrap_servers}))
     assert list_topics("--dir", str(tmp_path), environment="127.0.0.1:1") == (0, "")
+
+
+def test_a_cluster_in_the_present_folder_comes_after_the_environment(
+    fake: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake.add_topic("orders")
+    (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": fake.bootstrap_servers}))
+    monkeypatch.chdir(tmp_path)
+    assert list_topics() == (0, "")
+    assert "127.0.0.1:1" in list_topics(environment="127.0.0.1:1")[1]
+
+
+@pytest.mark.parametrize("content", ['{"nodes": 3}', "[]", "not JSON", "[" * 100_000], ids=range(4))
+def test_another_programs_cluster_file_is_ignored(tmp_path: Path, content: str) -> None:
+    (tmp_path / "cluster.json").write_text(content)
+    assert not holds_own_cluster(tmp_path, os.getuid())
+
+
+def test_another_users_cluster_file_is_ignored(tmp_path: Path) -> None:
+    (tmp_path / "cluster.json").write_text('{"bootstrap_servers": "h:1"}')
+    assert holds_own_cluster(tmp_path, os.getuid())
+    assert not holds_own_cluster(tmp_path, os.getuid() + 1)
 
 
 def test_a_folder_without_a_cluster_is_not_found(tmp_path: Path) -> None:
@@ -150,10 +175,15 @@ def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
         ((1, 3), "see that more than half"),
     ],
 )
-def test_a_local_cluster_without_its_majority_is_told_so(tmp_path: Path, running: tuple[int, ...], words: str) -> None:
+def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, running, words) -> None:
     nodes = [{"id": node_id} for node_id in (1, 2, 3)]
     (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": "127.0.0.1:1", "nodes": nodes}))
-    for node_id in running:
-        (tmp_path / f"node-{node_id}" / "data").mkdir(parents=True)
-        (tmp_path / f"node-{node_id}" / "data" / "node.lock").write_text(f"{os.getpid()}\n")
+    for node_id in (1, 2, 3):
+        data = tmp_path / f"node-{node_id}" / "data"
+        data.mkdir(parents=True)
+        lock = node_lock.take(data)
+        if node_id in running:
+            request.addfinalizer(partial(os.close, lock))
+        else:
+            os.close(lock)
     assert words in list_topics("--dir", str(tmp_path))[1]

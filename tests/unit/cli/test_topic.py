@@ -20,8 +20,8 @@ def test_a_topic_is_created_with_three_partitions_and_copies_and_its_promise_is_
     assert result.stdout.splitlines() == [
         f"created orders  id={identity}  partitions=3 rf=3 min.insync.replicas=2 (from rf) flush=os",
         "guarantee  acks=all survives the loss of 1 disk; writes go on with 1 broker down; with 2 down they stop and "
-        "nothing acknowledged is lost. Power loss of every in-sync broker at once may lose the last moments "
-        "(flush.messages=1 prevents).",
+        "nothing acknowledged is lost. Failover needs 2 of the 3 controllers (nodes 1,2,3). "
+        "Power loss of every in-sync broker at once may lose the last moments (flush.messages=1 prevents).",
         "P  LEADER  REPLICAS  ISR",
         "0  n1      1,2,3     1,2,3",
         "1  n2      2,3,1     2,3,1",
@@ -210,5 +210,42 @@ def test_a_full_disk_shows_in_the_list() -> None:
         partition=0, leader_id=1, leader_epoch=0, replicas=(1, 2), isr=(1, 2), offline_replicas=(), error_code=0
     )
     topic = TopicMetadata(name="t", topic_id=ZERO_UUID, is_internal=False, partitions={0: partition})
-    assert listed([topic], [2, 3]).endswith("disk full on n2")
-    assert listed([topic]).endswith("ok")
+    assert listed([topic], dict.fromkeys((2, 3), "disk full on")).endswith("disk full on n2")
+    assert listed([topic], {}).endswith("ok")
+
+
+def test_the_guarantee_follows_the_controllers_and_the_settings(fake: FakeCluster, run: Run) -> None:
+    fake.controllers = {1: 0}
+    assert "the only controller (node 1)" in run("topic", "create", "orders").stdout
+    fake.topics["orders"].configs["unclean.leader.election.enable"] = "true"
+    assert "An unclean election may lose" in run("topic", "describe", "orders").stdout
+
+
+@pytest.mark.parametrize(("down", "copies"), [({3}, 3), ({2, 3}, 1)])
+def test_one_broker_that_is_down_does_not_lower_the_replication_factor(fake: FakeCluster, run: Run, down, copies):
+    fake.fenced |= down
+    assert f"rf={copies}" in run("topic", "create", "orders").stdout
+
+
+@pytest.mark.parametrize(
+    ("brokers", "told"),
+    [
+        ("3,2", "orders/0 moves to 3,2\n"),
+        ("1,2,3", "orders/0 moves to 1,2,3: the number of replicas changes from 2 to 3"),
+        ("3", "orders/0 moves to 3: the number of replicas changes from 2 to 1"),
+    ],
+)
+def test_a_reassignment_says_when_it_changes_the_number_of_replicas(fake: FakeCluster, run: Run, brokers, told):
+    fake.add_topic("orders", rf=2)
+    assert run("topic", "reassign", "orders", "--to", brokers).stdout.startswith(told)
+
+
+def test_a_reassignment_says_when_one_broker_is_to_lead_everything(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", 3, rf=2)
+    assert "broker 2 is the preferred leader of all 3" in run("topic", "reassign", "orders", "--to", "2,1").stderr
+
+
+def test_a_topic_is_not_ok_while_a_broker_of_its_isr_does_not_answer(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", rf=3)
+    fake.brokers[3].is_paused = True
+    assert run("topic", "list").stdout.endswith("no answer from n3\n")

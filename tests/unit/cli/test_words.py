@@ -3,7 +3,7 @@
 import pytest
 
 from client.cli.failures import describe, exit_code_of
-from client.cli.guarantee import Durability
+from client.cli.guarantee import Controllers, Durability
 from client.cli.output import count, table
 from client.cli.position import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
 from client.cli.record_format import FormatError, compile_format
@@ -27,6 +27,35 @@ from cluster.errors import ErrorCode
 )
 def test_a_promise_says_which_loss_is_survived_and_when_writes_stop(copies: int, needed: int, told: str) -> None:
     assert told in Durability(replication_factor=copies, min_insync_replicas=needed).in_words()
+
+
+@pytest.mark.parametrize(
+    ("copies", "needed", "ids", "combined", "told"),
+    [
+        (3, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 down they stop and nothing acknowledged is lost."),
+        (5, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 brokers down writes may stop for lack of controllers"),
+        (5, 2, (1, 2, 3, 4, 5), 5, "go on with 2 brokers down; with 3 brokers down writes may stop"),
+        (5, 2, (6, 7, 8), 0, "go on with 3 brokers down"),
+        (5, 2, (1, 7, 8), 1, "go on with 3 brokers down"),
+        (5, 2, (6, 7, 8), 0, "Failover needs 2 of the 3 controllers (nodes 6,7,8)."),
+        (3, 2, (1,), 1, "1 disk; with 1 broker down writes may stop"),
+        (3, 2, (1,), 1, "the only controller (node 1); after the loss of 1 controller's disk"),
+        (3, 3, (1, 2, 3), 3, "after the loss of 2 controllers' disks the records have to be salvaged"),
+    ],
+)
+def test_a_promise_takes_the_controllers_into_account(copies, needed, ids, combined, told) -> None:
+    controllers = Controllers(ids=ids, combined=combined)
+    assert told in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).in_words()
+
+
+def test_a_promise_names_the_controllers_also_where_they_are_unknown() -> None:
+    assert "a majority of the controllers" in Durability(replication_factor=5, min_insync_replicas=2).in_words()
+
+
+def test_unclean_elections_take_the_promise_back() -> None:
+    told = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).in_words()
+    assert "nothing acknowledged is lost" not in told
+    assert "An unclean election may lose acknowledged records" in told
 
 
 def test_a_promise_says_what_power_loss_does() -> None:

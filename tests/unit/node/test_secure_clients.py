@@ -16,6 +16,7 @@ from client.security.tls import ClientTls
 from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock
 from cluster.security.first_users import first_users
+from node import node_lock
 from node.local_cluster import ClusterError, create, load
 from node.secure_clients import check_possible, on_founded, renew_client_files, secure_clients
 
@@ -97,10 +98,11 @@ def test_commands_take_what_the_folder_of_their_cluster_says(lab):
     assert "/nor/this cannot be read" in refusal("--dir", str(lab.folder), "-F", str(other))
 
 
-def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path):
+def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path, request):
     folder = lab.folder.rename(tmp_path / "blumfeld-abc")
     assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
-    (folder / "node-1/data/node.lock").write_text(f"{os.getpid()}\n")
+    lock = node_lock.take(folder / "node-1/data")
+    request.addfinalizer(lambda: os.close(lock))
     assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == folder
     assert temporary_cluster("127.0.0.1:19094", tmp_path, os.getuid()) is None
     assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid() + 1) is None, "it is somebody else's"
