@@ -5,11 +5,16 @@ import logging
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from cluster.seams import ForeseenFailure
+
 log = logging.getLogger(__name__)
 
 
 class TaskSpawner:
-    """`on_failure` is called once for each task that raised, after its traceback was logged; it ends the process."""
+    """`on_failure` is called once for each task that raised; it logs the error and ends the process.
+
+    Before that, the traceback of an unforeseen error is logged here.
+    """
 
     def __init__(self, on_failure: Callable[[str, BaseException], None]) -> None:
         self._on_failure = on_failure
@@ -33,5 +38,6 @@ class TaskSpawner:
             return
         error = task.exception()
         if error is not None:
-            log.critical("task %s failed", task.get_name(), exc_info=error)
+            if not isinstance(error, ForeseenFailure):
+                log.critical("task %s failed", task.get_name(), exc_info=error)
             self._on_failure(task.get_name(), error)

@@ -8,7 +8,7 @@ which is how the tests prove that the barrier matters. Owns no file.
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.seams import Buffer, Disk, File
+from cluster.seams import Buffer, Disk, File, ForeseenFailure
 
 #: What a file is called until it is whole; a leftover of a crash is overwritten.
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -19,18 +19,21 @@ Barrier = Iterator[File]
 
 #: What to do when a quorum lost what it knew; the reader has just been told how.
 SALVAGE: Final = "`blumfeld salvage --help` says how to go back to what was, and how to go on without it"
-#: What to do when the files of one voter are damaged; the reader has just been told which.
-CURE: Final = (
-    "take the folder away, and this voter learns everything from the others; "
-    "if there are none, `blumfeld salvage --help` says what is left"
-)
 
 
-class StorageFailed(Exception):
+def cure_for(disk: Disk, path: str) -> str:
+    """What to do when the voter's file at `path` is damaged or missing."""
+    return (
+        f"move the folder {disk.full_path(path.rpartition('/')[0])} away, and this controller copies everything from "
+        "the others; if there are none, `blumfeld salvage --help` says what is left"
+    )
+
+
+class StorageFailed(ForeseenFailure):
     """The disk failed under the quorum. Nothing about the file is known any more: the process must end."""
 
 
-class StorageCorrupt(Exception):
+class StorageCorrupt(ForeseenFailure):
     """What is on the disk is not what was written. The voter must not start; the message says what to do."""
 
 

@@ -15,6 +15,10 @@ class FollowerTimes:
         if holds_all:
             self._caught_up_ms[peer] = now_ms
 
+    def on_disconnected(self, peer: int) -> None:
+        """However recent its last answer is, it is no sign of life any more."""
+        self._heard_ms.pop(peer, None)
+
     def clear(self) -> None:
         """This voter does not lead any more."""
         self._heard_ms.clear()

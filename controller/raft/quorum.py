@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from cluster.ids import Endpoint
 from cluster.outage import Reminder, describe_outage, majority
 from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, UnknownOutcome, VoterState
-from controller.raft.barrier import SALVAGE, Barrier, StorageCorrupt, StorageFailed
+from controller.raft.barrier import SALVAGE, Barrier, StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import Standing
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
@@ -22,6 +22,10 @@ from controller.raft.voter import HandOver, Role, Voter
 log = logging.getLogger(__name__)
 
 _DEFAULTS = RaftSettings()
+_NOT_ADMITTED = (
+    "this controller started without its metadata in a cluster that exists already, so it may not vote until a leader "
+    f"that the others elect has brought it up to date. If most controllers lost their disks, {SALVAGE}"
+)
 
 
 class PySyncObjQuorum:
@@ -106,6 +110,11 @@ class PySyncObjQuorum:
         """Recover from the disk and take part. Raises StorageCorrupt when the voter must not, and StorageFailed."""
         self._voter.start()
         self._role = self._voter.role
+        stored = self._voter.founding
+        # The first round applies the journal, which corrects a damaged founding id before any peer hears of it.
+        sync_each(self._voter.round())
+        if stored and stored != self._voter.founding:
+            log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_file)
         self._transport.set_founding(self._voter.founding)
         self._transport.start()
         self._spawner.spawn(self._run(), "raft")
@@ -182,9 +191,10 @@ class PySyncObjQuorum:
         """Raises StorageCorrupt when most of the quorum is of another founding: this voter can do nothing for it."""
         if 2 * len(strangers) > len(self._voters):
             others = " and ".join(map(str, strangers))
+            doubt = "" if self._voter.is_founding_confirmed else f"either {self._voter.founding_file} is damaged, or "
             raise StorageCorrupt(
-                f"controllers {others} began a new cluster on empty disks, and controller {self.node_id} remembers the "
-                f"old one. It stops, and nothing on its disk was changed. {SALVAGE}"
+                f"{doubt}controllers {others} began a new cluster on empty disks, and controller {self.node_id} "
+                f"remembers the old one. It stops, and nothing on its disk was changed. {SALVAGE}"
             )
 
     async def _wait_for_work(self) -> None:
@@ -215,12 +225,13 @@ class PySyncObjQuorum:
             log.info("raft: this voter caught up with the quorum and counts again")
 
     def _tell_outage(self) -> None:
-        """Say so when nothing can be decided: a leader may not know yet that too few follow it."""
+        """Log why nothing can be decided. A leader does so too: it may not know yet that it lost its majority."""
         unreached = self._transport.unreached()
         is_alone = len(self._voters) - len(unreached) < majority(len(self._voters))
         lasts_ms = self._outage.due(is_alone or self.leader_id is None, self._clock.now_ms())
         if lasts_ms is not None:
-            log.warning("raft: %s", describe_outage(self._voters, unreached, lasts_ms))
+            reason = f"; {_NOT_ADMITTED}" if self._standing is Standing.OBSERVER else ""
+            log.warning("raft: %s%s", describe_outage(self._voters, unreached, lasts_ms), reason)
 
     async def _wait_until(self, condition: Callable[[], bool], timeout_ms: int) -> None:
         deadline_ms = self._clock.now_ms() + timeout_ms

@@ -12,7 +12,7 @@ import crc32c
 
 from cluster.seams import Disk, File
 from cluster.value_class import value_class
-from controller.raft.barrier import CURE, Barrier, StorageCorrupt, StorageFailed, put_in_place, write_aside
+from controller.raft.barrier import Barrier, StorageCorrupt, StorageFailed, cure_for, put_in_place, write_aside
 
 _MAGIC: Final = b"BLRAFTS1"
 _HEADER: Final = Struct("<8sIQQQ")  # magic, checksum of the rest, last index, last term, length of the state
@@ -67,9 +67,7 @@ class SnapshotStore:
             try:
                 size = file.size()
                 if size > self._size_bytes_max + _HEADER.size:
-                    raise StorageCorrupt(
-                        f"raft snapshot {self._path}: {size} bytes exceed {self._size_bytes_max}: {CURE}"
-                    )
+                    raise self._corrupt(f"{size} bytes exceed {self._size_bytes_max}")
                 data = file.pread(size, 0)
             finally:
                 file.close()
@@ -78,7 +76,11 @@ class SnapshotStore:
         try:
             return decode_snapshot(data)
         except ValueError as error:
-            raise StorageCorrupt(f"raft snapshot {self._path}: {error}: {CURE}") from error
+            raise self._corrupt(str(error)) from error
+
+    def _corrupt(self, reason: str) -> StorageCorrupt:
+        path = self._disk.full_path(self._path)
+        return StorageCorrupt(f"raft snapshot {path}: {reason}: {cure_for(self._disk, self._path)}")
 
     def save(self, snapshot: Snapshot) -> Barrier:
         """Replace the snapshot; the old one stays until the new one is whole on the disk."""

@@ -483,6 +483,9 @@ class SimDisk:
         self.check_alive()
         folder.sync(up_to)
 
+    def full_path(self, path: str) -> str:
+        return f"/disk/{path}"
+
     def free_bytes(self) -> int:
         return 0 if self.medium.health.full else self.size_bytes()
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from cluster.errors import ErrorCode
-from cluster.ids import ZERO_UUID, Uuid
+from cluster.ids import ZERO_UUID, Uuid, format_uuid
 from cluster.metadata.commands import (
     BeginControlledShutdown,
     Bootstrap,
@@ -292,3 +292,10 @@ def test_data_from_before_the_cluster_was_founded_anew_is_refused():
     other = replace(registration(1), founding_id=Uuid(b"o" * 16))
     assert _code(world, other) is ErrorCode.INCONSISTENT_CLUSTER_ID
     world.do(replace(other, founding_id=mine))
+
+
+def test_a_founding_id_with_a_flipped_bit_is_called_damaged():
+    world = World()
+    mine = world.image.founding_id
+    flipped = replace(registration(1), founding_id=Uuid(bytes([mine[0] ^ 4]) + mine[1:]))
+    assert f"is damaged: set blumfeld.founding.id to {format_uuid(mine)}" in world.run(flipped).message

@@ -160,6 +160,9 @@ class MemoryDisk:
     async def fsync_dir_async(self, path: str) -> None:
         self.fsync_dir(path)
 
+    def full_path(self, path: str) -> str:
+        return f"/disk/{path}"
+
     def free_bytes(self) -> int:
         return self.free
 

@@ -4,11 +4,12 @@ import random
 
 import pytest
 
-from controller.raft.barrier import CURE, StorageCorrupt, StorageFailed, sync_each
+from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import NO_OP, Entry, Identity, Journal, Standing
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.raft.disk import Killed, MemoryDisk
 
+CURE = "move the folder /disk/.* away"
 PATH = "journal"
 IDENTITY = Identity(1, (1, 2, 3))
 

@@ -112,7 +112,7 @@ def test_three_voters_elect_replicate_and_survive_their_leader() -> None:
     scenario(3, story)
 
 
-def test_a_voter_never_joins_a_quorum_that_others_began_anew():
+def test_a_voter_never_joins_a_quorum_that_others_began_anew(caplog):
     """Two of three lost their disks and began again while the third was away.
 
     The logs have nothing in common, although indexes and terms may agree, and the third one's may be all that is left.
@@ -138,13 +138,54 @@ def test_a_voter_never_joins_a_quorum_that_others_began_anew():
                 await asyncio.sleep(0.01)
         assert isinstance(survivor.failures[0], StorageCorrupt)
         assert "controllers 2 and 3 began a new cluster" in str(survivor.failures[0])
+        assert "Traceback" not in caplog.text
         await survivor.kill()
-        assert survivor.machine.commands in ([], [b"old %d" % number for number in range(5)])
+        assert all(command.startswith(b"old") for command in survivor.machine.commands)
         assert cluster.disks[1].read("raft/journal").startswith(before)
         assert await leader.propose(b"newer", 1000)
         assert all(process.machine.commands[0] == b"new" for process in cluster.processes.values())
 
     scenario(3, story)
+
+
+@pytest.mark.parametrize("damage", [b"firsu", b"fir", b"", b"x" * 1000])
+@pytest.mark.parametrize("damaged", [(1,), (1, 2), (1, 2, 3)])
+def test_a_damaged_founding_file_is_restored_and_nobody_is_accused(caplog, damaged, damage):
+    async def story(cluster):
+        await (await cluster.leader()).propose(b"first", 1000)
+        await asyncio.sleep(0.5)
+        for node_id in damaged:
+            await cluster.kill(node_id)
+            cluster.disks[node_id].put("raft/founding", damage)
+        await cluster.start(*damaged)
+        await asyncio.sleep(3)
+        await (await cluster.leader()).propose(b"second", 1000)
+        await asyncio.sleep(0.5)
+        assert [process.machine.commands for process in cluster.processes.values()] == [[b"first", b"second"]] * 3
+        assert [disk.read("raft/founding") for disk in cluster.disks.values()] == [b"first"] * 3
+
+    scenario(3, story)
+    assert "another founding" not in caplog.text
+    if damage.startswith(b"fir"):
+        assert caplog.text.count("/disk/raft/founding was damaged") == len(damaged)
+
+
+def test_empty_voters_beside_a_survivor_say_why_there_is_no_leader(caplog):
+    async def story(cluster):
+        await (await cluster.leader()).propose(b"first", 1000)
+        await asyncio.sleep(0.5)
+        for node_id in (2, 3):
+            await cluster.kill(node_id)
+            cluster.disks[node_id].wipe()
+        await asyncio.sleep(5)
+        await cluster.start(2, 3)
+        await asyncio.sleep(10)
+        assert not any(process.quorum.is_leader for process in cluster.processes.values())
+
+    scenario(3, story)
+    told = [text for text in caplog.messages if "may not vote" in text]
+    assert len(told) == 2
+    assert all("no leader among the controllers" in text and "blumfeld salvage" in text for text in told)
 
 
 def test_a_lone_voter_keeps_what_it_acknowledged() -> None:

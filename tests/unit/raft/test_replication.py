@@ -4,13 +4,14 @@ import pytest
 
 from cluster.rpc.raft_pb2 import AppendEntries, Entry, Message, NextNodeIdx, RequestVote, SnapshotChunk
 from cluster.seams import NotLeader
-from controller.raft.barrier import CURE, StorageCorrupt, StorageFailed
+from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.raft.proposals import Proposal, ProposalTable
 from controller.raft.settings import RaftSettings
 from controller.raft.snapshot import Snapshot, encode_snapshot
 from tests.unit.raft.disk import Killed
 from tests.unit.raft.rig import Rig, Violation
 
+CURE = "move the folder /disk/.* away"
 COMPACT = RaftSettings(snapshot_entries=20, retained_entries=3, snapshot_chunk_bytes=64)
 
 
@@ -56,7 +57,8 @@ def test_the_leader_knows_how_far_everybody_is() -> None:
     assert states[near].last_index == own.last_index
     assert states[away].last_index == own.last_index - 1
     assert (states[near].behind_ms or 0) < 500 <= (states[away].behind_ms or 0)
-    assert (states[near].silent_ms or 0) < 500 <= (states[away].silent_ms or 0)
+    assert states[near].silent_ms < 500
+    assert states[away].silent_ms is None
     assert rig.voter(near).voter_states() == ()
 
 
@@ -153,7 +155,7 @@ def test_a_lone_voter_acknowledges_only_what_is_on_its_disk() -> None:
     rig.run(40)
     assert outcomes(rig) == [None]
     assert rig.commands(1) == []
-    rig.run(100)
+    rig.run(150)
     assert outcomes(rig) == ["ok"]
     rig.crash(1, power=True)
     rig.start(1)

@@ -4,10 +4,11 @@ import random
 
 import pytest
 
-from controller.raft.barrier import CURE, StorageCorrupt, StorageFailed, sync_each
+from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.snapshot import IncomingSnapshot, Snapshot, SnapshotStore, decode_snapshot, encode_snapshot
 from tests.unit.raft.disk import Killed, MemoryDisk
 
+CURE = "move the folder /disk/.* away"
 PATH = "snapshot"
 SOURCE = (1, 7, 30, 6)
 
