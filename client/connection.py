@@ -343,6 +343,8 @@ class Connection:
             if tls is not None:
                 await self._explain_tls(tls, error)
             raise disconnected(self._subject, f"it cannot be reached: {_os_reason(error)}") from error
+        except UnicodeError as error:
+            raise disconnected(self._subject, "it cannot be reached: that is no valid host name") from error
 
     async def _explain_tls(self, tls: "ClientTls", error: OSError) -> None:
         """Raises ClientError when it was TLS that did not come about, and not the connection."""

@@ -32,9 +32,9 @@ def _telling(what: str) -> Iterator[None]:
     except (ClusterError, ConfigError, NodeRunning) as error:
         raise click.ClickException(f"{what}: {error}") from None
     except OSError as error:
-        # A sentence of ours, or the system's word and the file that it is about.
-        file = f"{error.filename}: " if error.filename else ""
-        raise click.ClickException(f"{what}: {file}{error.strerror or error}") from None
+        from client.cli.failures import describe_os_error
+
+        raise click.ClickException(f"{what}: {describe_os_error(error)}") from None
 
 
 def _settings_options(command: F) -> F:

@@ -15,6 +15,8 @@ FOLDER = click.Path(path_type=Path, exists=True, file_okay=False)
 def _salvaging() -> Iterator[None]:
     """Turn what cannot be done into a sentence."""
     from broker.log.log_dir import WrongDirectory
+    from client.cli.failures import describe_os_error
+    from controller.raft.barrier import StorageFailed
     from node.node_lock import NodeRunning
     from node.salvage import SalvageError
 
@@ -24,6 +26,10 @@ def _salvaging() -> Iterator[None]:
         raise click.ClickException(f"{error}: stop it first") from None
     except (SalvageError, WrongDirectory) as error:
         raise click.ClickException(str(error)) from None
+    except BrokenPipeError:
+        raise
+    except (OSError, StorageFailed) as error:
+        raise click.ClickException(describe_os_error(error) if isinstance(error, OSError) else str(error)) from None
 
 
 @click.group()

@@ -187,3 +187,14 @@ def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, runn
         else:
             os.close(lock)
     assert words in list_topics("--dir", str(tmp_path))[1]
+
+
+@pytest.mark.parametrize("host", ["a..b", "a" * 70])
+def test_an_invalid_host_name_is_refused_in_a_sentence(host: str) -> None:
+    code, told = list_topics("-b", f"{host}:1")
+    assert (code, "no valid host name" in told) == (1, True)
+
+
+def test_a_cluster_file_with_servers_of_the_wrong_type_is_refused_in_a_sentence(tmp_path: Path) -> None:
+    (tmp_path / "cluster.json").write_text('{"bootstrap_servers": 5}')
+    assert "cannot be read" in list_topics("--dir", str(tmp_path))[1]

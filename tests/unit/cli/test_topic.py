@@ -249,3 +249,12 @@ def test_a_topic_is_not_ok_while_a_broker_of_its_isr_does_not_answer(fake: FakeC
     fake.add_topic("orders", rf=3)
     fake.brokers[3].is_paused = True
     assert run("topic", "list").stdout.endswith("no answer from n3\n")
+
+
+@pytest.mark.parametrize(
+    "arguments", [("create", "x", "-p", "9" * 11), ("create", "x", "-r", "99999"), ("reassign", "t", "--to", "9" * 11)]
+)
+def test_a_number_that_the_protocol_cannot_carry_is_a_wrong_command(fake: FakeCluster, run: Run, arguments) -> None:
+    fake.add_topic("t")
+    result = run("topic", *arguments)
+    assert (result.exit_code, "too large for Kafka's protocol" in result.stderr) == (2, True)

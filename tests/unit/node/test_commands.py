@@ -35,3 +35,9 @@ def test_files_may_have_names_that_are_no_text(tmp_path: Path) -> None:
 def test_a_program_gets_its_arguments_as_they_are() -> None:
     told = CliRunner().invoke(main, ["run", "--", "no-such-program", "gr\udcfcn"])
     assert told.exit_code == 127
+
+
+def test_salvage_names_a_file_that_it_cannot_read(tmp_path: Path) -> None:
+    journal = tmp_path / "__cluster_metadata" / "raft" / "journal"
+    journal.mkdir(parents=True)
+    assert f"{journal}: Is a directory" in CliRunner().invoke(main, ["salvage", "show", str(tmp_path)]).stderr
