@@ -11,7 +11,7 @@ EXAMPLES = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 
 
 def test_two_users_see_different_topics(tmp_path):
-    commands = EXAMPLES[0].replace("--dir lab --detach", f"--dir lab --detach --port {free_ports(3)}")
+    commands = EXAMPLES[0].replace("--detach", f"--detach --port {free_ports(3)}")
     told = run(tmp_path, "sh", "-ec", commands)
     lists = re.findall(r"^TOPIC .*\n((?:\w+ +1 .*\n)+)", told, re.MULTILINE)
     assert [re.findall(r"^\w+", names, re.MULTILINE) for names in lists[-2:]] == [["orders"], ["salaries"]]
