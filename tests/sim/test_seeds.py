@@ -21,12 +21,18 @@ def test_nothing_acknowledged_is_lost_whatever_happens(seed: int) -> None:
 
 
 def test_a_sync_that_fails_at_a_start_loses_only_what_was_never_acknowledged() -> None:
-    faults = parse_schedule(
-        "at 26.189 slow disk leader for 6.0 s\nat 27.546 kill all for 3.0 s\nat 28.307 sync error leader for 6.0 s\n"
-    )
-    result = run(replace(draw(15085, 40.0), faults=faults))
-    assert result.violation is None
-    assert result.coverage["tails lost to a failed sync"]
+    """Only some kills leave an unsynced tail, so the faults are moved until one does."""
+
+    def loses_a_tail(slow_at_s: int) -> bool:
+        lines = [f"at {slow_at_s} slow disk {node} for 2.0 s" for node in (1, 2, 3)]
+        lines.append(f"at {slow_at_s + 1} kill all for 3.0 s")
+        # An odd millisecond chooses the broker's disk.
+        lines += [f"at {slow_at_s + 2}.001 sync error {node} for 3.0 s" for node in (1, 2, 3)]
+        result = run(replace(draw(15085, slow_at_s + 8.0), faults=parse_schedule("\n".join(lines))))
+        assert result.violation is None
+        return "tails lost to a failed sync" in result.coverage
+
+    assert any(map(loses_a_tail, range(2, 14)))
 
 
 def test_a_seed_runs_the_same_way_twice() -> None:
