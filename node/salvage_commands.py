@@ -60,8 +60,9 @@ def show(data: Path) -> None:
     from cluster.host.disk import HostDisk
     from node.salvage import describe
 
-    for line in describe(HostDisk(str(data))):
-        click.echo(line)
+    with _salvaging():
+        for line in describe(HostDisk(str(data))):
+            click.echo(line)
 
 
 @salvage.command()

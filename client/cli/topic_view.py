@@ -49,7 +49,7 @@ class TopicView:
 
     @property
     def guarantee(self) -> str:
-        caveat = " This assumes default settings: this user may not read those of the topic."
+        caveat = " Settings that this user may not read are assumed to have Kafka's defaults."
         return self.durability.in_words() + ("" if self.is_config_complete else caveat)
 
     @property
