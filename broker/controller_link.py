@@ -40,7 +40,7 @@ from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.outage import Reminder, describe_outage
-from cluster.seams import Clock, Net, Rng, Spawner, Stream, StreamBroken, Task, Unavailable
+from cluster.seams import Clock, ForeseenFailure, Net, Rng, Spawner, Stream, StreamBroken, Task, Unavailable
 from cluster.value_class import value_class
 
 log = logging.getLogger(__name__)
@@ -55,6 +55,10 @@ LARGE_UPDATE_BYTES = 2**17
 _QUICK_SEARCHES = 10
 #: Of registering, after which the process gives up: waiting does not cure these.
 _HOPELESS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
+
+
+class RegistrationRefused(KafkaError, ForeseenFailure):
+    """The controller will never register this broker as it is."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -555,7 +559,7 @@ class ControllerLink:
             incoming.result()
 
     async def _register(self) -> None:
-        """Register this incarnation. Raises KafkaError when that cannot succeed, which ends the process."""
+        """Register this incarnation. Raises RegistrationRefused when that cannot succeed, which ends the process."""
         identity = self._identity
         command = RegisterBroker(
             broker_id=identity.broker_id,
@@ -573,7 +577,7 @@ class ControllerLink:
             registered = await self.submit(command, self._settings.register_timeout_ms)
         except KafkaError as error:
             if error.code in _HOPELESS:
-                raise
+                raise RegistrationRefused(error.code, error.message) from None
             log.warning("broker %d is not registered yet: %s", identity.broker_id, error)
             await self._clock.sleep_ms(self._backoff_ms(2))
             return

@@ -12,6 +12,7 @@ from typing import Protocol
 
 import uvloop
 
+from broker.controller_link import RegistrationRefused
 from broker.listener import SecurePort
 from broker.log.log_dir import check_owner
 from broker.replication.frames import FOLLOW_METHOD
@@ -214,7 +215,7 @@ async def _unless(stop: asyncio.Event, start: Awaitable[None]) -> bool:
 
 def _fail_stop(task: str, error: BaseException) -> None:
     """End the process at once: after an error that nobody foresaw, nothing that it would still do can be trusted."""
-    if isinstance(error, StorageCorrupt):
+    if isinstance(error, StorageCorrupt | RegistrationRefused):
         _end(task, str(error), EXIT_REFUSED)
     _end(task, repr(error), EXIT_NO_ROOM if _is_full_disk(error) else EXIT_FAIL_STOP)
 

@@ -41,6 +41,7 @@ def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everythi
     assert refused.returncode != 0
     assert "founded anew" in refused.stderr or "remembers the old one" in refused.stderr
     assert "blumfeld salvage" in refused.stderr
+    assert "Traceback" not in survivor.local.node(1).log_file.read_text()
 
     # The way back: the others remember what it does.
     blumfeld("down", "--dir", str(survivor.local.folder))
