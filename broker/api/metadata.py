@@ -43,7 +43,7 @@ CACHED_BYTES_MAX: Final = 8 * 1024 * 1024
 
 _FIRST_VERSION_WITH_NONE: Final = 1
 _FIRST_VERSION_WITH_LISTENER_ERROR: Final = 6
-_FIRST_VERSION_BY_ID: Final = 12
+FIRST_VERSION_BY_ID: Final = 12
 
 #: Name and id of a topic that is asked about; the name is None when the id counts.
 Reference = tuple[str | None, Uuid]
@@ -184,7 +184,7 @@ def _references(request: MetadataRequest, version: int) -> tuple[Reference, ...]
 
 
 def _reference(topic: MetadataRequestTopic, version: int) -> Reference:
-    if topic.name is None and version < _FIRST_VERSION_BY_ID:
+    if topic.name is None and version < FIRST_VERSION_BY_ID:
         # The field is there two versions earlier than its meaning; an empty name is answered as an invalid one.
         return "", ZERO_UUID
     return topic.name, topic.topic_id if topic.name is None else ZERO_UUID

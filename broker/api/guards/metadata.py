@@ -6,6 +6,7 @@ from typing import Any, Final
 from broker.api.answers import Answer, RequestContext
 from broker.api.guards.forms import changed
 from broker.api.guards.gate import Gate
+from broker.api.metadata import FIRST_VERSION_BY_ID
 from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from broker.api.registry import Handle
 from broker.security.authorizer import CLUSTER, Subject
@@ -94,7 +95,7 @@ def _refusal(
     """What a client hears of a topic that it may not describe, or not create. None: it may hear all."""
     image, name = gate.image, item.name
     if name is None:
-        if item.topic_id not in image.topics:
+        if context.api_version < FIRST_VERSION_BY_ID or item.topic_id not in image.topics:
             return None
         name = image.topics[item.topic_id].name
     code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
