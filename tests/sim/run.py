@@ -3,7 +3,7 @@
 A run has two phases. In the first the faults of the scenario strike while clients write and read; in the second all of
 them are taken back, and within thirty simulated seconds every partition must have its leader (L1) and its full ISR
 (L2), take writes (L3) and commits of offsets (L5), and have equal replicas (L4). At the end everything that was
-acknowledged must be there, and nothing be left in the servers of clients that are gone (L6).
+acknowledged must be there, and nothing be left in the servers of clients that are gone (L6, L7).
 """
 
 import gc
@@ -17,6 +17,7 @@ from typing import Any
 
 from cluster.ids import TopicIdPartition
 from tests.sim.bounds import IDLE_TASKS_MAX, running_tasks
+from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.history_checker import EXAMPLES_MAX, analyse
@@ -138,6 +139,8 @@ async def _story(world: World, workload: Workload) -> None:
     if not await world.wait_for(lambda: _is_idle(world), RECOVERY_S):
         tasks = {process.name: running_tasks(process) for process in world.processes()}
         raise Violation(f"L6: {RECOVERY_S} s after the last client left there are {tasks} tasks")
+    if not await world.wait_for(lambda: not _leaks(world), RECOVERY_S):
+        raise Violation(f"L7: {RECOVERY_S} s after the last client left, {'; '.join(_leaks(world))}")
     watching.cancel()
 
 
@@ -174,6 +177,11 @@ async def _recover(world: World, workload: Workload) -> None:
 def _is_idle(world: World) -> bool:
     """Whether nothing is left of the clients and the faults."""
     return all(running_tasks(process) <= IDLE_TASKS_MAX for process in world.processes())
+
+
+def _leaks(world: World) -> list[str]:
+    servers = [running for machine in world.machines.values() for running in machine.running.values()]
+    return [f"{running.process.name}: {leak}" for running in servers for leak in leaks(running.server)]
 
 
 def _equal(world: World) -> bool:

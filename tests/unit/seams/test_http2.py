@@ -354,3 +354,37 @@ def test_all_that_a_leader_sends_ahead_fits_the_window_whenever_that_was_last_re
             await follower.recv()
 
     run(scenario)
+
+
+@pytest.mark.parametrize("is_upload", [False, True])
+def test_a_connection_outlives_its_first_window(is_upload):
+    """The window of a whole connection is 2 GiB. Unless it is renewed, the connection stalls but answers pings."""
+    message = bytes(8 << 20)
+
+    async def scenario():
+        pair = Pair()
+        sender, receiver = pair.talk() if is_upload else reversed(pair.talk())
+        sending, receiving = (pair.client, pair.server) if is_upload else (pair.server, pair.client)
+        # As after all but a few messages of the first window's first half.
+        skipped = 2**30 - 3 * len(message)
+        sending._window -= skipped
+        receiving._untold += skipped
+        for _ in range(6):
+            assert sender.send_at_once(message)
+            pair.carry()
+            await receiver.recv()
+        assert sending._window + receiving._untold == 2**31 - 1
+        assert receiving._untold < 4 * len(message)
+
+    run(scenario)
+
+
+def test_a_connection_whose_stream_ids_run_low_takes_no_more_streams():
+    async def scenario():
+        pair = Pair()
+        assert pair.client.takes_streams
+        pair.client._last_id = 2**30 - 1
+        pair.talk()
+        assert not pair.client.takes_streams
+
+    run(scenario)

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
@@ -78,3 +79,30 @@ def test_everything_arrives_in_order(
 
     with asyncio.Runner(loop_factory=new_loop) as runner:
         runner.run(scenario())
+
+
+@pytest.mark.skipif(not hasattr(socket, "TCP_CORK"), reason="only Linux holds back short packets on request")
+def test_the_socket_holds_back_short_packets_only_while_more_is_to_come(tmp_path):
+    """Left corked, it would delay the end of every response by 200 ms."""
+    file = HostDisk(str(tmp_path)).open("a", create=True)
+    file.pwrite([CONTENT], 0)
+    corked = {}
+
+    class Watched(Sender):
+        def resume_writing(self):
+            if hasattr(self, "writer"):
+                self.writer.write(self.payloads)
+                is_corked = self.transport.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, socket.TCP_CORK)
+                corked["more to come" if self.payloads else "at the end"] = bool(is_corked)
+
+    async def scenario():
+        payloads = deque(file.unread(len(CONTENT), 0) for _ in range(4))
+        sender = Watched(payloads)
+        async with await asyncio.get_running_loop().create_server(lambda: sender, "127.0.0.1", 0) as server:
+            reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
+            await reader.readexactly(len(b"before") + 4 * len(CONTENT))
+            writer.close()
+            sender.transport.close()
+
+    asyncio.run(scenario())
+    assert corked == {"more to come": True, "at the end": False}

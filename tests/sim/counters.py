@@ -1,0 +1,69 @@
+"""L7: no counter has leaked when the clients are gone.
+
+A counter that is raised and lowered in different places can drift, and a server then refuses work once the drift
+reaches its limit. `LEAKS` has a rule for each such counter, and `tests/sim/test_counters.py` fails if one is missing.
+"""
+
+import gc
+from collections.abc import Callable, Iterator
+from functools import partial
+from types import CellType, FunctionType, MethodType
+from typing import Any, Final
+
+#: Class -> its counters -> by how much the counter differs from what it counts.
+LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
+    "Admission": {"_total": lambda it: it._total - sum(it._of_host.values())},
+    "ClientConnection": {
+        "_queued_bytes": lambda it: it._queued_bytes - sum(slot.size for slot in it._slots),
+        "_queued_requests": lambda it: it._queued_requests - sum(slot.requests for slot in it._slots),
+    },
+    "Connections": {
+        "unsent_bytes": lambda it: it.unsent_bytes - sum(each._unsent_bytes for each in it._open),
+        "_admission": lambda it: it._admission._total - len(it._open) - sum(it._handshakes.values()),
+    },
+    "Coordinator": {"_reply_count": lambda it: it._reply_count},
+    "Enlisting": {"_waiting_bytes": lambda it: it._waiting_bytes},
+    "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
+    "LogReader": {"_fresh_size": lambda it: it._fresh_size - sum(len(batches) for _, batches in it._fresh)},
+    "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},
+    "MetadataLog": {
+        "_record_count": lambda it: it._record_count - sum(len(held.entry.records) for held in it._history),
+        # One for each of the three brokers at most.
+        "_watchers": lambda it: max(0, it._watchers - 3) + min(0, it._watchers),
+    },
+    "OffsetStore": {
+        "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())
+    },
+    "Proposer": {"_in_flight": lambda it: it._in_flight},
+}
+
+_PLUMBING: Final = (CellType, MethodType, partial)
+_OURS: Final = ("broker.", "controller.", "blumfeld.broker.", "blumfeld.controller.", "collections")
+
+
+def leaks(server: object) -> list[str]:
+    """The counters of `server` that are off, in words."""
+    return [
+        f"{type(part).__name__}.{counter} is off by {off}"
+        for part in parts_of(server)
+        for counter, rule in LEAKS.get(type(part).__name__, {}).items()
+        if (off := rule(part))
+    ]
+
+
+def parts_of(server: object) -> Iterator[object]:
+    """The objects of the broker or controller packages that `server` refers to, however indirectly."""
+    seen, stack = {id(server)}, [server]
+    while stack:
+        part = stack.pop()
+        yield part
+        for each in (part.__closure__ or ()) if isinstance(part, FunctionType) else gc.get_referents(part):
+            if id(each) not in seen and _leads_on(each):
+                seen.add(id(each))
+                stack.append(each)
+
+
+def _leads_on(part: object) -> bool:
+    if isinstance(part, FunctionType):
+        return part.__module__.startswith(_OURS)
+    return type(part) in (dict, list, set, tuple, *_PLUMBING) or type(part).__module__.startswith(_OURS)

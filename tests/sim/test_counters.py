@@ -1,0 +1,43 @@
+"""The invariant about counters covers all of them, and sees them."""
+
+import ast
+from pathlib import Path
+
+from tests.sim import counters
+from tests.sim.run import run
+from tests.sim.scenario import draw_with_copiers, draw_with_groups
+
+ROOT = Path(__file__).parents[2]
+#: These belong to one request, or count down to zero and stop, so they cannot drift.
+SHORT_LIVED = {"outstanding", "_outstanding", "_missing", "_size", "_room", "_refused_requests", "_quick_passes_left"}
+
+
+def test_every_counter_that_a_server_lowers_has_a_rule():
+    lowered = {
+        (owner.name, node.target.attr)
+        for package in ("broker", "controller")
+        for path in (ROOT / package).rglob("*.py")
+        for owner in ast.walk(ast.parse(path.read_text()))
+        if isinstance(owner, ast.ClassDef)
+        for node in ast.walk(owner)
+        if isinstance(node, ast.AugAssign)
+        and isinstance(node.op, ast.Sub)
+        and ast.unparse(node.target).rpartition(".")[0] == "self"
+    }
+    ruled = {(owner, counter) for owner, rules in counters.LEAKS.items() for counter in rules}
+    assert {each for each in lowered - ruled if each[1] not in SHORT_LIVED} == set()
+
+
+def test_the_rules_find_their_objects(monkeypatch):
+    found, parts_of = set(), counters.parts_of
+
+    def watched(server):
+        parts = list(parts_of(server))
+        found.update(type(part).__name__ for part in parts)
+        return parts
+
+    monkeypatch.setattr(counters, "parts_of", watched)
+    for scenario in (draw_with_groups(1, 6), draw_with_copiers(1, 6)):
+        assert run(scenario).violation is None
+    # Connections of clients are mostly gone by then.
+    assert counters.LEAKS.keys() - found <= {"ClientConnection"}
