@@ -294,8 +294,10 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
 
         results = await self._cluster.retrying(partial(ask, None), deadline) if None in by_node else {}
         brokers = [node_id for node_id in by_node if node_id is not None]
-        for node_id, found in (await self._of_brokers(brokers, ask, deadline)).items():
-            results |= dict.fromkeys(by_node[node_id], found) if isinstance(found, KafkaError) else found
+        for found in (await self._of_brokers(brokers, ask, deadline)).values():
+            if isinstance(found, KafkaError):
+                raise found
+            results |= found
         return results
 
     async def alter_configs(

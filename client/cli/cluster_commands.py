@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from client.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ConfigSource, ResourceType
+from client.admin import Admin, AlterOperation, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ResourceType
 from client.admin_quorum import QuorumDescription
 from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, end_with
 from client.cli.health import Health
@@ -18,8 +18,8 @@ from cluster.host.clock import SystemClock
 
 #: Pause between two checks of `status --wait`.
 _PAUSE_MS: Final = 500
-#: A broker that takes longer to describe its disks is reported, not waited for.
-_BROKER_TIMEOUT_MS: Final = 3000
+#: A broker gets a third of a check's timeout to describe its disks, and at least this long.
+_BROKER_TIMEOUT_MS_MIN: Final = 3000
 #: The last check of `status --wait` gets at least this long, so that its result is about the cluster.
 _CHECK_TIMEOUT_MS_MIN: Final = 3000
 
@@ -49,7 +49,8 @@ async def _check(admin: Admin, timeout_ms: int) -> Health:
     """Raises KafkaError if no broker can be asked."""
     await admin.open(timeout_ms)
     # What may have to wait for a failover comes first, so that the rest shows the cluster after it.
-    log_dirs = await admin.describe_log_dirs(timeout_ms=min(timeout_ms, _BROKER_TIMEOUT_MS))
+    in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
+    log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
     quorum = await quorum_of(admin, timeout_ms)
     cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
     topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
@@ -101,17 +102,17 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         ids = [each.node_id for each in (await admin.describe_cluster()).brokers] if broker is None else [broker]
-        found = await admin.describe_configs([ConfigResource(ResourceType.BROKER, str(node_id)) for node_id in ids])
+        found = dict(zip(ids, await asyncio.gather(*(_settings_of(admin, node_id) for node_id in ids)), strict=True))
     #: (key, value, source) -> the brokers that have it.
     values: dict[tuple[str, str, str], list[int]] = {}
     errors = [entries for entries in found.values() if isinstance(entries, KafkaError)]
-    for resource, entries in found.items():
+    for node_id, entries in found.items():
         if isinstance(entries, KafkaError):
             continue
         for entry in entries:
             if (everything or entry.source is not ConfigSource.DEFAULT) and all(word in entry.name for word in words):
                 value = "(hidden)" if entry.is_sensitive else entry.value or ""
-                values.setdefault((entry.name, value, _SOURCES[entry.source]), []).append(int(resource.name))
+                values.setdefault((entry.name, value, _SOURCES[entry.source]), []).append(node_id)
     rows = [
         (name, "all" if len(having) == len(ids) > 1 else joined(having), source, value)
         for (name, value, source), having in sorted(values.items())
@@ -121,6 +122,14 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
     elif not errors:
         say("no such settings; --all shows also those that nobody has set", err=True)
     end_with(errors)
+
+
+async def _settings_of(admin: Admin, node_id: int) -> tuple[ConfigEntry, ...] | KafkaError:
+    resource = ConfigResource(ResourceType.BROKER, str(node_id))
+    try:
+        return (await admin.describe_configs([resource])).get(resource, ())
+    except KafkaError as error:
+        return error
 
 
 _SOURCES: Final = {

@@ -15,7 +15,6 @@ from cluster.wire.cluster_admin import DESCRIBE_CLUSTER
 from tests.unit.client_library.fake_cluster import FakeCluster
 
 ORDERS = TopicPartition("orders", 0)
-BROKER_3 = ConfigResource(ResourceType.BROKER, "3")
 HOUR_MS = 3_600_000
 
 
@@ -60,7 +59,6 @@ CALLS = {
     "groups": lambda admin: admin.list_groups(),
     "transactions": lambda admin: admin.list_transactions(),
     "log dirs": lambda admin: admin.describe_log_dirs(),
-    "configs": lambda admin: admin.describe_configs([ConfigResource(ResourceType.BROKER, "2"), BROKER_3]),
     "offsets": lambda admin: admin.list_offsets({ORDERS: LATEST}),
 }
 
@@ -81,9 +79,18 @@ def test_an_admin_call_ends_when_the_broker_that_it_waits_for_is_fenced(call, fa
             fence_leader(fake)
             found = await waiting
             if isinstance(found, dict):
-                assert not any(
-                    isinstance(result, KafkaError) for key, result in found.items() if key not in (3, BROKER_3)
-                )
+                assert not any(isinstance(result, KafkaError) for key, result in found.items() if key != 3)
+
+    run(scenario)
+
+
+def test_a_question_for_a_fenced_broker_fails_without_retries():
+    async def scenario(fake):
+        await fake.brokers[3].stop()
+        fence_leader(fake)
+        async with Admin(settings(fake)) as admin:
+            with pytest.raises(KafkaError, match="Connection refused"):
+                await admin.describe_configs([ConfigResource(ResourceType.BROKER, "3")])
 
     run(scenario)
 
