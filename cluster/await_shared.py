@@ -1,6 +1,6 @@
-"""Awaiting what others await too.
+"""Await a future that several tasks share, without cancelling it when one of them is cancelled.
 
-`asyncio.shield` does the same, but since Python 3.14 it logs an error that came after its caller had given up.
+`asyncio.shield` does the same, but since Python 3.14 it logs exceptions that are raised after its caller was cancelled.
 """
 
 import asyncio
@@ -10,26 +10,26 @@ ResultT = TypeVar("ResultT")
 
 
 async def await_shared(shared: asyncio.Future[ResultT]) -> ResultT:
-    """The result of `shared`. Whoever is cancelled here takes it from nobody, and is not told how it ended."""
+    """Return the result of `shared`. Cancelling the caller does not cancel `shared`."""
     if not shared.done():
-        over: asyncio.Future[None] = shared.get_loop().create_future()
+        finished: asyncio.Future[None] = shared.get_loop().create_future()
 
         def wake(_: object) -> None:
-            if not over.done():
-                over.set_result(None)
+            if not finished.done():
+                finished.set_result(None)
 
         shared.add_done_callback(wake)
         try:
-            await over
+            await finished
         except asyncio.CancelledError:
             shared.remove_done_callback(wake)
-            shared.remove_done_callback(_look)
-            shared.add_done_callback(_look)
+            shared.remove_done_callback(_retrieve_exception)
+            shared.add_done_callback(_retrieve_exception)
             raise
     return shared.result()
 
 
-def _look(shared: asyncio.Future[ResultT]) -> None:
-    """An error that nobody looked at would be logged."""
+def _retrieve_exception(shared: asyncio.Future[ResultT]) -> None:
+    """Retrieve the future's exception, so that asyncio does not log it as never retrieved."""
     if not shared.cancelled():
         shared.exception()

@@ -1,4 +1,4 @@
-"""Warnings about what clients and other nodes do, at a bounded rate: a peer must not be able to flood the log."""
+"""Rate-limited warnings about clients and other nodes, so that a peer cannot flood the log."""
 
 import logging
 from collections import deque
@@ -6,15 +6,15 @@ from typing import Final
 
 from cluster.seams import Clock
 
-#: At most this many lines are logged in any span of this length; the rest are counted.
+#: At most COMPLAINTS_MAX lines are logged in any window of COMPLAINT_SPAN_MS. Further lines are only counted.
 COMPLAINTS_MAX: Final = 10
 COMPLAINT_SPAN_MS: Final = 10_000
-#: The longest line. Part of a line is text that the peer sent.
+#: Maximum length of a line, which may contain text that the peer sent.
 COMPLAINT_CHARS_MAX: Final = 400
 
 
 class Complaints:
-    """Writes to `log`."""
+    """Writes rate-limited warnings to `log`."""
 
     def __init__(self, log: logging.Logger, clock: Clock) -> None:
         self._log = log
@@ -23,7 +23,7 @@ class Complaints:
         self._dropped = 0
 
     def complain(self, text: str) -> None:
-        """Log `text` as one printable line, unless too many lines were logged lately."""
+        """Log `text` as one printable line, unless the rate limit has been reached."""
         now_ms = self._clock.now_ms()
         logged = self._logged_ms
         while logged and logged[0] <= now_ms - COMPLAINT_SPAN_MS:

@@ -1,14 +1,14 @@
-"""Kafka's error codes and the one exception that carries them.
+"""Kafka's error codes, and the exception that carries them.
 
-Expected failures travel as values (an `ErrorCode` in a result) or as `KafkaError`; programmer errors are assertions.
-Source: the protocol guide's table of error codes.
+Expected failures are returned as an `ErrorCode` in a result or raised as `KafkaError`. Programming errors fail
+assertions. Source: the protocol guide's table of error codes.
 """
 
 from enum import IntEnum
 
 
 class ErrorCode(IntEnum):
-    """The int16 that a response carries, by Kafka's names."""
+    """The int16 error code of a response, with Kafka's names."""
 
     UNKNOWN_SERVER_ERROR = -1
     NONE = 0
@@ -187,7 +187,7 @@ _RETRIABLE = frozenset(
 
 
 class KafkaError(Exception):
-    """An expected failure: what a client gets to hear. `message` says what, why and what to do; it may be empty."""
+    """An expected failure that is reported to the client. `message` names the cause and the fix, or is empty."""
 
     def __init__(self, code: ErrorCode, message: str = "") -> None:
         super().__init__(f"{code.name}: {message}" if message else code.name)

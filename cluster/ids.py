@@ -11,17 +11,17 @@ from cluster.value_class import value_class
 
 Uuid = NewType("Uuid", bytes)
 
-#: The id that means "none" on the wire.
+#: The id that means "no id" in the wire protocol.
 ZERO_UUID = Uuid(bytes(16))
 
 
 def format_uuid(uuid: Uuid) -> str:
-    """Kafka's text form of `uuid`, 22 characters."""
+    """Return Kafka's 22-character text form of `uuid`."""
     return base64.urlsafe_b64encode(uuid).rstrip(b"=").decode("ascii")
 
 
 def parse_uuid(text: str) -> Uuid:
-    """The inverse of `format_uuid`. Raises ValueError when `text` does not hold 16 bytes."""
+    """Parse the output of `format_uuid`. Raises ValueError if `text` does not encode 16 bytes."""
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except binascii.Error as error:
@@ -32,7 +32,7 @@ def parse_uuid(text: str) -> Uuid:
 
 
 class TopicPartition(NamedTuple):
-    """A partition by the name of its topic; sorts by name, then number."""
+    """A partition identified by topic name. Sorts by name, then by partition number."""
 
     topic: str
     partition: int
@@ -42,7 +42,7 @@ class TopicPartition(NamedTuple):
 
 
 class TopicIdPartition(NamedTuple):
-    """A partition of one incarnation of a topic: a deleted and recreated topic has another id (KIP-516)."""
+    """A partition identified by topic id. A topic that is deleted and recreated gets a new id (KIP-516)."""
 
     topic_id: Uuid
     partition: int
@@ -50,7 +50,7 @@ class TopicIdPartition(NamedTuple):
 
 @value_class(frozen=True, slots=True)
 class Endpoint:
-    """Where a process listens. `host` is a name or an address; 0 <= port <= 65535 (0: not yet bound)."""
+    """The host name or address and the port on which a process listens. Port 0 means not bound yet."""
 
     host: str
     port: int

@@ -1,6 +1,6 @@
-"""What a node says while there is no controller to follow: whom it reaches, whom not and why, how many are needed.
+"""The warning that a node logs while there is no active controller, and the schedule for repeating it. No I/O.
 
-Owns the words, so that whoever reads a node's log finds them, and when they are said again. Pure.
+The warning says which controllers are reachable, why the others are not, and how many are needed.
 """
 
 from collections.abc import Mapping
@@ -8,19 +8,19 @@ from typing import Final
 
 from cluster.ids import Endpoint
 
-#: With this begins what `describe_outage` says.
+#: The result of `describe_outage` starts with one of these prefixes.
 NO_MAJORITY: Final = "no majority of the controllers for"
 NO_LEADER: Final = "no leader among the controllers for"
 
-#: An election after a failure takes less.
+#: Delay before the first warning. A normal election after a failure takes less time.
 FIRST_TOLD_MS: Final = 3000
-#: Between two times of telling; doubled each time, up to the maximum.
+#: Interval between warnings. It doubles after each warning, up to the maximum.
 TOLD_AGAIN_MS: Final = 15_000
 TOLD_AGAIN_MS_MAX: Final = 10 * 60_000
 
 
 class Reminder:
-    """When to tell of a trouble that lasts: after a few seconds, and then now and then."""
+    """Schedules warnings about an ongoing problem: the first after a few seconds, then at growing intervals."""
 
     def __init__(self, first_ms: int = FIRST_TOLD_MS) -> None:
         self._first_ms = first_ms
@@ -28,9 +28,9 @@ class Reminder:
         self._next_ms = 0
         self._interval_ms = TOLD_AGAIN_MS
 
-    def due(self, is_trouble: bool, now_ms: int) -> int | None:
-        """How many ms the trouble has lasted, when it is time to tell of it; None when it is not."""
-        if not is_trouble:
+    def due(self, has_problem: bool, now_ms: int) -> int | None:
+        """Return how many ms the problem has lasted if a warning is due now, otherwise None."""
+        if not has_problem:
             self._since_ms = None
             return None
         if self._since_ms is None:
@@ -49,17 +49,17 @@ def majority(voters: int) -> int:
 
 
 def describe_outage(voters: Mapping[int, Endpoint], unreached: Mapping[int, str], lasts_ms: int) -> str:
-    """`unreached` holds the reason for each controller that does not answer."""
+    """Return the text of the warning. `unreached` maps each unreachable controller to the reason."""
     reached = [f"{voter}@{endpoint}" for voter, endpoint in voters.items() if voter not in unreached]
     needed = majority(len(voters))
-    trouble = NO_MAJORITY if len(reached) < needed else NO_LEADER
+    prefix = NO_MAJORITY if len(reached) < needed else NO_LEADER
     missing = [f"{voter}@{voters[voter]} ({_reason(reason, voters[voter])})" for voter, reason in unreached.items()]
     return (
-        f"{trouble} {lasts_ms // 1000} s: {needed} of {len(voters)} must run and reach each other; "
+        f"{prefix} {lasts_ms // 1000} s: {needed} of {len(voters)} must run and reach each other; "
         f"from here {', '.join(reached) or 'none'} can be reached" + (f", not {', '.join(missing)}" if missing else "")
     )
 
 
 def _reason(text: str, endpoint: Endpoint) -> str:
-    """Without the address, which is told already."""
+    """Return the error `text` without the address, which the warning already contains."""
     return text.rpartition(f"{endpoint}: ")[2]

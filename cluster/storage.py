@@ -1,6 +1,7 @@
-"""Replacing a small file as a whole, so that a crash leaves the old content or the new and never a mixture.
+"""Read and atomically replace small files, such as checkpoints, and classify disk errors. Not used for logs.
 
-Owns the order of the steps: write aside, sync, rename, sync the folder; and what a full disk is. Never used for logs.
+A file is replaced by writing a temporary file, syncing it, renaming it and syncing the directory. A crash therefore
+leaves either the old or the new content.
 """
 
 import errno
@@ -8,23 +9,23 @@ from typing import Final
 
 from cluster.seams import Buffer, Disk, Unreadable
 
-#: Errors of a disk that is full: unless a sync failed, nothing is lost, and space may come back.
+#: Errno values for a full disk. No data is lost unless a sync failed, and space may become available again.
 FULL: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
-#: Errors of a process, or of a system, that has no file descriptor left: passing, and no fault of the disk.
+#: Errno values for running out of file descriptors. These errors are transient and do not indicate a disk failure.
 SHORT_OF_FILES: Final = frozenset((errno.EMFILE, errno.ENFILE))
-#: Free space from which a disk that was full is used again.
+#: Free space that a full disk must regain before it is used again.
 ROOM_BYTES: Final = 8 * 2**20
 
-#: What the file is called until it is whole; a leftover of a crash may be removed at any time.
+#: Suffix of a file that is still being written. Such a file left by a crash may be removed at any time.
 TEMPORARY_SUFFIX: Final = ".tmp"
 
 
 def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True) -> None:
-    """Make `content` the content of the file at `path`; its folder must exist.
+    """Atomically replace the file at `path` with `content`. The directory must exist. Blocks.
 
-    With `durable` the new content has reached the disk when this returns; without, the old or the new is there after a
-    crash of the process, and after a power loss anything: for files that a checksum or the log behind them can vouch
-    for. Raises OSError, with the old content still in place unless the very last step failed. Blocks.
+    With `durable`, the new content is on disk when this returns. Without it, a process crash leaves the old or the new
+    content, but a power loss may corrupt the file: use that only for files that can be verified by a checksum or
+    against the log. Raises OSError; the old content then remains, unless only the final directory sync failed.
     """
     temporary = path + TEMPORARY_SUFFIX
     file = disk.open(temporary, create=True)
@@ -41,7 +42,7 @@ def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True
 
 
 def read_file(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
-    """The whole content of the file at `path`; None when there is no such file or it is larger than allowed."""
+    """Return the content of the file at `path`, or None if it is missing or larger than `size_bytes_max`."""
     try:
         file = disk.open(path)
     except FileNotFoundError:
@@ -54,7 +55,9 @@ def read_file(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
 
 
 def read_derived(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
-    """`read_file` for what can be made anew, or done without: None, too, when the disk cannot read it."""
+    """Like `read_file`, but also return None on a read error. Use this for files that are optional or can be
+    rebuilt.
+    """
     try:
         return read_file(disk, path, size_bytes_max)
     except Unreadable:

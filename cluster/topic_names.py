@@ -1,6 +1,6 @@
-"""Names of topics: which are legal, and which belong to the brokers themselves.
+"""Validation of topic names, and the names of the internal topics. No I/O.
 
-Pure. Whether a legal name may become a topic is the controller's decision; this is for answers that need none.
+Only the syntax is checked here. The controller decides whether a topic with a legal name can be created.
 """
 
 import re
@@ -11,9 +11,9 @@ from cluster.errors import ErrorCode, KafkaError
 CONSUMER_OFFSETS: Final = "__consumer_offsets"
 TRANSACTION_STATE: Final = "__transaction_state"
 
-#: Logs of the coordinators: clients may read them, but neither create them nor write to them.
+#: The coordinators' topics. Clients may read them, but may not create them or write to them.
 INTERNAL_TOPICS: Final = frozenset((CONSUMER_OFFSETS, TRANSACTION_STATE))
-#: The controllers' log in Kafka, which tools know. Here it is no topic, and no topic may have its name.
+#: The name of the metadata log in Kafka, which tools refer to. It is reserved: Blumfeld has no such topic.
 CLUSTER_METADATA: Final = "__cluster_metadata"
 
 NAME_CHARS_MAX: Final = 249
@@ -21,12 +21,12 @@ _LEGAL: Final = re.compile(r"[a-zA-Z0-9._-]+")
 
 
 def is_legal_name(name: str) -> bool:
-    """1 to 249 ASCII letters, digits, dots, underscores and dashes, but not "." or ".."."""
+    """Return whether `name` has 1 to 249 ASCII letters, digits, dots, underscores or dashes, and is not `.` or `..`."""
     return len(name) <= NAME_CHARS_MAX and _LEGAL.fullmatch(name) is not None and name not in (".", "..")
 
 
 def check_topic_name(name: str) -> None:
-    """Raises KafkaError INVALID_TOPIC_EXCEPTION with what is wrong with `name`."""
+    """Raise KafkaError INVALID_TOPIC_EXCEPTION, with the reason, if `name` is not a legal topic name."""
     if is_legal_name(name):
         return
     if not name:

@@ -1,8 +1,8 @@
-"""`@value_class(frozen=True, ...)` is `@dataclass(frozen=True, ...)`, and faster.
+"""`@value_class(frozen=True, ...)` is a faster replacement for `@dataclass(frozen=True, ...)`.
 
-Each field of a frozen dataclass is set by a call: its instances take three times as long to make as others. And six
-methods are compiled for each class at every start; here only `__init__` is. In return, the type checker alone keeps
-values from being changed. Compiled modules use `dataclass`, which is fast there.
+A frozen dataclass sets each field through a function call, which makes instances three times slower to create. It also
+generates six methods per class at import time, whereas this decorator generates only `__init__`. The price is that only
+the type checker enforces immutability. Modules compiled with mypyc use `dataclass`, which is fast there.
 """
 
 from typing import TYPE_CHECKING
@@ -14,7 +14,7 @@ else:
     from operator import attrgetter
 
     def value_class(*, frozen, **options):
-        assert frozen, "what changes has no hash"
+        assert frozen, "a value class is hashable, so it must be frozen"
 
         def decorate(cls):
             cls = dataclass(repr=False, eq=False, **options)(cls)

@@ -1,28 +1,28 @@
-"""How a task that waits for work hears of it."""
+"""A signal that wakes a task that is waiting for work."""
 
 import asyncio
 
 
 class Wakeup:
-    """An `asyncio.Event` for one task, which needs no clearing: each `wait` looks at what came after the one before."""
+    """An auto-resetting `asyncio.Event` for a single task: `wait` returns once `set` was called since the last wait."""
 
-    __slots__ = ("_is_due", "_waiter")
+    __slots__ = ("_is_set", "_waiter")
 
     def __init__(self) -> None:
-        self._is_due = False
+        self._is_set = False
         self._waiter: asyncio.Future[None] | None = None
 
     def set(self) -> None:
-        """There is a reason: `wait` returns, now or when it is called next."""
-        self._is_due = True
+        """Wake the waiting task. If no task is waiting, the next `wait` returns immediately."""
+        self._is_set = True
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
     async def wait(self) -> None:
-        if not self._is_due:
+        if not self._is_set:
             self._waiter = asyncio.get_running_loop().create_future()
             try:
                 await self._waiter
             finally:
                 self._waiter = None
-        self._is_due = False
+        self._is_set = False

@@ -1,9 +1,9 @@
-"""Commands: what a broker, an operator or the controller itself asks the cluster's metadata to become.
+"""Commands: requests from a broker, an operator or the controller itself to change the cluster metadata.
 
-A command is a wish; deciding is the controller's alone (`controller/machine.py`), and the answer is a result of
-`cluster.metadata.results`. Each class here has a message of the same name and fields in `controller.proto`. Nothing in
-a command is trusted beyond its types: ids, names and counts are checked where the command is decided.
-Source: the requests of KIP-4, KIP-455, KIP-497, KIP-631, KIP-730, KIP-841, KIP-903 and KIP-966.
+The controller accepts or rejects each command (`controller/machine.py`) and returns a result from
+`cluster.metadata.results`. Each class here has a message with the same name and fields in `controller.proto`. Only the
+types of the fields can be trusted: the controller validates ids, names and counts when it applies the command. Source:
+the requests of KIP-4, KIP-455, KIP-497, KIP-631, KIP-730, KIP-841, KIP-903 and KIP-966.
 """
 
 from enum import IntEnum
@@ -33,21 +33,21 @@ from cluster.value_class import value_class
 
 R_co = TypeVar("R_co", covariant=True)
 
-#: Encoded commands above this are refused before they are proposed.
+#: Commands whose encoding is larger than this are rejected before they are proposed.
 COMMAND_SIZE_BYTES_MAX = 500 * 1024
-#: Results of a client's latest commands that the controller keeps, so that a repeated command is applied once.
-#: A client has at most this many sequence numbers between its oldest unanswered command and its newest.
+#: How many results the controller keeps per client, so that a retried command is applied only once. A client's pending
+#: commands must span at most this many sequence numbers.
 CLIENT_WINDOW = 64
 
 
 class CommandOf(Generic[R_co]):
-    """A command that is answered by an `R_co`, or by `CommandFailed`."""
+    """A command whose result is an `R_co` or a `CommandFailed`."""
 
     __slots__ = ()
 
 
 class ConfigOperation(IntEnum):
-    """What to do with one key (KIP-339); the numbers are the wire's."""
+    """The operation to apply to one config key (KIP-339). The values are those of the wire protocol."""
 
     SET = 0
     DELETE = 1
@@ -56,7 +56,7 @@ class ConfigOperation(IntEnum):
 
 
 class ElectionType(IntEnum):
-    """Which leader to elect (KIP-460); the numbers are the wire's."""
+    """The type of a leader election (KIP-460). The values are those of the wire protocol."""
 
     PREFERRED = 0
     UNCLEAN = 1
@@ -64,7 +64,7 @@ class ElectionType(IntEnum):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class UserCredential:
-    """What is to be known of a user's password. `credential` None: nothing any more."""
+    """A user's SCRAM credential for one mechanism. If `credential` is None, the credential is deleted."""
 
     user: str
     mechanism: ScramMechanism
@@ -73,23 +73,23 @@ class UserCredential:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Bootstrap(CommandOf[Done]):
-    """Make the cluster: the first command. Repeating it with the same id changes nothing."""
+    """Create the cluster. This is the first command in the log; repeating it with the same id has no effect."""
 
     cluster_id: str
-    #: Of the feature "blumfeld.version".
+    #: The initial level of the feature "blumfeld.version".
     feature_level: int = 1
-    #: Of the first users: nobody could log in to make them.
+    #: Credentials of the initial users. Without them, no client could authenticate to create users.
     credentials: tuple[UserCredential, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class RegisterBroker(CommandOf[BrokerRegistered]):
-    """A broker process introduces itself. Idempotent for one incarnation."""
+    """Register a broker process. Idempotent for the same incarnation."""
 
     broker_id: int
-    #: Drawn anew by every start of the process.
+    #: A random id that the broker generates each time it starts.
     incarnation_id: Uuid
-    #: "" joins whatever cluster answers.
+    #: The cluster that the broker expects to join. "" accepts any cluster.
     cluster_id: str
     listeners: tuple[Listener, ...]
     node_endpoint: Endpoint
@@ -97,9 +97,9 @@ class RegisterBroker(CommandOf[BrokerRegistered]):
     feature_level_max: int = 1
     #: The broker epoch found in the clean-shutdown marker; -1 without one (KIP-966).
     previous_broker_epoch: int = -1
-    #: Of its log directory (KIP-858): another one than last time means that it lost all that it held.
+    #: The id of the broker's log directory (KIP-858). A changed id means that the broker has lost all its data.
     directory_id: Uuid | None = None
-    #: Of the cluster whose data that directory holds, see `ClusterRecord`; None where it does not say.
+    #: The `ClusterRecord.founding_id` stored in the log directory, or None if none is stored.
     founding_id: Uuid | None = None
 
 
@@ -111,17 +111,17 @@ class UnfenceBroker(CommandOf[Done]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class FenceBroker(CommandOf[Done]):
-    """Take every leadership and ISR membership from a broker that is gone."""
+    """Fence a broker that has failed: move its leaderships to other brokers and remove it from all ISRs."""
 
     broker_id: int
     broker_epoch: int
-    #: Becomes the event of every record that follows.
+    #: Used as `Cause.event` of the resulting records.
     reason: str
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class BeginControlledShutdown(CommandOf[ShutdownProgress]):
-    """Move leaderships away from a broker that wants to stop. Repeating it moves what could not move before."""
+    """Move leaderships away from a broker that is shutting down. Repeating it retries the remaining partitions."""
 
     broker_id: int
     broker_epoch: int
@@ -129,14 +129,14 @@ class BeginControlledShutdown(CommandOf[ShutdownProgress]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class UnregisterBroker(CommandOf[Done]):
-    """Forget a broker. Its replicas stay assigned to it."""
+    """Remove a broker's registration. Its replicas stay assigned to it."""
 
     broker_id: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Assignment:
-    """Where the replicas of one partition go; the first is the preferred leader."""
+    """The replica assignment of one partition. The first replica is the preferred leader."""
 
     partition: int
     replicas: tuple[int, ...]
@@ -144,7 +144,7 @@ class Assignment:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ConfigValue:
-    """One key of a new configuration. `value` None means the key's default."""
+    """One config entry. If `value` is None, the key's default applies."""
 
     key: str
     value: str | None
@@ -152,12 +152,12 @@ class ConfigValue:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NewTopic:
-    """A topic to create. With `assignments`, both counts are -1."""
+    """A topic to create. If `assignments` is given, `partitions` and `replication_factor` are -1."""
 
     name: str
-    #: -1: the cluster's default.
+    #: -1 selects the cluster default.
     partitions: int = -1
-    #: -1: the cluster's default.
+    #: -1 selects the cluster default.
     replication_factor: int = -1
     assignments: tuple[Assignment, ...] = ()
     configs: tuple[ConfigValue, ...] = ()
@@ -166,13 +166,13 @@ class NewTopic:
 @value_class(frozen=True, slots=True, kw_only=True)
 class CreateTopics(CommandOf[TopicsCreated]):
     topics: tuple[NewTopic, ...]
-    #: Answer as if, change nothing.
+    #: Validate the command and return its result without changing anything.
     validate_only: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class TopicReference:
-    """A topic by its name or by its id; exactly one is given."""
+    """A topic identified by name or by id. Exactly one of the two is set."""
 
     name: str | None = None
     topic_id: Uuid | None = None
@@ -185,12 +185,12 @@ class DeleteTopics(CommandOf[TopicsDeleted]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NewPartitions:
-    """More partitions for one topic."""
+    """A request to add partitions to one topic."""
 
     name: str
-    #: The new total.
+    #: The total number of partitions after the change.
     count: int
-    #: Empty, or one list of replicas for each partition that is new.
+    #: One replica list per new partition, or empty to let the controller place the replicas.
     assignments: tuple[tuple[int, ...], ...] = ()
 
 
@@ -202,16 +202,16 @@ class CreatePartitions(CommandOf[PartitionsCreated]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class IsrMember:
-    """A replica that the leader holds to be in sync, and which incarnation of it (KIP-903)."""
+    """A replica that the leader considers in sync, with the epoch of its broker (KIP-903)."""
 
     broker_id: int
-    #: -1: not known.
+    #: -1 if unknown.
     broker_epoch: int = -1
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PartitionAlteration:
-    """The ISR that a leader proposes for one partition, and the state that it was computed from."""
+    """The ISR that a leader proposes for one partition, with the epochs on which the proposal is based."""
 
     topic_id: Uuid
     partition: int
@@ -223,7 +223,7 @@ class PartitionAlteration:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AlterPartitions(CommandOf[PartitionsAltered]):
-    """ISR changes by the leader of some partitions (KIP-497). Each partition is decided on its own."""
+    """ISR changes proposed by a partition leader (KIP-497). Each partition succeeds or fails independently."""
 
     broker_id: int
     broker_epoch: int
@@ -232,7 +232,7 @@ class AlterPartitions(CommandOf[PartitionsAltered]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ConfigChange:
-    """One step of an incremental alteration. `value` is None for DELETE only."""
+    """One incremental config change. `value` is None only for DELETE."""
 
     key: str
     operation: ConfigOperation
@@ -241,7 +241,7 @@ class ConfigChange:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ConfigChanges:
-    """The steps for one resource; either all of them become true or none."""
+    """The config changes for one resource. They are applied atomically."""
 
     resource_type: ResourceType
     resource_name: str
@@ -256,7 +256,7 @@ class IncrementalAlterConfigs(CommandOf[ConfigsAltered]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ConfigReplacement:
-    """The whole new configuration of one resource: keys that are not named are removed."""
+    """The complete new config of one resource. Keys that are not listed are removed."""
 
     resource_type: ResourceType
     resource_name: str
@@ -265,7 +265,7 @@ class ConfigReplacement:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ReplaceConfigs(CommandOf[ConfigsAltered]):
-    """The older AlterConfigs request."""
+    """Replace whole configs, as the legacy AlterConfigs request does."""
 
     resources: tuple[ConfigReplacement, ...]
     validate_only: bool = False
@@ -275,9 +275,9 @@ class ReplaceConfigs(CommandOf[ConfigsAltered]):
 class ElectLeaders(CommandOf[LeadersElected]):
     election: ElectionType
     partitions: tuple[TopicPartition, ...] = ()
-    #: Instead of `partitions`; partitions that need no election are then left out of the result.
+    #: If set, `partitions` is ignored, and the result omits partitions that need no election.
     all_partitions: bool = False
-    #: Becomes the event of the records.
+    #: Used as `Cause.event` of the resulting records.
     reason: str = ""
 
 
@@ -285,7 +285,7 @@ class ElectLeaders(CommandOf[LeadersElected]):
 class PartitionReassignment:
     topic: str
     partition: int
-    #: In the order in which they are preferred as leaders; None cancels the reassignment under way.
+    #: The target replicas, in order of leader preference. None cancels the ongoing reassignment.
     replicas: tuple[int, ...] | None
 
 
@@ -294,13 +294,13 @@ class AlterPartitionReassignments(CommandOf[PartitionsReassigned]):
     """Move partitions to other brokers (KIP-455)."""
 
     partitions: tuple[PartitionReassignment, ...]
-    #: Whether a partition may get more or fewer replicas than it has (KIP-860).
+    #: Whether the reassignment may change a partition's replication factor (KIP-860).
     allow_replication_factor_change: bool = True
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AllocateProducerIds(CommandOf[ProducerIdBlock]):
-    """A block of producer ids for one broker (KIP-730)."""
+    """Allocate a block of producer ids to one broker (KIP-730)."""
 
     broker_id: int
     broker_epoch: int
@@ -308,19 +308,19 @@ class AllocateProducerIds(CommandOf[ProducerIdBlock]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class UpdateFeature(CommandOf[Done]):
-    """Bring a feature to a level that every registered broker supports."""
+    """Set a feature to a level that every registered broker supports."""
 
     name: str
     level: int
-    #: Whether the level is to fall; otherwise it may only rise.
+    #: True to lower the level. Otherwise the level can only be raised.
     downgrade: bool = False
-    #: Answer as if, change nothing.
+    #: Validate the command and return its result without changing anything.
     validate_only: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class CreateAcls(CommandOf[Outcomes]):
-    """An entry that is there already is no error. Each is decided on its own."""
+    """Create ACLs. Each succeeds or fails independently, and creating an existing ACL succeeds."""
 
     acls: tuple[Acl, ...]
 
@@ -332,14 +332,14 @@ class DeleteAcls(CommandOf[AclsDeleted]):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AlterScramCredentials(CommandOf[Outcomes]):
-    """Each is decided on its own (KIP-554)."""
+    """Set or delete SCRAM credentials (KIP-554). Each succeeds or fails independently."""
 
     credentials: tuple[UserCredential, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class QuotaChange:
-    """`value` None removes the limit."""
+    """A change of one quota. If `value` is None, the quota is removed."""
 
     key: str
     value: float | None
@@ -347,7 +347,7 @@ class QuotaChange:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class QuotaChanges:
-    """The changes for one entity; all of them become true or none."""
+    """The quota changes for one entity. They are applied atomically."""
 
     entity: QuotaEntity
     changes: tuple[QuotaChange, ...]
@@ -356,11 +356,11 @@ class QuotaChanges:
 @value_class(frozen=True, slots=True, kw_only=True)
 class AlterClientQuotas(CommandOf[Outcomes]):
     entities: tuple[QuotaChanges, ...]
-    #: Answer as if, change nothing.
+    #: Validate the command and return its result without changing anything.
     validate_only: bool = False
 
 
-#: What nodes of earlier releases know nothing of, and what is told to who asks for it while one of them is left.
+#: Commands that earlier releases do not support, and the error message returned while such a node is in the cluster.
 SECURITY_COMMANDS: Final = (CreateAcls, DeleteAcls, AlterScramCredentials, AlterClientQuotas)
 SECURITY_UNKNOWN: Final = (
     "a node of an earlier release is left, which knows nothing of users, access control lists and quotas: "
@@ -393,38 +393,39 @@ Command = (
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Stamp:
-    """Time, chance and static defaults, put into a command by the controller that proposes it.
+    """The time, random seed and static defaults that the proposing controller attaches to a command.
 
-    Deciding reads nothing else of the kind, so that every controller decides the same.
+    Controllers use these values instead of their own clock and config, so that they all compute the same result.
     """
 
     wall_ms: int
-    #: Fresh for every proposal.
+    #: A new random seed for each proposal.
     seed: Uuid
     num_partitions: int = 1
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
     unclean_leader_election_enable: bool = False
-    #: Which rules decide about names and configurations. A log is read again by those that it was written under, or
-    #: what was refused then would become true, and what was taken would be gone: see `controller.config_rules.RULES`.
+    #: The version of the validation rules for names and configs; see `controller.config_rules.RULES`. A command is
+    #: replayed with the rules under which it was written. Otherwise a replay could accept a command that was rejected,
+    #: or reject one that was accepted.
     rules: int = 0
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class CommandEnvelope:
-    """What the Raft log holds."""
+    """An entry of the Raft log: a command with its stamp and the fields for deduplication."""
 
     stamp: Stamp
     command: Command
-    #: Who asked; the zero id means that repeating the command is harmless and nobody keeps count.
+    #: The id of the submitting client. The zero id marks an idempotent command that needs no deduplication.
     client: Uuid = ZERO_UUID
-    #: Counts the client's commands.
+    #: The sequence number of the command within its client.
     sequence: int = 0
-    #: The client is done with every sequence below this one: it has the result, or has given up.
+    #: The client will not retry sequence numbers below this one: it has their results or has given up.
     settled_below: int = 0
 
 
 def result_type(command: CommandOf[R_co]) -> type[R_co]:
-    """The class of the result that answers `command` when it does not fail as a whole."""
+    """Return the result class of `command`, which is used unless the whole command fails."""
     declared: type[R_co] = get_args(type(command).__orig_bases__[0])[0]  # type: ignore[attr-defined]
     return declared

@@ -1,7 +1,7 @@
-"""What changed between two images, as one broker sees it: this is what drives replication.
+"""Compute the changes between two metadata images that concern one broker. The result drives replication. No I/O.
 
-Pure. Parts are compared by identity, which images of one history share; two equal parts of unrelated images count as
-changed, which costs work and nothing else.
+Parts of the images are compared by identity, because successive images share their unchanged parts. Equal parts of
+unrelated images count as changed, which causes extra work but is harmless.
 """
 
 from cluster.ids import TopicIdPartition, Uuid
@@ -12,19 +12,19 @@ from cluster.value_class import value_class
 
 @value_class(frozen=True, slots=True)
 class PartitionDelta:
-    """One partition of which the broker is or becomes a replica."""
+    """A changed partition that has a replica on this broker in the new image."""
 
     topic_id: Uuid
     topic: str
     partition: int
-    #: None where the broker held no replica before.
+    #: None if the broker had no replica in the old image.
     old: PartitionImage | None
     new: PartitionImage
 
 
 @value_class(frozen=True, slots=True)
 class RemovedReplica:
-    """A partition of which the broker is no replica any more."""
+    """A partition that no longer has a replica on this broker."""
 
     topic_id: Uuid
     topic: str
@@ -38,28 +38,31 @@ class RemovedReplica:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MetadataDelta:
-    """Everything is in order of topic name and partition; no partition is in two of the first five."""
+    """The changes that concern one broker.
 
-    #: The broker leads and did not, or leads in a new leader epoch.
+    Partitions are sorted by topic name and number. Each appears in at most one of the first five fields.
+    """
+
+    #: Partitions for which the broker has become the leader, or stays the leader in a new leader epoch.
     to_lead: tuple[PartitionDelta, ...] = ()
-    #: The broker follows and did not, or follows another leader or leader epoch. There may be no leader.
+    #: Partitions for which the broker has become a follower, or has a new leader (possibly none) or leader epoch.
     to_follow: tuple[PartitionDelta, ...] = ()
-    #: Role, leader and leader epoch are as they were; ISR, partition epoch or something else is not.
+    #: Partitions with the same leader and leader epoch, but another change, such as a new ISR or partition epoch.
     updated: tuple[PartitionDelta, ...] = ()
-    #: The partition lives on elsewhere.
+    #: Partitions that were reassigned away from this broker.
     to_stop: tuple[RemovedReplica, ...] = ()
-    #: The topic is gone.
+    #: Partitions of deleted topics.
     to_delete: tuple[RemovedReplica, ...] = ()
-    #: Existing topics whose own configuration changed.
+    #: Existing topics whose config overrides changed.
     topic_configs: tuple[str, ...] = ()
-    #: Whether the broker's own dynamic configuration, or that of all brokers, changed.
+    #: Whether the dynamic config of this broker, or the cluster-wide default, changed.
     broker_config: bool = False
-    #: Brokers that registered, changed or went.
+    #: Brokers that were registered, changed or unregistered.
     brokers: tuple[int, ...] = ()
 
 
 def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> MetadataDelta:
-    """What `broker_id` has to do to get from `old` to `new`."""
+    """Return the changes from `old` to `new` that concern the broker `broker_id`."""
     to_lead: list[PartitionDelta] = []
     to_follow: list[PartitionDelta] = []
     updated: list[PartitionDelta] = []
@@ -67,16 +70,16 @@ def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> Metadata
     to_delete: list[RemovedReplica] = []
     for topic, before in _changed_topics(old, new):
         for number, partition in enumerate(topic.partitions):
-            known = before.partitions[number] if before is not None and number < len(before.partitions) else None
-            if known is partition:
+            previous = before.partitions[number] if before is not None and number < len(before.partitions) else None
+            if previous is partition:
                 continue
-            held = known if known is not None and broker_id in known.replicas else None
+            old_replica = previous if previous is not None and broker_id in previous.replicas else None
             if broker_id not in partition.replicas:
-                if held is not None:
-                    to_stop.append(RemovedReplica(topic.topic_id, topic.name, number, held))
+                if old_replica is not None:
+                    to_stop.append(RemovedReplica(topic.topic_id, topic.name, number, old_replica))
                 continue
-            change = PartitionDelta(topic.topic_id, topic.name, number, held, partition)
-            if held is not None and _same_leadership(held, partition):
+            change = PartitionDelta(topic.topic_id, topic.name, number, old_replica, partition)
+            if old_replica is not None and _same_leadership(old_replica, partition):
                 updated.append(change)
             elif partition.leader == broker_id:
                 to_lead.append(change)

@@ -1,17 +1,17 @@
-"""Features whose level the cluster has agreed on (KIP-584), as far as both controllers and brokers act upon them."""
+"""Cluster-wide feature levels (KIP-584) that both controllers and brokers use."""
 
 from typing import Final
 
-#: How transactions are coordinated (KIP-890). 1: records of the coordinator may have fields that older software skips.
-#: 2: every transaction has a producer epoch of its own, and partitions join it as they are written.
+#: The version of the transaction protocol (KIP-890). Level 1: coordinator records may have fields that older releases
+#: skip. Level 2: each transaction has its own producer epoch, and partitions are added to it on their first write.
 TRANSACTION_VERSION: Final = "transaction.version"
-#: New clusters begin with it.
+#: The highest supported level. New clusters start at this level.
 TRANSACTION_VERSION_MAX: Final = 2
-#: `feature_level_max` of the first brokers that know transaction versions above 0.
+#: The lowest `feature_level_max` of a broker that supports transaction versions above 0.
 TRANSACTION_VERSION_KNOWN_FROM: Final = 3
-#: That of the first brokers that know records about users, access control lists and quotas.
+#: The lowest `feature_level_max` of a broker that supports records for users, ACLs and quotas.
 SECURITY_KNOWN_FROM: Final = 4
-#: That of the first brokers that replicate batches of up to 100 MiB.
+#: The lowest `feature_level_max` of a broker that replicates batches of up to 100 MiB.
 LARGE_BATCHES_KNOWN_FROM: Final = 5
-#: That of the first brokers that show a broker's key when they connect to it.
+#: The lowest `feature_level_max` of a broker that presents another broker's key when it connects to that broker.
 NODE_KEY_KNOWN_FROM: Final = 5

@@ -1,7 +1,7 @@
-"""The image: the whole cluster metadata as one immutable value, and the fold that makes the next one.
+"""The metadata image: all cluster metadata as one immutable value. Applying records to it yields the next image.
 
-Images share structure: a part that did not change is the same object in the next image, so two images are compared by
-identity. Pure; never raises on records that the controller wrote (a record that does not fit is a programmer error).
+Successive images share their unchanged parts, so changes can be found by comparing identity. No I/O. Records that the
+controller wrote always apply; a record that does not fit the image is a programming error.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -37,9 +37,9 @@ from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
 from cluster.value_class import value_class
 
-#: Names of deleted topics whose last leader epoch is remembered; the oldest is forgotten first.
+#: How many names of deleted topics are kept with their last leader epoch. The oldest is evicted first.
 REMOVED_TOPICS_MAX = 1000
-#: Deleted topics whose ids are remembered.
+#: How many ids of deleted topics are kept.
 REMOVED_TOPIC_IDS_MAX = 10_000
 
 
@@ -54,21 +54,21 @@ class BrokerImage:
     node_endpoint: Endpoint
     rack: str | None
     feature_level_max: int
-    #: A fenced broker leads nothing and is in no ISR.
+    #: A fenced broker is neither a leader nor an ISR member.
     fenced: bool
     in_controlled_shutdown: bool
-    #: None: it runs an earlier release, which does not say.
+    #: None if the broker runs an earlier release that does not report the id.
     directory_id: Uuid | None = None
-    #: The broker epoch with which this log directory took the place of another one; 0 if none ever did.
+    #: The broker epoch at which this log directory replaced a previous one, or 0 if it was never replaced.
     directory_epoch: int = 0
 
     @property
     def active(self) -> bool:
-        """Whether it may lead and join an ISR (KIP-841)."""
+        """Whether the broker is eligible to lead a partition or join an ISR (KIP-841)."""
         return not self.fenced and not self.in_controlled_shutdown
 
     def lost_its_disk(self, directory_id: Uuid | None) -> bool:
-        """Whether its next incarnation, with the log directory `directory_id`, holds nothing of what this one did."""
+        """Return whether registering with the log directory `directory_id` means that the broker lost its data."""
         return None not in (self.directory_id, directory_id) and self.directory_id != directory_id
 
     def listener(self, name: str) -> Listener | None:
@@ -82,9 +82,9 @@ class PartitionImage:
     replicas: tuple[int, ...]
     isr: tuple[int, ...]
     leader: int
-    #: Raised by one at every election, never decreases for a topic's name.
+    #: Incremented at every election. It never decreases, even if the topic is recreated under the same name.
     leader_epoch: int
-    #: Raised by one at every change.
+    #: Incremented at every change of the partition.
     partition_epoch: int
     elr: tuple[int, ...] = ()
     last_known_elr: tuple[int, ...] = ()
@@ -125,41 +125,41 @@ ConfigKey = tuple[ResourceType, str]
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MetadataImage:
-    """All metadata as of `offset`. The mappings are never written after construction; treat them as frozen."""
+    """All metadata as of `offset`. The mappings must not be modified after construction."""
 
-    #: Offset and controller epoch of the last entry folded in; -1 and 0 before the first.
+    #: Offset and controller epoch of the last applied entry; -1 and 0 before the first entry.
     offset: int = -1
     controller_epoch: int = 0
-    #: "" until the cluster exists.
+    #: Empty until the cluster has been bootstrapped.
     cluster_id: str = ""
     features: Mapping[str, int] = field(default_factory=dict)
     brokers: Mapping[int, BrokerImage] = field(default_factory=dict)
     topics: Mapping[Uuid, TopicImage] = field(default_factory=dict)
     topic_ids: Mapping[str, Uuid] = field(default_factory=dict)
-    #: Only set keys; an empty inner mapping does not occur.
+    #: The explicitly set config keys of each resource. Resources without any are omitted.
     configs: Mapping[ConfigKey, Mapping[str, str]] = field(default_factory=dict)
     next_producer_id: int = 0
-    #: For each name deleted lately, one more than the highest leader epoch that it had: a topic made again under the
-    #: name starts there, because clients ignore metadata whose leader epoch falls.
+    #: For each recently deleted topic name, its highest leader epoch plus one. A topic recreated under that name starts
+    #: at this epoch, because clients ignore metadata with a lower leader epoch.
     removed_topics: Mapping[str, int] = field(default_factory=dict)
-    #: Ids of topics deleted lately, oldest first: the proof that a log of such a topic may go.
+    #: Ids of recently deleted topics, oldest first. A broker may safely delete the logs of these topics.
     removed_topic_ids: Mapping[Uuid, None] = field(default_factory=dict)
     #: See `ClusterRecord`.
     founding_id: Uuid | None = None
     acls: frozenset[Acl] = frozenset()
-    #: By user and mechanism.
+    #: SCRAM credentials by user and mechanism.
     scram_credentials: Mapping[tuple[str, ScramMechanism], ScramCredential] = field(default_factory=dict)
-    #: Limits by key; an empty inner mapping does not occur.
+    #: The quota values of each entity, by key. Entities without any are omitted.
     client_quotas: Mapping[QuotaEntity, Mapping[str, float]] = field(default_factory=dict)
 
     @property
     def transaction_version(self) -> int:
-        """The level of `transaction.version`; 0 in clusters that an earlier release founded, until it is raised."""
+        """The level of `transaction.version`. Clusters created by an earlier release have 0 until it is raised."""
         return self.features.get(TRANSACTION_VERSION, 0)
 
     @property
     def has_security(self) -> bool:
-        """Whether it holds anything that earlier releases cannot read."""
+        """Whether the image has ACLs, SCRAM credentials or quotas, which earlier releases cannot read."""
         return bool(self.acls or self.scram_credentials or self.client_quotas)
 
     def topic(self, name: str) -> TopicImage | None:
@@ -173,32 +173,32 @@ class MetadataImage:
         return topic.partitions[partition]
 
     def topic_config(self, name: str) -> Mapping[str, str]:
-        """The topic's own keys, without defaults."""
+        """Return the topic's config overrides, without defaults."""
         return self.configs.get((ResourceType.TOPIC, name), {})
 
     def broker_config(self, broker_id: int) -> Mapping[str, str]:
-        """Dynamic broker configuration: the cluster-wide default overlaid with the broker's own keys."""
+        """Return a broker's dynamic config: the cluster-wide defaults, overridden by the broker's own keys."""
         default = self.configs.get((ResourceType.BROKER, ""), {})
         own = self.configs.get((ResourceType.BROKER, str(broker_id)), {})
         return {**default, **own}
 
     def partitions(self) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-        """Every partition, topics in order of name."""
+        """Yield every partition, sorted by topic name."""
         for name in sorted(self.topic_ids):
             topic = self.topics[self.topic_ids[name]]
             for number, partition in enumerate(topic.partitions):
                 yield topic, number, partition
 
     def apply(self, records: Sequence[MetadataRecord], offset: int, controller_epoch: int) -> "MetadataImage":
-        """The image after one entry. Costs the size of what changed plus a shallow copy of each touched mapping."""
+        """Return the image that results from applying one entry. Each modified mapping is copied shallowly."""
         builder = _Builder(self)
         for record in records:
-            builder.fold(record)
+            builder.apply_record(record)
         return builder.build(offset, controller_epoch)
 
 
 class _Builder:
-    """Copies a mapping of the base image the first time that it is written."""
+    """Builds the next image from a base image, copying each mapping on its first write."""
 
     def __init__(self, base: MetadataImage) -> None:
         self._base = base
@@ -215,29 +215,29 @@ class _Builder:
         self._acls: set[Acl] | None = None
         self._scram_credentials: dict[tuple[str, ScramMechanism], ScramCredential] | None = None
         self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
-        #: Partition lists of touched topics, made tuples at the end: a thousand changes of one topic cost one copy.
+        #: Partitions of the modified topics. `build` converts them to tuples, so each topic is copied only once.
         self._partitions: dict[Uuid, list[PartitionImage]] = {}
 
-    def fold(self, record: MetadataRecord) -> None:
+    def apply_record(self, record: MetadataRecord) -> None:
         match record:
             case PartitionChangeRecord():
                 partitions = self._partitions_of(record.topic_id)
                 partitions[record.partition] = partitions[record.partition].changed(record)
             case PartitionRecord():
-                self._fold_partition(record)
+                self._apply_partition(record)
             case TopicRecord():
                 self._writable_topics()[record.topic_id] = TopicImage(topic_id=record.topic_id, name=record.name)
                 self._writable_topic_ids()[record.name] = record.topic_id
             case RemoveTopicRecord():
-                self._fold_remove_topic(record)
+                self._apply_remove_topic(record)
             case RegisterBrokerRecord():
-                self._fold_register(record)
+                self._apply_register(record)
             case BrokerRegistrationChangeRecord():
-                self._fold_registration_change(record)
+                self._apply_registration_change(record)
             case UnregisterBrokerRecord():
                 del self._writable_brokers()[record.broker_id]
             case ConfigRecord():
-                self._fold_config(record)
+                self._apply_config(record)
             case ProducerIdsRecord():
                 self._next_producer_id = record.next_producer_id
             case FeatureLevelRecord():
@@ -250,9 +250,9 @@ class _Builder:
             case RemoveAclRecord():
                 self._writable_acls().discard(record.acl)
             case ScramCredentialRecord():
-                self._fold_scram_credential(record)
+                self._apply_scram_credential(record)
             case ClientQuotaRecord():
-                self._fold_client_quota(record)
+                self._apply_client_quota(record)
             case _:
                 assert_never(record)
 
@@ -279,7 +279,7 @@ class _Builder:
             client_quotas=base.client_quotas if self._client_quotas is None else self._client_quotas,
         )
 
-    def _fold_partition(self, record: PartitionRecord) -> None:
+    def _apply_partition(self, record: PartitionRecord) -> None:
         partitions = self._partitions_of(record.topic_id)
         assert record.partition == len(partitions), "partitions of a topic are created in order"
         partitions.append(
@@ -296,7 +296,7 @@ class _Builder:
             )
         )
 
-    def _fold_remove_topic(self, record: RemoveTopicRecord) -> None:
+    def _apply_remove_topic(self, record: RemoveTopicRecord) -> None:
         partitions = self._partitions.pop(record.topic_id, None)
         topic = self._writable_topics().pop(record.topic_id)
         del self._writable_topic_ids()[topic.name]
@@ -314,7 +314,7 @@ class _Builder:
         while len(self._removed_ids) > REMOVED_TOPIC_IDS_MAX:
             del self._removed_ids[next(iter(self._removed_ids))]
 
-    def _fold_register(self, record: RegisterBrokerRecord) -> None:
+    def _apply_register(self, record: RegisterBrokerRecord) -> None:
         brokers = self._writable_brokers()
         before = brokers.get(record.broker_id)
         directory_epoch = 0 if before is None else before.directory_epoch
@@ -334,7 +334,7 @@ class _Builder:
             directory_epoch=directory_epoch,
         )
 
-    def _fold_registration_change(self, record: BrokerRegistrationChangeRecord) -> None:
+    def _apply_registration_change(self, record: BrokerRegistrationChangeRecord) -> None:
         brokers = self._writable_brokers()
         broker = brokers[record.broker_id]
         assert broker.broker_epoch == record.broker_epoch, "a registration change names the current incarnation"
@@ -345,7 +345,7 @@ class _Builder:
             in_controlled_shutdown=broker.in_controlled_shutdown if shutdown is None else shutdown,
         )
 
-    def _fold_config(self, record: ConfigRecord) -> None:
+    def _apply_config(self, record: ConfigRecord) -> None:
         configs = self._writable_configs()
         key = (record.resource_type, record.resource_name)
         values = dict(configs.get(key, {}))
@@ -358,7 +358,7 @@ class _Builder:
         else:
             configs.pop(key, None)
 
-    def _fold_scram_credential(self, record: ScramCredentialRecord) -> None:
+    def _apply_scram_credential(self, record: ScramCredentialRecord) -> None:
         if self._scram_credentials is None:
             self._scram_credentials = dict(self._base.scram_credentials)
         if record.credential is None:
@@ -366,7 +366,7 @@ class _Builder:
         else:
             self._scram_credentials[record.user, record.mechanism] = record.credential
 
-    def _fold_client_quota(self, record: ClientQuotaRecord) -> None:
+    def _apply_client_quota(self, record: ClientQuotaRecord) -> None:
         if self._client_quotas is None:
             self._client_quotas = dict(self._base.client_quotas)
         limits = {key: limit for key, limit in self._client_quotas.get(record.entity, {}).items() if key != record.key}

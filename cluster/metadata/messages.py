@@ -1,7 +1,7 @@
-"""What brokers and controllers say to each other over `Net`, and the names of the methods.
+"""The RPC method names and messages that brokers and controllers exchange over `Net`.
 
-Owns the messages only; who sends what when is in `controller/service.py` and `broker/controller_link.py`. Each class
-here has a message of the same name and fields in `controller.proto`.
+The protocol logic is in `controller/service.py` and `broker/controller_link.py`. Each class here has a message with the
+same name and fields in `controller.proto`.
 """
 
 from cluster.ids import Uuid
@@ -12,47 +12,47 @@ from cluster.value_class import value_class
 
 #: Call: SubmitRequest -> SubmitResponse.
 SUBMIT = "controller.Controller/Submit"
-#: Stream to any controller: one WatchRequest, then WatchChunks from the controller for ever.
+#: Stream to any controller: the broker sends one WatchRequest, then receives WatchChunks indefinitely.
 WATCH = "controller.Controller/Watch"
-#: Stream to the active controller: a Heartbeat, its HeartbeatAnswer, and so on.
+#: Stream to the active controller: the broker sends Heartbeats and receives a HeartbeatAnswer for each.
 SESSION = "controller.Controller/Session"
 #: Call: StatusRequest -> StatusResponse.
 STATUS = "controller.Controller/Status"
 #: Call: HistoryRequest -> HistoryResponse.
 HISTORY = "controller.Controller/History"
-#: Call, answered by brokers: ProbeRequest -> ProbeResponse.
+#: Call served by brokers: ProbeRequest -> ProbeResponse.
 PROBE = "broker.Broker/Probe"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class SubmitRequest:
-    """One command of one client; see `CommandEnvelope` for the first three fields."""
+    """A request to apply one command. See `CommandEnvelope` for the first three fields."""
 
     client: Uuid
     sequence: int
     settled_below: int
     command: Command
-    #: Answer only when every unfenced broker holds the outcome, or after this long; 0 does not wait.
+    #: Delay the response until every unfenced broker has applied the change, but at most this long. 0 means no wait.
     wait_applied_ms: int = 0
-    #: How long the proposal may take.
+    #: The timeout for committing the command.
     timeout_ms: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NotController:
-    """Definitely not applied. `leader_id` is the controller to ask instead, if known."""
+    """The command was not applied because this controller is not active. Retry at `leader_id`, if it is known."""
 
     leader_id: int | None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Overloaded:
-    """Definitely not applied: too many commands in flight. Ask again a little later."""
+    """The command was not applied because too many commands are in flight. Retry after a backoff."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class OutcomeUnknown:
-    """May be applied, now or later, or never. Ask again with the same sequence."""
+    """The command may or may not be applied, now or later. Retry with the same sequence number."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -62,15 +62,15 @@ class SubmitResponse:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class WatchRequest:
-    #: Offset of the last entry that the broker has folded in; -1 for none.
+    #: Offset of the last entry that the broker has applied, or -1 if there is none.
     offset: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class WatchUpdate:
-    """News for a watcher, cut into WatchChunks. A snapshot, if any, comes before the entries."""
+    """A metadata update for a broker, sent as WatchChunks. The snapshot, if any, is applied before the entries."""
 
-    #: An encoded MetadataSnapshot that replaces all the broker had.
+    #: An encoded MetadataSnapshot that replaces the broker's image.
     snapshot: bytes | None = None
     #: Encoded MetadataEntries in order of their offset.
     entries: tuple[bytes, ...] = ()
@@ -78,7 +78,7 @@ class WatchUpdate:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class WatchChunk:
-    """A piece of an encoded WatchUpdate; `last` marks its end."""
+    """A chunk of an encoded WatchUpdate. `last` is set on the final chunk."""
 
     data: bytes
     last: bool
@@ -86,22 +86,22 @@ class WatchChunk:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Heartbeat:
-    """A broker is alive. Sent at every interval, and at once when something in it changed."""
+    """A broker's heartbeat. It is sent periodically, and immediately when one of its fields changes."""
 
     broker_id: int
     incarnation_id: Uuid
     broker_epoch: int
-    #: Offset of the last entry that this broker acts upon; -1 for none.
+    #: Offset of the last entry that has taken effect on this broker, or -1 if there is none.
     applied_offset: int
     wants_shutdown: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class HeartbeatAnswer:
-    #: Whether the controller knows this incarnation with this epoch; if not, the broker must register again.
+    #: Whether this incarnation is registered with this epoch. If not, the broker must register again.
     registered: bool
     fenced: bool
-    #: The broker leads nothing any more, and everybody else knows.
+    #: Whether the broker may exit: its leaderships have moved, and the other brokers have applied that change.
     shutdown_allowed: bool
 
 
@@ -112,21 +112,21 @@ class StatusRequest:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class VoterStatus:
-    """How far one controller's log is, as the leader knows; -1 for what it does not know. Times are the wall's."""
+    """The replication progress of one controller, as seen by the leader. Times are wall-clock; -1 means unknown."""
 
     voter_id: int
-    #: Offset behind the last entry that it holds.
+    #: The offset after the voter's last entry.
     log_end_offset: int
-    #: When the leader last heard of it.
+    #: When the leader last heard from the voter.
     heard_ms: int
-    #: When it last held all that the leader held.
+    #: When the voter was last caught up with the leader.
     caught_up_ms: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class StatusResponse:
     node_id: int
-    #: Whether this node is the active controller: it leads and has applied everything that came before.
+    #: Whether this node is the active controller: it is the Raft leader and has applied all entries of earlier terms.
     active: bool
     leader_id: int | None
     term: int
@@ -134,7 +134,7 @@ class StatusResponse:
     #: Offset of this node's image.
     metadata_offset: int
     cluster_id: str
-    #: By their id; only the leader tells.
+    #: The voters, sorted by id. Empty unless this node is the leader.
     voters: tuple[VoterStatus, ...] = ()
     #: See `Quorum.is_joining`.
     joining: bool = False
@@ -142,7 +142,7 @@ class StatusResponse:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class HistoryRequest:
-    """Why is partition `partition` of `topic` as it is? Partition -1 asks about the whole topic."""
+    """A request for the change history of one partition, or of the whole topic if `partition` is -1."""
 
     topic: str
     partition: int
@@ -160,7 +160,7 @@ class HistoryItem:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class HistoryResponse:
-    """The newest changes, oldest first; at most HISTORY_ITEMS_MAX."""
+    """The most recent changes, oldest first. There are at most HISTORY_ITEMS_MAX."""
 
     items: tuple[HistoryItem, ...]
 
@@ -170,7 +170,7 @@ HISTORY_ITEMS_MAX = 1000
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ProbeRequest:
-    """Are you there, and who are you?"""
+    """A liveness check that asks a broker for its id and incarnation."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -1,9 +1,8 @@
-"""Metadata records: the facts that the controller's log is made of, in the order in which they became true.
+"""Metadata records: the individual changes to the cluster metadata.
 
-A record says what changed; its `Cause` says why: which event, which rule, which candidates were passed over. Brokers
-and controllers fold records into a `MetadataImage`; nothing else carries cluster metadata. Each class here has a
-message of the same name and fields in `controller.proto`. Names and meaning follow KRaft's records (KIP-500, KIP-631,
-KIP-966).
+A record describes what changed. Its `Cause` describes why: the event, the rule, and the rejected candidates. Brokers
+and controllers apply records in order to build a `MetadataImage`. Each class here has a message with the same name and
+fields in `controller.proto`. Names and semantics follow KRaft's records (KIP-500, KIP-631, KIP-966).
 """
 
 from enum import IntEnum
@@ -18,11 +17,11 @@ NO_LEADER = -1
 
 
 class ResourceType(IntEnum):
-    """What a configuration belongs to; the numbers are the wire's."""
+    """The type of resource that a config belongs to. The values are those of the wire protocol."""
 
     TOPIC = 2
     BROKER = 4
-    #: Subscriptions to metrics that clients send (KIP-714).
+    #: A client metrics subscription (KIP-714).
     CLIENT_METRICS = 16
     GROUP = 32
 
@@ -36,7 +35,7 @@ class RecoveryState(IntEnum):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Rejected:
-    """A candidate that a decision passed over."""
+    """A broker that was considered but not chosen, with the reason."""
 
     broker_id: int
     reason: str
@@ -44,11 +43,11 @@ class Rejected:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Cause:
-    """Why a record was written, for people: `blumfeld explain` reads these."""
+    """A human-readable explanation of why a record was written. `blumfeld explain` displays it."""
 
-    #: What happened: "broker 1 fenced: its session stream broke and the probe found nobody".
+    #: The triggering event, such as "broker 1 fenced: its session stream broke and the probe found nobody".
     event: str
-    #: What followed from it: "first live ISR member in replica order".
+    #: The rule that was applied, such as "first live ISR member in replica order".
     rule: str = ""
     rejected: tuple[Rejected, ...] = ()
 
@@ -65,10 +64,10 @@ class Listener:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ClusterRecord:
-    """The first record of a cluster: its id, 22 characters of base64.
+    """The first record of a cluster. `cluster_id` is 22 characters of base64.
 
-    `founding_id` is fresh each time, also when a cluster is founded again under an id that another one had. None: an
-    earlier release founded it.
+    `founding_id` is generated at every bootstrap, so it distinguishes clusters that were created with the same cluster
+    id. It is None if an earlier release created the cluster.
     """
 
     cluster_id: str
@@ -89,7 +88,7 @@ class RegisterBrokerRecord:
     incarnation_id: Uuid
     broker_epoch: int
     listeners: tuple[Listener, ...]
-    #: Where other nodes reach this broker.
+    #: The endpoint at which other nodes connect to this broker.
     node_endpoint: Endpoint
     rack: str | None = None
     #: The highest feature level that this broker's software supports.
@@ -99,7 +98,7 @@ class RegisterBrokerRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class BrokerRegistrationChangeRecord:
-    """None means unchanged."""
+    """A change of a broker's registration. Fields that are None stay unchanged."""
 
     broker_id: int
     broker_epoch: int
@@ -115,7 +114,7 @@ class UnregisterBrokerRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class TopicRecord:
-    """A new topic, without partitions; its PartitionRecords follow in the same entry, in order of their number."""
+    """A new topic. Its PartitionRecords follow in the same entry, in partition order."""
 
     topic_id: Uuid
     name: str
@@ -128,7 +127,7 @@ class RemoveTopicRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PartitionRecord:
-    """A new partition, whole. Its partition epoch is 0."""
+    """The full state of a new partition. Its partition epoch is 0."""
 
     topic_id: Uuid
     partition: int
@@ -145,9 +144,9 @@ class PartitionRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PartitionChangeRecord:
-    """A change of one partition; None means unchanged. Raises the partition epoch by one.
+    """A change of one partition, which increments its partition epoch. Fields that are None stay unchanged.
 
-    A `leader` that is not None raises the leader epoch by one, also when it names the same broker.
+    Setting `leader` increments the leader epoch, even if the leader stays the same broker.
     """
 
     topic_id: Uuid
@@ -164,7 +163,7 @@ class PartitionChangeRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ConfigRecord:
-    """One dynamic configuration; `value` None removes it. `resource_name` "" is the default of all brokers."""
+    """Sets a dynamic config key, or removes it if `value` is None. `resource_name` "" means all brokers."""
 
     resource_type: ResourceType
     resource_name: str
@@ -174,14 +173,14 @@ class ConfigRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ProducerIdsRecord:
-    """Ids below `next_producer_id` were given to brokers in blocks and are never given again."""
+    """Records that all ids below `next_producer_id` have been allocated to brokers. They are never reused."""
 
     next_producer_id: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AclRecord:
-    """A new entry of the access control lists."""
+    """A new ACL."""
 
     acl: Acl
 
@@ -193,7 +192,7 @@ class RemoveAclRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ScramCredentialRecord:
-    """By what a user's password is known; None removes it (KIP-554)."""
+    """Sets a user's SCRAM credential, or removes it if `credential` is None (KIP-554)."""
 
     user: str
     mechanism: ScramMechanism
@@ -202,7 +201,7 @@ class ScramCredentialRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ClientQuotaRecord:
-    """One limit; `value` None removes it (KIP-546)."""
+    """Sets a client quota, or removes it if `value` is None (KIP-546)."""
 
     entity: QuotaEntity
     key: str
@@ -236,12 +235,12 @@ class CausedRecord:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MetadataEntry:
-    """The records of one applied command; they become true together. A broker never sees half an entry."""
+    """The records that one command produced. Brokers apply them atomically."""
 
-    #: Index of the command in the Raft log. Entries of commands without records are not sent: offsets have gaps.
+    #: Index of the command in the Raft log. Offsets have gaps, because commands without records produce no entry.
     offset: int
-    #: Raft term of the command, the controller epoch.
+    #: The Raft term of the command, which serves as the controller epoch.
     controller_epoch: int
-    #: Wall clock of the controller that proposed it.
+    #: Wall-clock time at which the controller proposed the command.
     timestamp_ms: int
     records: tuple[CausedRecord, ...]

@@ -1,7 +1,7 @@
-"""Results: what the controller answers to a command.
+"""The results that the controller returns for commands.
 
-A command that fails as a whole is answered with `CommandFailed`, whatever it was; otherwise with the result that its
-class names. Where a command holds many items, each item has its own error code. Each class here has a message of the
+If a whole command fails, its result is `CommandFailed`. Otherwise the result has the type that the command's class
+declares. For a command with several items, each item has its own error code. Each class here has a message with the
 same name and fields in `controller.proto`.
 """
 
@@ -14,7 +14,7 @@ from cluster.value_class import value_class
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class CommandFailed:
-    """Nothing was changed. `message` says what, why and what to do."""
+    """The command failed and changed nothing. `message` names the cause and the fix."""
 
     error_code: ErrorCode
     message: str
@@ -22,7 +22,7 @@ class CommandFailed:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Done:
-    """It is so now, whether or not it was so before."""
+    """The command succeeded, or the requested state already existed."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -32,7 +32,7 @@ class BrokerRegistered:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ShutdownProgress:
-    #: Partitions that the broker still leads, and for which another replica is alive but not in the ISR yet.
+    #: The number of partitions that the broker still leads and that have another live replica not yet in the ISR.
     leaders_remaining: int
 
 
@@ -45,20 +45,20 @@ class CreatedTopic:
     topic_id: Uuid = ZERO_UUID
     #: -1 on errors.
     partitions: int = -1
-    #: Of partition 0; -1 on errors.
+    #: The replication factor of partition 0; -1 on errors.
     replication_factor: int = -1
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class TopicsCreated:
-    """One item for each topic asked for, in the order asked."""
+    """One result per requested topic, in request order."""
 
     topics: tuple[CreatedTopic, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class DeletedTopic:
-    """Both name and id where the topic was known, otherwise what was asked."""
+    """The result for one topic. If the topic is unknown, only the name or id from the request is set."""
 
     name: str | None
     topic_id: Uuid
@@ -85,7 +85,7 @@ class PartitionsCreated:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AlteredPartition:
-    """The committed state after the alteration. On errors the fields behind `error_code` mean nothing."""
+    """The committed state of a partition after an ISR change. On errors, the fields after `error_code` are unused."""
 
     topic_id: Uuid
     partition: int
@@ -138,14 +138,14 @@ class ReassignedPartition:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PartitionsReassigned:
-    """In the order of the command. A reassignment has begun, not ended."""
+    """One result per partition, in request order. Success means that the reassignment has started."""
 
     partitions: tuple[ReassignedPartition, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ProducerIdBlock:
-    """Ids first_producer_id <= id < first_producer_id + count belong to the asking broker alone, for ever."""
+    """A range of `count` producer ids, starting at `first_producer_id`, that only the requesting broker may use."""
 
     first_producer_id: int
     count: int
@@ -153,7 +153,7 @@ class ProducerIdBlock:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """What became of one item of a command."""
+    """The result of one item of a command."""
 
     error_code: ErrorCode = ErrorCode.NONE
     error_message: str = ""
@@ -161,21 +161,21 @@ class Outcome:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Outcomes:
-    """In the order of the command's items."""
+    """One result per item of the command, in request order."""
 
     items: tuple[Outcome, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class DeletedAcls:
-    """By one filter."""
+    """The ACLs that one filter deleted."""
 
     acls: tuple[Acl, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AclsDeleted:
-    """In the order of the command's filters."""
+    """One result per filter, in request order."""
 
     filters: tuple[DeletedAcls, ...]
 
@@ -200,7 +200,7 @@ CommandResult = (
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AppliedCommand:
-    """A result, and the metadata offset at which it can be seen: an image at or beyond `offset` reflects it."""
+    """A command's result and its metadata offset. Any image at or after `offset` reflects the command."""
 
     offset: int
     result: CommandResult

@@ -1,12 +1,12 @@
-"""Metadata values to bytes and back: one converter for every class that has a protobuf message of its name.
+"""Serialize metadata classes to and from the protobuf messages of the same name.
 
-A codec is compiled once for each class from its type hints and the message's descriptor; the classes and
-`controller.proto` are the only places where a field is named. Supported fields: bool, int, float, str, bytes, Uuid,
-IntEnum, each also `| None`; nested classes, also `| None`; tuples of these; `tuple[int, ...] | None`; closed unions of
-classes, which are messages with one oneof whose fields bear the members' names in snake case.
+Each class's codec is generated once from its type hints and the message descriptor, so fields are listed only in the
+class and in `controller.proto`. Supported field types: bool, int, float, str, bytes, Uuid, IntEnum and nested classes,
+each optionally `| None`; tuples of these; `tuple[int, ...] | None`; and unions of classes. A union maps to a message
+with a single oneof whose fields are the class names in snake case.
 
-Bytes from outside: `decode` raises ValueError that names message and field, and nothing else. Fields that a message
-holds and the class does not know are ignored, as protobuf does; of what they mean nothing is assumed.
+For invalid input, `decode` raises only ValueError, naming the message and the field. Unknown fields are ignored, as
+usual in protobuf.
 """
 
 import re
@@ -27,12 +27,12 @@ T = TypeVar("T")
 
 #: Copies a value into an existing message.
 Fill = Callable[[Any, Any], None]
-#: Makes a value from a message.
+#: Converts a message to a value.
 Read = Callable[[Any], Any]
 
 
 class Codec(Generic[T]):
-    """Bytes of one class. Equal values give equal bytes."""
+    """Encodes and decodes instances of one class. Equal values are encoded to equal bytes."""
 
     def __init__(self, cls: type[T], message_name: str) -> None:
         descriptor = controller_pb2.DESCRIPTOR.message_types_by_name[message_name]
@@ -41,13 +41,15 @@ class Codec(Generic[T]):
         self._name = message_name
 
     def encode(self, value: T) -> bytes:
-        """Raises ValueError when a number does not fit its field."""
+        """Serialize `value`. Raises ValueError if a number is out of range for its field."""
         message = self._message()
         self._fill(message, value)
         return message.SerializeToString()
 
     def decode(self, data: bytes) -> T:
-        """Raises ValueError when `data` is no such message, or holds a value that the class does not allow."""
+        """Deserialize `data`. Raises ValueError if it is malformed or contains a value that the class does not
+        allow.
+        """
         try:
             message = self._message.FromString(data)
         except DecodeError as error:
@@ -60,7 +62,7 @@ _COMPILED: dict[type, tuple[Fill, Read]] = {}
 
 
 def codec(cls: type[T]) -> Codec[T]:
-    """The codec of `cls`, compiled at the first call."""
+    """Return the codec of `cls`, generating it on first use."""
     found = _CODECS.get(cls)
     if found is None:
         found = _CODECS[cls] = Codec(cls, cls.__name__)
@@ -68,28 +70,28 @@ def codec(cls: type[T]) -> Codec[T]:
 
 
 def part_codec(cls: type[T], whole: type) -> Codec[T]:
-    """A codec that decodes only those fields of `whole` that `cls` has; not for encoding.
+    """Return a codec that decodes a `whole` message into `cls`, which has a subset of its fields.
 
-    A class inside `cls` may in turn be a part of the one that stands in its place in `whole`.
+    Nested classes may also have a subset of their message's fields. The codec must not be used for encoding.
     """
     return Codec(cls, whole.__name__)
 
 
 def snake_case(name: str) -> str:
-    """The field that stands for class `name` in a oneof."""
+    """Return the name of the oneof field for the class called `name`."""
     return re.sub(r"(?<!^)(?=[A-Z])", "_", name).lower()
 
 
 def _compiled(cls: type, descriptor: Descriptor | None) -> tuple[Fill, Read]:
-    """How to fill and read the message of a class."""
-    assert descriptor is not None, f"{cls.__name__} stands where there is no message"
+    """Return the cached functions that fill and read the message of `cls`."""
+    assert descriptor is not None, f"{cls.__name__} maps to a field that is not a message"
     if cls not in _COMPILED:
         _COMPILED[cls] = _compile(cls, descriptor)
     return _COMPILED[cls]
 
 
 def _compile(cls: type, descriptor: Descriptor) -> tuple[Fill, Read]:
-    """Two functions with a line for each field, made of their text: a call for each field takes twice as long."""
+    """Generate the fill and read functions as source code. That is twice as fast as one function call per field."""
     hints = get_type_hints(cls)
     fields = set(descriptor.fields_by_name)
     is_part = cls.__name__ != descriptor.name
@@ -101,8 +103,10 @@ def _compile(cls: type, descriptor: Descriptor) -> tuple[Fill, Read]:
         field = descriptor.fields_by_name[name]
         shape, inner = _shape(hint, field)
         fill, read = scope[f"fill_{name}"], scope[f"read_{name}"] = _converters(inner, field)
-        fills.append(_filling(name, shape, is_message=fill is not None))
-        reads.append(f"{name}={_reading(field, shape, is_message=fill is not None, is_converted=read is not None)},")
+        fills.append(_fill_statement(name, shape, is_message=fill is not None))
+        reads.append(
+            f"{name}={_read_expression(field, shape, is_message=fill is not None, is_converted=read is not None)},"
+        )
     functions = ["def fill(message, value):", *(fills or [" pass"]), "def read(message):", " return cls(", *reads, " )"]
     exec("\n".join(functions), scope)
     return scope["fill"], scope["read"]
@@ -115,10 +119,10 @@ class _Shape(Enum):
 
 
 def _shape(hint: Any, field: FieldDescriptor) -> tuple[_Shape, Any]:
-    """How many values a field has, and the type of each."""
+    """Return whether a field is single, optional or repeated, and the type of its values."""
     if get_origin(hint) is tuple:
         return _Shape.MANY, get_args(hint)[0]
-    if get_origin(hint) in (UnionType, Union) and NoneType in get_args(hint):  # of a NewType, `X | None` is a Union
+    if get_origin(hint) in (UnionType, Union) and NoneType in get_args(hint):  # `NewType | None` is a typing.Union
         members = [member for member in get_args(hint) if member is not NoneType]
         assert len(members) == 1, f"{field.full_name}: an optional union is not supported"
         assert field.has_presence, f"{field.full_name} must be optional"
@@ -127,7 +131,7 @@ def _shape(hint: Any, field: FieldDescriptor) -> tuple[_Shape, Any]:
 
 
 def _converters(hint: Any, field: FieldDescriptor) -> tuple[Fill | None, Read | None]:
-    """For one value. A scalar is assigned, so that it has no `Fill`, and it has a `Read` only where that checks it."""
+    """Return the converters for a single value. Scalars need no `Fill`, and need a `Read` only for validation."""
     if get_origin(hint) is tuple:
         return _int_list()
     if get_origin(hint) in (UnionType, Union):
@@ -138,8 +142,8 @@ def _converters(hint: Any, field: FieldDescriptor) -> tuple[Fill | None, Read | 
     return None, _check(hint, field)
 
 
-def _filling(name: str, shape: _Shape, *, is_message: bool) -> str:
-    """The line that copies a field into a message. What is the default there is left out."""
+def _fill_statement(name: str, shape: _Shape, *, is_message: bool) -> str:
+    """Return the source line that copies a field into a message. Default values are skipped."""
     match shape, is_message:
         case _Shape.MANY, True:
             return f" for item in value.{name}: fill_{name}(message.{name}.add(), item)"
@@ -154,8 +158,8 @@ def _filling(name: str, shape: _Shape, *, is_message: bool) -> str:
             return f" {condition}message.{name}.SetInParent(); fill_{name}(message.{name}, value.{name})"
 
 
-def _reading(field: FieldDescriptor, shape: _Shape, *, is_message: bool, is_converted: bool) -> str:
-    """The expression that makes a field of a message."""
+def _read_expression(field: FieldDescriptor, shape: _Shape, *, is_message: bool, is_converted: bool) -> str:
+    """Return the source expression that reads a field from a message."""
     name = field.name
     if shape is _Shape.MANY:
         return f"tuple([read_{name}(item) for item in message.{name}])" if is_converted else f"tuple(message.{name})"
@@ -170,7 +174,7 @@ def _missing(full_name: str) -> None:
 
 
 def _int_list() -> tuple[Fill, Read]:
-    """A list of numbers in a message of its own."""
+    """Return the converters for a list of integers that is wrapped in its own message."""
 
     def fill(message: Any, value: Any) -> None:
         message.values.extend(value)
@@ -182,7 +186,7 @@ def _int_list() -> tuple[Fill, Read]:
 
 
 def _union(members: tuple[type, ...], descriptor: Descriptor) -> tuple[Fill, Read]:
-    """A closed union: a message with one oneof."""
+    """Return the converters for a union of classes, which maps to a message with a single oneof."""
     (oneof,) = descriptor.oneofs
     names = {member: snake_case(member.__name__) for member in members}
     assert set(names.values()) == set(descriptor.fields_by_name), f"{descriptor.name} and its union differ"
@@ -210,7 +214,7 @@ def _union(members: tuple[type, ...], descriptor: Descriptor) -> tuple[Fill, Rea
 
 
 def _check(hint: Any, field: FieldDescriptor) -> Callable[[Any], Any] | None:
-    """What turns a scalar of a message into the class's type; None where it is that already."""
+    """Return a function that validates a scalar and converts it to `hint`, or None if no conversion is needed."""
     full_name = field.full_name
     if hint is Uuid:
 
@@ -226,7 +230,7 @@ def _check(hint: Any, field: FieldDescriptor) -> Callable[[Any], Any] | None:
             try:
                 return hint(number)
             except ValueError:
-                raise ValueError(f"{full_name}: {number} is no {hint.__name__}") from None
+                raise ValueError(f"{full_name}: {number} is not a valid {hint.__name__}") from None
 
         return enumeration
     assert hint in (bool, int, float, str, bytes), f"{full_name}: {hint} is not supported"

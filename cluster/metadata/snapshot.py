@@ -1,6 +1,6 @@
-"""A `MetadataImage` as one flat value that can be encoded: equal images give equal snapshots, byte for byte.
+"""Convert a `MetadataImage` to and from a flat, serializable snapshot. Equal images give identical bytes. No I/O.
 
-Also the controller's whole replicated state, which is the image and what each client has been answered. Pure.
+Also defines the snapshot of the controller's replicated state: the image plus the cached results of each client.
 """
 
 from cluster.ids import Uuid
@@ -13,7 +13,7 @@ from cluster.value_class import value_class
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class RemovedTopic:
-    """A name whose next topic begins at `leader_epoch`."""
+    """The name of a deleted topic, and the leader epoch at which a new topic with that name starts."""
 
     name: str
     leader_epoch: int
@@ -21,7 +21,7 @@ class RemovedTopic:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MetadataSnapshot:
-    """Everything is sorted by its key, except what was removed: oldest first."""
+    """A serializable image. Collections are sorted by key, except for removed topics, which are oldest first."""
 
     offset: int
     controller_epoch: int
@@ -41,7 +41,7 @@ class MetadataSnapshot:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class SettledResult:
-    """An encoded AppliedCommand, as it was answered."""
+    """The cached result of one command, as an encoded AppliedCommand."""
 
     sequence: int
     result: bytes
@@ -51,14 +51,14 @@ class SettledResult:
 class ClientSnapshot:
     client: Uuid
     settled_below: int
-    #: In order of sequence.
+    #: Sorted by sequence number.
     results: tuple[SettledResult, ...]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ControllerSnapshot:
     metadata: MetadataSnapshot
-    #: The client that was heard least lately comes first.
+    #: The least recently active client comes first.
     clients: tuple[ClientSnapshot, ...]
 
 
@@ -95,7 +95,7 @@ def snapshot_of(image: MetadataImage) -> MetadataSnapshot:
 
 
 def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
-    """The inverse of `snapshot_of`. Raises ValueError when a key is there twice."""
+    """Build an image from a snapshot. Raises ValueError if a broker or topic appears twice or a value is missing."""
     configs: dict[ConfigKey, dict[str, str]] = {}
     for config in snapshot.configs:
         if config.value is None:
@@ -121,9 +121,9 @@ def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
         founding_id=snapshot.founding_id,
         acls=frozenset(snapshot.acls),
         scram_credentials={
-            (known.user, known.mechanism): known.credential
-            for known in snapshot.scram_credentials
-            if known.credential is not None
+            (record.user, record.mechanism): record.credential
+            for record in snapshot.scram_credentials
+            if record.credential is not None
         },
         client_quotas=quotas,
     )

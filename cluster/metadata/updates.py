@@ -1,7 +1,7 @@
-"""What a watcher is sent, and the image that it makes of it. Pure.
+"""Apply a WatchUpdate from the controller to a broker's metadata image. No I/O.
 
-Watchers act upon records. Causes are for people: controllers leave them empty here, and what controllers of earlier
-releases put there is not decoded.
+Brokers need only the records, not their causes. Controllers send empty causes, and the causes that controllers of
+earlier releases send are not decoded.
 """
 
 from cluster.metadata.image import MetadataImage
@@ -20,27 +20,27 @@ class _RecordOnly:
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
-class _Facts:
-    """A MetadataEntry as far as an image is concerned."""
+class _EntryRecords:
+    """The fields of a MetadataEntry that are needed to update an image."""
 
     offset: int
     controller_epoch: int
     records: tuple[_RecordOnly, ...]
 
 
-_FACTS = part_codec(_Facts, MetadataEntry)
+_ENTRY_RECORDS_CODEC = part_codec(_EntryRecords, MetadataEntry)
 
 
 def image_after(image: MetadataImage, data: bytes) -> MetadataImage:
-    """`image` with the encoded WatchUpdate `data` folded in; `image` itself when that holds nothing new.
+    """Return `image` with the encoded WatchUpdate `data` applied, or the same object if the update has nothing new.
 
-    Raises ValueError when `data` cannot be read.
+    Raises ValueError if `data` is malformed.
     """
     update = codec(WatchUpdate).decode(data)
     if update.snapshot is not None:
         snapshot = image_of(codec(MetadataSnapshot).decode(update.snapshot))
         image = snapshot if snapshot.offset > image.offset else image
-    entries = [_FACTS.decode(encoded) for encoded in update.entries]
+    entries = [_ENTRY_RECORDS_CODEC.decode(encoded) for encoded in update.entries]
     for entry in entries:
         if entry.offset > image.offset:
             image = image.apply([item.record for item in entry.records], entry.offset, entry.controller_epoch)

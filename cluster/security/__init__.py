@@ -1,1 +1,1 @@
-"""Who may do what, as values that controllers, brokers and clients share. Pure."""
+"""Security types and parsers that controllers, brokers and clients share. No I/O."""

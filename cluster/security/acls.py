@@ -1,6 +1,6 @@
-"""Entries of access control lists, and filters that find some of them. The numbers are the wire's.
+"""ACLs and ACL filters. The enum values are those of the wire protocol.
 
-Source: KIP-11, KIP-140 (over the protocol), KIP-290 (prefixed names), KIP-1276 (ranges of addresses).
+Source: KIP-11, KIP-140 (ACL requests), KIP-290 (prefixed names), KIP-1276 (address ranges).
 """
 
 from collections.abc import Mapping
@@ -10,14 +10,14 @@ from typing import Final
 
 from cluster.value_class import value_class
 
-#: The name that stands for every resource of its type, in a literal entry.
+#: In a literal ACL, this name matches every resource of the type.
 WILDCARD: Final = "*"
-#: The only resource of type CLUSTER.
+#: The name of the only resource of type CLUSTER.
 CLUSTER_NAME: Final = "kafka-cluster"
 
 
 class AclResourceType(IntEnum):
-    """What an entry is about. ANY is for filters alone."""
+    """The type of resource that an ACL applies to. ANY is valid only in filters."""
 
     ANY = 1
     TOPIC = 2
@@ -29,18 +29,18 @@ class AclResourceType(IntEnum):
 
 
 class PatternType(IntEnum):
-    """How the name of an entry is meant. ANY and MATCH are for filters alone."""
+    """How an ACL's resource name is matched. ANY and MATCH are valid only in filters."""
 
-    #: Whatever the pattern's type is, with exactly this name.
+    #: Selects ACLs of any pattern type that have exactly this name.
     ANY = 1
-    #: Whatever the pattern is, as long as it covers this name.
+    #: Selects all ACLs that apply to the resource with this name: literal, wildcard and prefixed.
     MATCH = 2
     LITERAL = 3
     PREFIXED = 4
 
 
 class AclOperation(IntEnum):
-    """What somebody wants to do. ANY is for filters alone, ALL for entries."""
+    """An operation on a resource. ANY is valid only in filters. An ACL with ALL covers every operation."""
 
     ANY = 1
     ALL = 2
@@ -59,7 +59,7 @@ class AclOperation(IntEnum):
     TWO_PHASE_COMMIT = 15
 
 
-#: What somebody can do with what. An entry for anything else would never be looked at.
+#: The operations that exist for each resource type. An ACL for any other combination has no effect.
 OPERATIONS: Final[Mapping[AclResourceType, frozenset[AclOperation]]] = {
     AclResourceType.TOPIC: frozenset(
         {
@@ -102,7 +102,7 @@ OPERATIONS: Final[Mapping[AclResourceType, frozenset[AclOperation]]] = {
 
 
 class Permission(IntEnum):
-    """ANY is for filters alone."""
+    """Whether an ACL allows or denies the operation. ANY is valid only in filters."""
 
     ANY = 1
     DENY = 2
@@ -111,12 +111,12 @@ class Permission(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class Acl:
-    """One entry: `principal` may, or may not, do `operation` from `host` on what the pattern covers."""
+    """An ACL: allows or denies `operation` on the matching resources for `principal` connecting from `host`."""
 
     resource_type: AclResourceType
     resource_name: str
     pattern_type: PatternType
-    #: `User:alice`, or `User:*` for everybody.
+    #: A principal such as `User:alice`, or `User:*` for all users.
     principal: str
     #: An address, a range of addresses such as 10.0.0.0/8, or `*`; see `hosts`.
     host: str
@@ -126,7 +126,7 @@ class Acl:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class AclFilter:
-    """None and ANY match everything."""
+    """Selects ACLs. Fields that are None or ANY match every ACL."""
 
     resource_type: AclResourceType = AclResourceType.ANY
     resource_name: str | None = None
@@ -155,12 +155,12 @@ class AclFilter:
 
 
 def pattern_of(acl: Acl) -> tuple[AclResourceType, str, PatternType]:
-    """What an entry is about. Sorted entries have those of one pattern side by side."""
+    """Return the resource pattern of an ACL. Sorting ACLs groups them by this pattern."""
     return acl.resource_type, acl.resource_name, acl.pattern_type
 
 
 def covers(acl: Acl, resource_name: str) -> bool:
-    """Whether the pattern of an entry stands for the resource of this name."""
+    """Return whether the ACL's resource pattern matches `resource_name`."""
     if acl.pattern_type is PatternType.PREFIXED:
         return resource_name.startswith(acl.resource_name)
     return acl.resource_name in (resource_name, WILDCARD)

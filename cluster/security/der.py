@@ -1,10 +1,10 @@
-"""Splits DER, the encoding of certificates and keys, into its elements. Pure. Source: X.690."""
+"""Split DER, the encoding of certificates and keys, into its elements. No I/O. Source: X.690."""
 
 from collections.abc import Iterator
 
 
 def elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-    """(tag, whole element, content) of each element in `data`. Raises ValueError."""
+    """Yield (tag, whole element, content) for each element in `data`. Raises ValueError if `data` is truncated."""
     position = 0
     while position < len(data):
         start, position = position, position + 2

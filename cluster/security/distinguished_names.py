@@ -1,7 +1,7 @@
-"""The name in a certificate as text, written as Java writes it: CN=alice,OU=apps,O=Example. Pure.
+"""Format a certificate's distinguished name as Java does, for example CN=alice,OU=apps,O=Example. No I/O.
 
-Rules and access control lists that were written for Kafka compare that text, so each escape counts. Source: RFC 2253 as
-javax.security.auth.x500.X500Principal.getName() understands it.
+Mapping rules and ACLs written for Kafka match this text, so the escaping must be identical. Source: RFC 2253, as
+implemented by javax.security.auth.x500.X500Principal.getName().
 """
 
 from typing import Final
@@ -19,21 +19,21 @@ _KEYWORDS: Final = {
     "0.9.2342.19200300.100.1.1": "UID",
     "0.9.2342.19200300.100.1.25": "DC",
 }
-#: Types of ASN.1 that are text: UTF8String, PrintableString, T61String, IA5String, GeneralString, UniversalString,
+#: Tags of the ASN.1 string types: UTF8String, PrintableString, T61String, IA5String, GeneralString, UniversalString,
 #: BMPString.
 _TEXT: Final = frozenset({0x0C, 0x13, 0x14, 0x16, 0x1B, 0x1C, 0x1E})
 _ESCAPED: Final = frozenset(',=+<>#;"\\')
 
 
 def distinguished_name(subject: bytes) -> str:
-    """The text of a Name in DER, the most particular part first. Raises ValueError for what is none."""
+    """Format a DER-encoded Name, most specific part first. Raises ValueError if `subject` is malformed."""
     [(_, _, names)] = elements(subject)
-    parts = ["+".join(_attribute(each) for _, _, each in elements(together)) for _, _, together in elements(names)]
+    parts = ["+".join(_attribute(each) for _, _, each in elements(rdn)) for _, _, rdn in elements(names)]
     return ",".join(reversed(parts))
 
 
 def _attribute(pair: bytes) -> str:
-    """TYPE=value."""
+    """Format one attribute as TYPE=value."""
     (_, _, kind), (tag, whole, content) = elements(pair)
     number = _object_identifier(kind)
     keyword = _KEYWORDS.get(number)
@@ -44,7 +44,7 @@ def _attribute(pair: bytes) -> str:
 
 def _escaped(text: str) -> str:
     found = ["\\" + letter if letter in _ESCAPED else "\\00" if letter == "\0" else letter for letter in text]
-    # Blanks at both ends.
+    # Escape leading and trailing whitespace.
     for order in (range(len(found)), reversed(range(len(found)))):
         for index in order:
             if found[index] not in " \r":

@@ -1,9 +1,9 @@
-"""Users that a cluster begins with, in the words of Kafka's `kafka-storage format --add-scram`.
+"""Parse a cluster's initial SCRAM users, in the syntax of Kafka's `kafka-storage format --add-scram`.
 
     SCRAM-SHA-256=[name=alice,password=secret];SCRAM-SHA-512=[name="bob",password="other",iterations=8192]
 
-`salt` and `saltedpassword`, both Base64, may take the place of a password. Pure. Source: KIP-900; ScramParser of Apache
-Kafka.
+`salt` and `saltedpassword`, both in Base64, may be given instead of a password. No I/O. Source: KIP-900; ScramParser of
+Apache Kafka.
 """
 
 import base64
@@ -23,10 +23,11 @@ from cluster.security.scram import (
 )
 
 _MECHANISMS: Final = {mechanism.sasl_name: mechanism for mechanism in ScramMechanism}
-#: Up to a bracket that ends the text or has a semicolon behind it: a password may hold brackets and semicolons.
-_ONE: Final = re.compile(r"\s*([A-Za-z0-9-]+)=\[(.*?)\]\s*(?:;|$)", re.DOTALL)
+#: An entry ends at a bracket followed by a semicolon or the end of the text, so a password may contain either
+#: character.
+_ENTRY: Final = re.compile(r"\s*([A-Za-z0-9-]+)=\[(.*?)\]\s*(?:;|$)", re.DOTALL)
 _NAMES: Final = "name|password|iterations|salt|saltedpassword"
-#: Differs from Kafka: a value ends only where the next field begins, so that a password may hold commas.
+#: Differs from Kafka: a value ends only where the next field begins, so a password may contain commas.
 _FIELD: Final = re.compile(rf'({_NAMES})=("[^"]*"|.*?)(?:,(?=(?:{_NAMES})=)|\Z)', re.DOTALL)
 
 
@@ -37,59 +38,59 @@ class FirstUser(NamedTuple):
 
 
 def first_users(text: str, fresh_salt: Callable[[], bytes]) -> tuple[FirstUser, ...]:
-    """Raises ConfigError, which tells no password."""
+    """Parse the value of `blumfeld.first.users`. Raises ConfigError, whose message never contains a password."""
     users: list[FirstUser] = []
     position = 0
     while text[position:].strip():
-        found = _ONE.match(text, position)
+        found = _ENTRY.match(text, position)
         if found is None:
-            raise _refused(len(users), "is not MECHANISM=[name=NAME,password=PASSWORD]")
+            raise _entry_error(len(users), "is not MECHANISM=[name=NAME,password=PASSWORD]")
         position = found.end()
         users.append(_user(len(users), found[1], found[2], fresh_salt()))
     if len({(user.name, user.mechanism) for user in users}) < len(users):
-        raise _refused(len(users) - 1, "names a user for the second time")
+        raise _entry_error(len(users) - 1, "names a user for the second time")
     return tuple(users)
 
 
 def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> FirstUser:
     mechanism = _MECHANISMS.get(mechanism_name.upper())
     if mechanism is None:
-        raise _refused(index, f"has the mechanism {mechanism_name}: there are {' and '.join(_MECHANISMS)}")
+        raise _entry_error(index, f"has the mechanism {mechanism_name}: there are {' and '.join(_MECHANISMS)}")
     values = {name: _unquoted(value) for name, value in _FIELD.findall(fields)}
     if not values.get("name") or not (values.get("password") or values.get("saltedpassword")):
-        raise _refused(index, "has no name or no password")
+        raise _entry_error(index, "has no name or no password")
     text = values.get("iterations", str(ITERATIONS_MIN))
     iterations = int(text) if text.isdecimal() and len(text) < 10 else 0
     if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
-        raise _refused(index, f"needs {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations")
+        raise _entry_error(index, f"needs {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations")
     if "salt" in values:
         salt = _decoded(index, "salt", values["salt"])
     if values.get("password"):
         salted = salted_password(mechanism, values["password"], salt, iterations)
     elif "salt" not in values:
-        raise _refused(index, "has a saltedpassword without its salt")
+        raise _entry_error(index, "has a saltedpassword without its salt")
     else:
         salted = _decoded(index, "saltedpassword", values["saltedpassword"])
         if len(salted) != hashlib.new(mechanism.hash_name).digest_size:
-            raise _refused(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
+            raise _entry_error(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
     return FirstUser(values["name"], mechanism, credential(mechanism, salted, salt, iterations))
 
 
 def _unquoted(value: str) -> str:
-    """Without one pair of double quotes around it. Quotes inside are part of the value."""
+    """Strip one pair of enclosing double quotes. Inner quotes are part of the value."""
     return value[1:-1] if len(value) > 1 and value[0] == value[-1] == '"' else value
 
 
 def _decoded(index: int, name: str, text: str) -> bytes:
     try:
-        # Java does not insist on padding.
+        # Padding is optional, as in Java.
         data = base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
     except ValueError:
         data = b""
     if not data:
-        raise _refused(index, f"has a {name} that is not Base64")
+        raise _entry_error(index, f"has a {name} that is not Base64")
     return data
 
 
-def _refused(index: int, problem: str) -> ConfigError:
+def _entry_error(index: int, problem: str) -> ConfigError:
     return ConfigError(f"blumfeld.first.users: entry {index + 1} {problem}")

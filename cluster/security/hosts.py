@@ -1,7 +1,7 @@
-"""For which addresses an entry holds that names a host: one, a range of them, or all. Pure.
+"""Parse the host of an ACL: a single address, a range of addresses, or the wildcard. No I/O.
 
-A range is written 10.0.0.0/8 or 2001:db8::/32. An address means the same however it is written: ::1 is 0:0:0:0:0:0:0:1,
-and an IPv4 address stays one where it is told as an IPv6 address. Source: KIP-1276 (ranges).
+A range is written as 10.0.0.0/8 or 2001:db8::/32. Addresses are normalized: ::1 equals 0:0:0:0:0:0:0:1, and an
+IPv4-mapped IPv6 address equals its IPv4 address. Source: KIP-1276 (ranges).
 """
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
@@ -13,12 +13,12 @@ Range = IPv4Network | IPv6Network
 
 
 def client_host(address: str) -> str:
-    """The address of a client as people write it: a socket for both kinds shows the older one within the newer."""
+    """Return a client's address without the prefix that a dual-stack socket adds to IPv4 addresses."""
     return address.removeprefix("::ffff:") if "." in address else address
 
 
 def address_of(host: str) -> Address | None:
-    """None for what is no IP address."""
+    """Parse `host` as an IP address. Return None if it is not one."""
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:
@@ -27,9 +27,9 @@ def address_of(host: str) -> Address | None:
 
 
 def range_of(host: str) -> Range | None:
-    """None for what is no range."""
+    """Parse `host` as a CIDR range. Return None if it is not one."""
     _, slash, length = host.partition("/")
-    # Python would take a mask as well.
+    # Require a prefix length: `ip_network` would also accept a netmask.
     if not (slash and length.isdecimal()):
         return None
     try:
@@ -39,14 +39,14 @@ def range_of(host: str) -> Range | None:
 
 
 def problem_of_range(host: str) -> str:
-    """Why the host of an entry looks like a range and is none; "" if that is not so."""
+    """Return an error message if `host` contains a slash but is not a valid range, otherwise an empty string."""
     if "/" in host and range_of(host) is None:
         return f"host {host!r} is no range of addresses: it is written 10.0.0.0/8 or 2001:db8::/32"
     return ""
 
 
 def problem_of_host(host: str) -> str:
-    """Why the host of an entry stands for no address; "" if it does for some."""
+    """Return an error message if `host` can never match an address, otherwise an empty string."""
     if host == WILDCARD or address_of(host) is not None or range_of(host) is not None:
         return ""
     return problem_of_range(host) or f"host {host!r} is no address, and names are not looked up"

@@ -1,12 +1,10 @@
-"""`sasl.jaas.config`: the login module that a Java program would use, with its options. Pure.
+"""Parse and format `sasl.jaas.config`, which names a Java login module and its options. No I/O.
 
     org.apache.kafka.common.security.plain.PlainLoginModule required username="alice" password="secret";
 
-There is no Java here: the class says which mechanism is meant, and the options hold the names and passwords. An entry
-of a JAAS file, which has a name and braces around that, is taken as well. Errors never show a value, nor anything that
-might be the rest of one.
-
-Source: JaasConfig of Apache Kafka and java.io.StreamTokenizer, which reads it.
+No Java class is loaded: the class name selects the mechanism, and the options hold user names and passwords. A section
+of a JAAS file, which wraps the same text in a name and braces, is also accepted. Error messages never include a value
+or text that could be part of one. Source: JaasConfig of Apache Kafka, and java.io.StreamTokenizer, which it uses.
 """
 
 import re
@@ -29,38 +27,38 @@ _TOKEN: Final = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _ESCAPE: Final = re.compile(r"\\([0-3][0-7]{0,2}|[0-7]{1,2}|.)", re.DOTALL)
-#: What does not stand for itself between quotes.
+#: Characters that must be escaped inside quotes.
 _QUOTED: Final = re.compile(r'["\\\x00-\x1f]')
 _ESCAPES: Final = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 
 
 class JaasError(ValueError):
-    """The text cannot be used; says why and what to write, without a value."""
+    """The JAAS text is invalid. The message names the cause and the fix, and contains no option values."""
 
 
 @value_class(frozen=True, slots=True)
 class LoginModule:
-    """What `sasl.jaas.config` says."""
+    """A parsed `sasl.jaas.config`."""
 
-    #: The class in full, such as org.apache.kafka.common.security.scram.ScramLoginModule.
+    #: The fully qualified class name, such as org.apache.kafka.common.security.scram.ScramLoginModule.
     name: str
-    #: In small letters. Kafka has one module only, so that it changes nothing.
+    #: The control flag, in lower case. It has no effect, because Kafka allows only one module.
     flag: str
-    #: Some are passwords.
+    #: The module's options, which may contain passwords.
     options: Mapping[str, str] = field(repr=False)
 
 
 def parse(text: str) -> LoginModule:
-    """The one login module of `text`. Raises JaasError."""
+    """Parse `text`, which must contain exactly one login module. Raises JaasError."""
     tokens = _tokens(text)
     if tokens and tokens[-1] == ("mark", ";") and tokens[1:2] == [("mark", "{")] and tokens[-2] == ("mark", "}"):
-        # As in a JAAS file: KafkaServer { ... };
+        # Strip the section wrapper of a JAAS file: KafkaServer { ... };
         tokens = tokens[2:-2]
     return _module(tokens)
 
 
 def parse_file(text: str) -> Mapping[str, tuple[LoginModule, ...]]:
-    """The login modules of a JAAS file, by the name of their section, such as KafkaServer. Raises JaasError."""
+    """Parse a JAAS file into login modules by section name, such as KafkaServer. Raises JaasError."""
     sections: dict[str, tuple[LoginModule, ...]] = {}
     tokens = _tokens(text)
     while tokens:
@@ -80,7 +78,7 @@ def parse_file(text: str) -> Mapping[str, tuple[LoginModule, ...]]:
 
 
 def render(module: LoginModule) -> str:
-    """What `parse` reads as `module`."""
+    """Format `module` as text that `parse` accepts."""
     quoted = [tuple(f'"{_QUOTED.sub(_quote, text)}"' for text in option) for option in module.options.items()]
     return " ".join([module.name, module.flag, *map("=".join, quoted)]) + ";"
 
@@ -102,7 +100,7 @@ def _module(tokens: list[tuple[str, str]]) -> LoginModule:
             return LoginModule(name, flag, options)
         equals, value = next(rest, None), next(rest, None)
         if token[0] == "mark" or equals != ("mark", "=") or value is None or value[0] == "mark":
-            # What stands here may be the rest of a password without quotes, so it is not shown.
+            # Do not show the token: it may be part of an unquoted password.
             behind = f"behind option {len(options)}" if options else f"behind {flag}"
             raise JaasError(f'has something {behind} that is not name="value": values stand in quotes')
         options[token[1]] = value[1]
@@ -114,7 +112,7 @@ def _tokens(text: str) -> list[tuple[str, str]]:
 
 
 def _scan(text: str) -> Iterator[tuple[str, str]]:
-    """(kind, value) of one token after the other; a quoted one counts as a word."""
+    """Yield (kind, value) for each token. A quoted string has the kind "word"."""
     position = 0
     while position < len(text):
         match = _TOKEN.match(text, position)

@@ -1,9 +1,8 @@
-"""Reads JKS, Java's own format of key stores and trust stores. Pure.
+"""Read key stores and trust stores in Java's JKS format. No I/O.
 
-A file has a header, entries, and a SHA-1 checksum that includes the store's password. An entry is a trusted
-certificate, or a private key with its chain. Keys are encrypted with a password of their own, which may be the store's.
-
-Source: JavaKeyStore and KeyProtector of OpenJDK.
+A file has a header, entries, and a SHA-1 checksum over the content and the store password. An entry is a trusted
+certificate, or a private key with its chain. Each key is encrypted with its own password, which may equal the store
+password. Source: JavaKeyStore and KeyProtector of OpenJDK.
 """
 
 import hashlib
@@ -16,23 +15,23 @@ MAGIC: Final = b"\xfe\xed\xfe\xed"
 _PRIVATE_KEY: Final = 1
 _TRUSTED_CERTIFICATE: Final = 2
 _SHA1_BYTES: Final = 20
-#: The format hashes these words between the password and the content.
+#: The checksum includes this constant between the password and the content.
 _CHECKSUM_CONSTANT: Final = b"Mighty Aphrodite"
 
 
 class JksError(ValueError):
-    """The store cannot be read; the text continues a sentence that begins with its name."""
+    """The store cannot be read. The caller prefixes the message with the name of the store."""
 
 
 class Entry(NamedTuple):
     #: None for a trusted certificate.
     encrypted_key: bytes | None
-    #: In DER. The first is the trusted certificate, or the certificate of the key.
+    #: DER-encoded certificates. The first is the trusted certificate, or the certificate of the key.
     certificates: tuple[bytes, ...]
 
 
 def read_entries(content: bytes, password: str | None) -> list[Entry]:
-    """As in Java, the checksum is verified only if there is a password. Raises JksError."""
+    """Parse a JKS file. As in Java, the checksum is verified only if a password is given. Raises JksError."""
     body, checksum = content[:-_SHA1_BYTES], content[-_SHA1_BYTES:]
     reader = _Reader(body)
     magic, version = reader.take(len(MAGIC)), reader.number(4)
@@ -45,7 +44,7 @@ def read_entries(content: bytes, password: str | None) -> list[Entry]:
 
 
 def decrypt_key(encrypted_key: bytes, password: str) -> bytes | None:
-    """The private key as PKCS#8 in DER; None if the password is wrong. Raises ValueError if it is damaged."""
+    """Return the private key as PKCS#8 DER, or None if the password is wrong. Raises ValueError if it is corrupt."""
     [(_, _, key_info)] = elements(encrypted_key)
     _algorithm, (_, _, data) = elements(key_info)
     block, ciphertext, checksum = data[:_SHA1_BYTES], data[_SHA1_BYTES:-_SHA1_BYTES], data[-_SHA1_BYTES:]
@@ -77,7 +76,7 @@ class _Reader:
         return int.from_bytes(self.take(size), "big")
 
     def sized(self, length_bytes: int) -> bytes:
-        """Bytes that follow their length."""
+        """Read a length-prefixed byte string."""
         return self.take(self.number(length_bytes))
 
 

@@ -1,9 +1,8 @@
-"""`ssl.principal.mapping.rules`: how the name in a certificate becomes the name of a user. Pure.
+"""Map a certificate's distinguished name to a user name, as configured by `ssl.principal.mapping.rules`. No I/O.
 
-Comma-separated, the first that fits counts: `RULE:^CN=(.*?),OU=apps.*$/$1/L` has a pattern for the whole name, what to
-put in its place, and L or U for small or capital letters; `DEFAULT` is the name as it stands.
-
-Source: SslPrincipalMapper of Apache Kafka (KIP-371).
+Rules are separated by commas, and the first matching rule applies. `RULE:^CN=(.*?),OU=apps.*$/$1/L` consists of a
+pattern that must match the whole name, a replacement, and an optional L or U for lower or upper case. `DEFAULT` keeps
+the name unchanged. Source: SslPrincipalMapper of Apache Kafka (KIP-371).
 """
 
 import re
@@ -13,21 +12,23 @@ from typing import Final
 from cluster.value_class import value_class
 
 _RULE: Final = re.compile(
-    r"\s*(?:(?P<default>DEFAULT)|RULE:(?P<pattern>(?:\\.|[^\\/])*)/(?P<replacement>(?:\\.|[^\\/])*)/(?P<letters>[LU]?)|)"
+    r"\s*(?:(?P<default>DEFAULT)|RULE:(?P<pattern>(?:\\.|[^\\/])*)/(?P<replacement>(?:\\.|[^\\/])*)/(?P<letter_case>[LU]?)|)"
     r"\s*(?:,|$)",
     re.DOTALL,
 )
-#: Of a replacement: an escaped character, or a group by its number or name.
-_PIECE: Final = re.compile(r"\\(?P<literal>.)|\$(?P<group>\d+)|\$\{(?P<name>\w+)\}|(?P<bad>[\\$])", re.DOTALL)
-#: Of a pattern: quoted text, an escaped character, the start of a named group, or a class of characters up to a bracket
-#: that opens another class inside it.
+#: Matches the special parts of a replacement: an escaped character, or a group reference by number or name.
+_REPLACEMENT_TOKEN: Final = re.compile(
+    r"\\(?P<literal>.)|\$(?P<group>\d+)|\$\{(?P<name>\w+)\}|(?P<bad>[\\$])", re.DOTALL
+)
+#: Matches the parts of a Java pattern that need translation or checking: quoted text, an escaped character, the start
+#: of a named group, or a character class up to the start of a nested class.
 _JAVA_SYNTAX: Final = re.compile(
     r"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\\.|(?P<named>\(\?<(?![=!]))|\[\^?\]?(?:\\.|[^\\\[\]])*(?P<nested>\[)?", re.DOTALL
 )
 
 
 class RuleError(ValueError):
-    """Rules that cannot be used; says which part, and why."""
+    """The rules are invalid. The message names the faulty part and the reason."""
 
 
 @value_class(frozen=True, slots=True)
@@ -35,7 +36,7 @@ class _Rule:
     #: None for DEFAULT.
     pattern: "re.Pattern[str] | None"
     replacement: str = ""
-    letters: str = ""
+    letter_case: str = ""
 
     def apply(self, name: str) -> str | None:
         if self.pattern is None:
@@ -43,7 +44,7 @@ class _Rule:
         if self.pattern.fullmatch(name) is None:
             return None
         found = self.pattern.sub(self._replaced, name)
-        return found.lower() if self.letters == "L" else found.upper() if self.letters == "U" else found
+        return found.lower() if self.letter_case == "L" else found.upper() if self.letter_case == "U" else found
 
     def _replaced(self, match: "re.Match[str]") -> str:
         def piece(found: "re.Match[str]") -> str:
@@ -51,18 +52,18 @@ class _Rule:
                 return found["literal"]
             if found["name"] is not None:
                 return match[found["name"]] or ""
-            # As many digits as there is a group for; the rest is text, and all of it where there is none.
+            # Use the longest prefix of the digits that is a valid group number. The rest is literal text.
             digits = found["group"]
             for length in range(len(digits), 0, -1):
                 if int(digits[:length]) <= len(match.groups()):
                     return (match[int(digits[:length])] or "") + digits[length:]
             return found[0]
 
-        return _PIECE.sub(piece, self.replacement)
+        return _REPLACEMENT_TOKEN.sub(piece, self.replacement)
 
 
 class PrincipalRules:
-    """Raises RuleError when `text` is no list of rules."""
+    """A parsed list of mapping rules. The constructor raises RuleError if `text` is invalid."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -78,7 +79,7 @@ class PrincipalRules:
         return hash(self._text)
 
     def name(self, distinguished_name: str) -> str | None:
-        """The name of the user, None when no rule fits: then it is nobody that may come in."""
+        """Return the mapped user name, or None if no rule matches, in which case the client must be rejected."""
         for rule in self._rules:
             found = rule.apply(distinguished_name)
             if found is not None:
@@ -100,20 +101,20 @@ def _parse(text: str) -> list[_Rule]:
             rules.append(_Rule(None))
         elif match["pattern"] is not None:
             pattern, replacement = _pattern(match["pattern"]), match["replacement"]
-            for piece in _PIECE.finditer(replacement):
+            for piece in _REPLACEMENT_TOKEN.finditer(replacement):
                 if piece["bad"]:
                     raise RuleError(f"has {replacement!r}: behind a $ stands the number of a group")
                 if piece["name"] and piece["name"] not in pattern.groupindex:
                     raise RuleError(f"has {replacement!r}, but no group of that name in {match['pattern']!r}")
                 if piece["group"] and not pattern.groups and int(piece["group"]):
-                    # Everybody would have the same name.
+                    # Such a rule would map every certificate to the same name.
                     raise RuleError(f"has {replacement!r}, but there is no group (...) in {match['pattern']!r}")
-            rules.append(_Rule(pattern, replacement, match["letters"]))
+            rules.append(_Rule(pattern, replacement, match["letter_case"]))
     return rules
 
 
 def _pattern(text: str) -> "re.Pattern[str]":
-    """Raises RuleError, also for patterns that Python would read in another way than Java."""
+    """Compile a Java regular expression. Raises RuleError if it is invalid or would mean something else in Python."""
 
     def translated(part: "re.Match[str]") -> str:
         if part["nested"]:
@@ -125,9 +126,9 @@ def _pattern(text: str) -> "re.Pattern[str]":
     pattern = _JAVA_SYNTAX.sub(translated, text)
     try:
         with warnings.catch_warnings():
-            # Python warns of the operators that Java has in classes, such as &&.
+            # Python only warns about Java's set operators in character classes, such as &&.
             warnings.simplefilter("error", FutureWarning)
-            # In Java, \w, \d, \s and (?i) know ASCII only.
+            # In Java, \w, \d, \s and (?i) apply to ASCII only.
             return re.compile(pattern, re.ASCII)
     except (re.error, ValueError, FutureWarning) as error:
         raise RuleError(f"has the pattern {text!r}, which is not understood here: {error}") from None

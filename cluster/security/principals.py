@@ -1,31 +1,31 @@
-"""Who somebody is: a type and a name, such as `User:alice`. Source: KafkaPrincipal.
+"""Principals: a type and a name, such as `User:alice`. Source: KafkaPrincipal.
 
-Clients are users. Nodes of the cluster speak to each other over connections of their own and are not bound by access
-control lists; no client can be given a name of their type.
+Clients have principals of type User. Cluster nodes have principals of type Node, use their own connections, and are
+exempt from ACLs. A client can never get a Node principal.
 """
 
 from typing import Final
 
 USER: Final = "User"
-#: In an entry: whoever it is.
+#: The wildcard principal of an ACL, which matches all users.
 EVERYBODY: Final = "User:*"
-#: Who did not say, or could not prove, who they are.
+#: The principal of an unauthenticated client.
 ANONYMOUS: Final = "User:ANONYMOUS"
 _NODE: Final = "Node:"
 
 
 def user(name: str) -> str:
-    """The principal of a user."""
+    """Return the principal of the user `name`."""
     return f"{USER}:{name}"
 
 
 def name_of(principal: str) -> str:
-    """What stands behind the type; that of a user may hold colons itself."""
+    """Return the name part of a principal. A user name may itself contain colons."""
     return principal.partition(":")[2]
 
 
 def node(role: str) -> str:
-    """The principal of another node, `broker-2`."""
+    """Return the principal of a node process, such as `broker-2`."""
     return f"{_NODE}{role}"
 
 

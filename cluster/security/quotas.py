@@ -1,4 +1,4 @@
-"""For whom a client quota holds, and what can be limited. Source: KIP-13, KIP-546, KIP-599, KIP-612."""
+"""Client quota entities and quota keys. Source: KIP-13, KIP-546, KIP-599, KIP-612."""
 
 from dataclasses import dataclass
 from enum import IntEnum
@@ -11,20 +11,23 @@ USER: Final = "user"
 CLIENT_ID: Final = "client-id"
 IP: Final = "ip"
 
-#: Bytes a second.
+#: Bytes per second.
 PRODUCER_BYTE_RATE: Final = "producer_byte_rate"
 CONSUMER_BYTE_RATE: Final = "consumer_byte_rate"
 #: Percent of one thread's time.
 REQUEST_PERCENTAGE: Final = "request_percentage"
-#: Partitions created and deleted a second.
+#: Partitions created or deleted per second.
 CONTROLLER_MUTATION_RATE: Final = "controller_mutation_rate"
-#: Connections a second, of an address.
+#: New connections per second from one IP address.
 CONNECTION_CREATION_RATE: Final = "connection_creation_rate"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class QuotaPart:
-    """`kind` is one of the three above; `is_default` means all without a quota of their own, and `name` is ""."""
+    """One component of a quota entity. `kind` is USER, CLIENT_ID or IP.
+
+    If `is_default` is set, `name` is empty and the component matches every name that has no quota of its own.
+    """
 
     kind: str
     name: str = ""
@@ -33,13 +36,13 @@ class QuotaPart:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class QuotaEntity:
-    """Whom a quota holds for: a user, a client id, both, or an address. Sorted by kind."""
+    """The entity that a quota applies to: a user, a client id, both, or an IP address. `parts` is sorted by kind."""
 
     parts: tuple[QuotaPart, ...]
 
 
 class QuotaMatch(IntEnum):
-    """What a component of a filter asks for. The numbers are the wire's."""
+    """The match type of a quota filter component. The values are those of the wire protocol."""
 
     EXACT = 0
     DEFAULT = 1
@@ -47,7 +50,9 @@ class QuotaMatch(IntEnum):
 
 
 def is_address(text: str) -> bool:
-    """Whether it is an IP address. Names are not resolved: every controller must decide the same."""
+    """Return whether `text` is an IP address. Host names are not resolved, because controllers must be
+    deterministic.
+    """
     try:
         ip_address(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""What a server keeps of a password, and how it is made of one. Source: RFC 5802, RFC 7677; KIP-84, KIP-554."""
+"""SCRAM credentials and their derivation from a password. Source: RFC 5802, RFC 7677; KIP-84, KIP-554."""
 
 import hashlib
 import hmac
@@ -8,13 +8,13 @@ from typing import Final
 
 from cluster.value_class import value_class
 
-#: As in Kafka, below and above which credentials are refused.
+#: The allowed range of iteration counts, as in Kafka.
 ITERATIONS_MIN: Final = 4096
 ITERATIONS_MAX: Final = 16384
 
 
 class ScramMechanism(IntEnum):
-    """The numbers are the wire's."""
+    """A SCRAM mechanism. The values are those of the wire protocol."""
 
     SCRAM_SHA_256 = 1
     SCRAM_SHA_512 = 2
@@ -30,7 +30,7 @@ class ScramMechanism(IntEnum):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ScramCredential:
-    """Proves a password without being one: whoever reads it can neither log in nor learn the password from it."""
+    """The data that a server stores to verify a password. It does not contain the password and cannot replace it."""
 
     salt: bytes = field(repr=False)
     stored_key: bytes = field(repr=False)
@@ -39,12 +39,12 @@ class ScramCredential:
 
 
 def salted_password(mechanism: ScramMechanism, password: str, salt: bytes, iterations: int) -> bytes:
-    """Takes a few milliseconds, by design."""
+    """Derive SaltedPassword with PBKDF2. This deliberately takes a few milliseconds."""
     return hashlib.pbkdf2_hmac(mechanism.hash_name, password.encode(), salt, iterations)
 
 
 def credential(mechanism: ScramMechanism, salted: bytes, salt: bytes, iterations: int) -> ScramCredential:
-    """What is kept of a salted password."""
+    """Derive the stored credential from a salted password."""
     client_key = keyed(mechanism, salted, b"Client Key")
     return ScramCredential(
         salt=salt,
@@ -55,5 +55,5 @@ def credential(mechanism: ScramMechanism, salted: bytes, salt: bytes, iterations
 
 
 def keyed(mechanism: ScramMechanism, key: bytes, text: bytes) -> bytes:
-    """HMAC by the mechanism's hash."""
+    """Return the HMAC of `text`, using the mechanism's hash function."""
     return hmac.digest(key, text, mechanism.hash_name)
