@@ -23,7 +23,7 @@ import usage
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
 
-from node.authority import make_certificates
+from node.local.certificate_authority import make_certificates
 
 NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)

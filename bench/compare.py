@@ -35,7 +35,7 @@ from clusters import OPENERS, TLS_OPENERS, Cluster, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
 from results import Figures, Results
-from turns import turns
+from run_order import turns
 from workloads import ORDINARY, OTHERS, START, WITH_TLS, Application, ApplicationReading, Workload
 
 OURS, THEIRS = OPENERS

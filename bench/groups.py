@@ -18,12 +18,12 @@ from typing import Any, Final
 import usage
 from local import BLUMFELD, LocalCluster, local_cluster
 
-from client.connection import Connection, ConnectionSettings
 from client.errors import ClientError
+from client.network.connection import Connection, ConnectionSettings
 from cluster.errors import ErrorCode
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     FindCoordinatorRequest,
     HeartbeatRequest,
     JoinGroupRequest,
@@ -32,7 +32,7 @@ from cluster.wire.groups import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from cluster.wire.offsets import (
+from cluster.wire.messages.offsets import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,

@@ -25,12 +25,12 @@ from typing import TypeVar
 from local import local_cluster
 from usage import cpu_s, memory_mb, processes_of
 
-from broker.api.metadata import _Answer
+from broker.api.discovery.metadata import _Answer
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from client.admin import Admin, NewTopic
-from client.metadata import TopicMetadata
+from client.admin.admin import Admin, NewTopic
+from client.network.metadata import TopicMetadata
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
@@ -59,7 +59,7 @@ from cluster.records.batch import parse_header, stamp
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.codec import encode_message
 from cluster.wire.headers import decode_response, encode_request
-from cluster.wire.produce import (
+from cluster.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
@@ -68,8 +68,8 @@ from cluster.wire.produce import (
 from controller.config_rules import RULES
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
-from node import local_cluster as nodes
-from node.roles import GC_THRESHOLDS
+from node.local import cluster as nodes
+from node.runtime.roles import GC_THRESHOLDS
 
 T = TypeVar("T")
 

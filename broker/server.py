@@ -9,31 +9,37 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 
+from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
+from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.guards.gate import gate_of
-from broker.api.registry import ApiTable
-from broker.api.store_renewals import StoreReader
-from broker.connection import ConnectionLimits
-from broker.controller_link import BrokerIdentity, ControllerLink, LinkSettings, discover_cluster_id, wait_until_joined
-from broker.coordinators import BrokerCoordinators
-from broker.departures import Departures
-from broker.listener import ClientListener, Connections, ListenerLimits, SecurePort
-from broker.live_properties import LiveProperties
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
-from broker.log_keeper import LogKeeper
-from broker.logins import Logins
-from broker.readiness import out_of_sync
+from broker.metadata.controller_link import (
+    BrokerIdentity,
+    ControllerLink,
+    LinkSettings,
+    discover_cluster_id,
+    wait_until_joined,
+)
+from broker.metadata.failover import Departures
+from broker.metadata.live_properties import LiveProperties
+from broker.network.connection import ConnectionLimits
+from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
+from broker.network.sasl_setup import Logins
+from broker.quotas.client_quotas import Allowances
+from broker.quotas.connection_quotas import Admission
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.isr_keeper import IsrKeeper
+from broker.replication.isr_updater import IsrKeeper
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
+from broker.replication.log_maintenance import LogKeeper
 from broker.replication.manager import ReplicaManager
+from broker.replication.readiness import out_of_sync
 from broker.replication.throttles import Throttles
-from broker.security.admission import Admission
-from broker.security.allowances import Allowances
-from broker.topic_configs import TopicConfigs
+from broker.replication.topic_configs import TopicConfigs
+from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage

@@ -7,23 +7,25 @@ names below are imported when they are first used, so that a command that lists 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from cluster import moved_modules
+
 if TYPE_CHECKING:
-    from client.admin import Admin as Admin
-    from client.admin import NewTopic as NewTopic
-    from client.admin_quotas import ClientQuota as ClientQuota
-    from client.admin_users import NewScramCredential as NewScramCredential
-    from client.consumer import Consumer as Consumer
+    from client.admin.admin import Admin as Admin
+    from client.admin.admin import NewTopic as NewTopic
+    from client.admin.quotas import ClientQuota as ClientQuota
+    from client.admin.users import NewScramCredential as NewScramCredential
+    from client.consumer.consumer import Consumer as Consumer
+    from client.consumer.record_reader import ConsumerRecord as ConsumerRecord
+    from client.consumer.subscription import RebalanceListener as RebalanceListener
+    from client.consumer.subscription import SubscriptionPattern as SubscriptionPattern
     from client.errors import AbortableError as AbortableError
     from client.errors import AuthenticationError as AuthenticationError
     from client.errors import ClientError as ClientError
     from client.errors import FatalError as FatalError
     from client.offsets import OffsetAndMetadata as OffsetAndMetadata
-    from client.producer import Delivery as Delivery
-    from client.producer import Producer as Producer
-    from client.producer import RecordMetadata as RecordMetadata
-    from client.record_reader import ConsumerRecord as ConsumerRecord
-    from client.subscription import RebalanceListener as RebalanceListener
-    from client.subscription import SubscriptionPattern as SubscriptionPattern
+    from client.producer.producer import Delivery as Delivery
+    from client.producer.producer import Producer as Producer
+    from client.producer.producer import RecordMetadata as RecordMetadata
     from cluster.config.values import ConfigError as ConfigError
     from cluster.errors import ErrorCode as ErrorCode
     from cluster.errors import KafkaError as KafkaError
@@ -42,34 +44,36 @@ VERSION = "0.3.0"
 #: Name -> the module of this package that has it.
 _HOMES = {
     "AbortableError": "errors",
-    "Acl": "admin_acls",
-    "AclFilter": "admin_acls",
-    "AclOperation": "admin_acls",
-    "AclResourceType": "admin_acls",
-    "Admin": "admin",
+    "Acl": "admin.acls",
+    "AclFilter": "admin.acls",
+    "AclOperation": "admin.acls",
+    "AclResourceType": "admin.acls",
+    "Admin": "admin.admin",
     "AuthenticationError": "errors",
     "ClientError": "errors",
-    "ClientQuota": "admin_quotas",
+    "ClientQuota": "admin.quotas",
     "ConfigError": "config",
-    "Consumer": "consumer",
-    "ConsumerRecord": "record_reader",
-    "Delivery": "producer",
+    "Consumer": "consumer.consumer",
+    "ConsumerRecord": "consumer.record_reader",
+    "Delivery": "producer.producer",
     "ErrorCode": "errors",
     "FatalError": "errors",
     "KafkaError": "errors",
-    "NewScramCredential": "admin_users",
-    "NewTopic": "admin",
+    "NewScramCredential": "admin.users",
+    "NewTopic": "admin.admin",
     "OffsetAndMetadata": "offsets",
-    "PatternType": "admin_acls",
-    "Permission": "admin_acls",
-    "Producer": "producer",
-    "RebalanceListener": "subscription",
-    "RecordMetadata": "producer",
-    "ScramMechanism": "admin_users",
-    "SubscriptionPattern": "subscription",
+    "PatternType": "admin.acls",
+    "Permission": "admin.acls",
+    "Producer": "producer.producer",
+    "RebalanceListener": "consumer.subscription",
+    "RecordMetadata": "producer.producer",
+    "ScramMechanism": "admin.users",
+    "SubscriptionPattern": "consumer.subscription",
     "TopicPartition": "offsets",
 }
 __all__ = sorted(_HOMES)
+
+moved_modules.install()
 
 if not TYPE_CHECKING:  # or a type checker would believe in every name
 

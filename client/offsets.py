@@ -8,13 +8,13 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from client.cluster import Cluster
-from client.connection import Connection
 from client.errors import failure
-from client.retry import TRANSIENT, Deadline
+from client.network.client import Cluster
+from client.network.connection import Connection
+from client.network.retry import TRANSIENT, Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.wire.list_offsets import (
+from cluster.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsPartitionResponse,
     ListOffsetsRequest,

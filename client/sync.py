@@ -19,11 +19,13 @@ from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
-from client import admin, consumer, producer
+from client.admin import admin
 from client.config import Setting
+from client.consumer import consumer
+from client.consumer.record_reader import ConsumerRecord
 from client.group.membership import Identity
-from client.producer import HeaderPairs, OnDelivery, Partitioner, RecordMetadata
-from client.record_reader import ConsumerRecord
+from client.producer import producer
+from client.producer.producer import HeaderPairs, OnDelivery, Partitioner, RecordMetadata
 from client.threads import start_on
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from cluster.errors import ErrorCode
-from cluster.wire.api_versions import API_VERSIONS, ApiVersion, ApiVersionsResponse
-from cluster.wire.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterResponse
 from cluster.wire.frames import FrameError, NeedMore, find_frame
 from cluster.wire.headers import encode_response
+from cluster.wire.messages.api_versions import API_VERSIONS, ApiVersion, ApiVersionsResponse
+from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterResponse
 from cluster.wire.primitives import DecodeError
 from cluster.wire.requests import RequestHeader, decode_request_header
 from cluster.wire.schema import Api, Response

@@ -2,3 +2,7 @@
 
 The composition root. It alone may import `controller`, `broker` and `client`; nothing imports it.
 """
+
+from cluster import moved_modules
+
+moved_modules.install()

@@ -9,7 +9,7 @@ among those that are alive. Its replicas may still be catching up; `blumfeld.rea
 import sys
 from collections.abc import Sequence
 
-from node.readiness import brokers_seen_by
+from node.local.readiness import brokers_seen_by
 
 DEFAULT_ADDRESS = "127.0.0.1:9092"
 

@@ -33,54 +33,54 @@ def load_command(name: str) -> click.Command:
     """Import a subcommand of `COMMANDS`, and nothing else."""
     match name:
         case "cluster":
-            from client.cli.cluster import cluster
+            from client.cli.cluster.command import cluster
 
             return cluster
         case "topic":
-            from client.cli.topic import topic
+            from client.cli.topic.command import topic
 
             return topic
         case "produce":
-            from client.cli.produce import produce
+            from client.cli.records.produce import produce
 
             return produce
         case "consume":
-            from client.cli.consume import consume
+            from client.cli.records.consume import consume
 
             return consume
         case "cat":
-            from client.cli.cat import cat
+            from client.cli.records.cat import cat
 
             return cat
         case "group":
-            from client.cli.group import group
+            from client.cli.group.command import group
 
             return group
         case "transaction":
-            from client.cli.transaction import transaction
+            from client.cli.transaction.command import transaction
 
             return transaction
         case "user":
-            from client.cli.user import user
+            from client.cli.user.command import user
 
             return user
         case "acl":
-            from client.cli.acl import acl
+            from client.cli.acl.command import acl
 
             return acl
         case "quota":
-            from client.cli.quota import quota
+            from client.cli.quota.command import quota
 
             return quota
         case "feature":
-            from client.cli.feature import feature
+            from client.cli.feature.command import feature
 
             return feature
         case "salvage":
-            from node.salvage_commands import salvage
+            from node.salvage.commands import salvage
 
             return salvage
-    from node import commands
+    from node.cli import commands
 
     command = getattr(commands, name)
     assert isinstance(command, click.Command), f"{name} is a command"
@@ -120,7 +120,7 @@ def _show_version(context: click.Context, _: click.Parameter, is_asked: bool) ->
         # No other command needs to load these.
         from importlib.metadata import version
 
-        from node.build import describe_build
+        from node.runtime.build import describe_build
 
         click.echo(f"blumfeld, version {version('blumfeld')}\n{describe_build()}")
         context.exit()

@@ -6,8 +6,8 @@ Owns the two ends of the wait between a handler and a group's state machine. Nev
 from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
-from broker.api.answers import Answer, Later, RequestContext, ResponseT
 from broker.coordinator.effects import Caller, Waiter
+from broker.requests.responses import Answer, Later, RequestContext, ResponseT
 from cluster.errors import ErrorCode
 
 PartT = TypeVar("PartT")

@@ -9,8 +9,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import Final
 
-from broker.commands import Controller
-from broker.shared_work import SharedWork
+from broker.metadata.commands import Controller
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import (
@@ -22,6 +21,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.seams import Clock, Spawner
+from cluster.single_flight import SharedWork
 from cluster.topic_names import TRANSACTION_STATE
 
 log = logging.getLogger(__name__)

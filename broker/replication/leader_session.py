@@ -10,7 +10,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from broker.log.unread import records_to_send
+from broker.log.file_records import records_to_send
+from broker.quotas.token_bucket import Share
 from broker.replication.frames import (
     Acknowledgement,
     FrameError,
@@ -22,7 +23,6 @@ from broker.replication.frames import (
     is_short,
 )
 from broker.replication.partition import Partition
-from broker.share import Share
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe

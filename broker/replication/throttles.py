@@ -10,7 +10,7 @@ Pure. Source: KIP-73.
 from collections.abc import Mapping
 from typing import Final
 
-from broker.share import Share
+from broker.quotas.token_bucket import Share
 from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.records import ResourceType
 

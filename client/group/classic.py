@@ -14,7 +14,6 @@ from typing import Final
 
 from client.errors import ClientError, failure
 from client.group.assignors import ASSIGNORS
-from client.group.attendance import Attendance
 from client.group.membership import (
     COORDINATOR_GONE,
     Assigned,
@@ -26,6 +25,7 @@ from client.group.membership import (
     MembershipSettings,
     Revoked,
 )
+from client.group.poll_timer import Attendance
 from client.group.protocol import (
     NO_GENERATION,
     PROTOCOL_TYPE,
@@ -36,7 +36,7 @@ from client.group.protocol import (
 )
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     HeartbeatRequest,
     HeartbeatResponse,
     JoinGroupRequest,

@@ -13,8 +13,8 @@ from typing import Final, Protocol, assert_never
 from client.group.protocol import MemberSubscription
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.wire.consumer_groups import ConsumerGroupHeartbeatRequest
-from cluster.wire.groups import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
+from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
+from cluster.wire.messages.groups import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Response
 
 GroupRequest = (

@@ -14,7 +14,7 @@ from typing import Final
 
 from cluster.ids import TopicPartition
 from cluster.wire.codec import decode_message, decode_versioned, encode_message, encode_versioned
-from cluster.wire.consumer_protocol import (
+from cluster.wire.messages.consumer_protocol import (
     ConsumerProtocolAssignment,
     ConsumerProtocolSubscription,
     ConsumerProtocolTopic,

@@ -11,7 +11,6 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from client.errors import error_code, failure
-from client.group.attendance import Attendance
 from client.group.membership import (
     COORDINATOR_GONE,
     Assigned,
@@ -23,10 +22,11 @@ from client.group.membership import (
     MembershipSettings,
     Revoked,
 )
+from client.group.poll_timer import Attendance
 from client.group.protocol import by_topic
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.wire.consumer_groups import (
+from cluster.wire.messages.consumer_groups import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
     TopicPartitions,

@@ -9,14 +9,14 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-from client.cluster import Channel, Cluster
 from client.errors import ClientError, as_absence
 from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
 from client.group.membership import COORDINATOR_GONE, Callback, GroupRequest, LeaderTask, Membership
-from client.retry import Deadline
+from client.network.client import Channel, Cluster
+from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.groups import JoinGroupRequest, SyncGroupRequest
+from cluster.wire.messages.groups import JoinGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Request, Response
 
 #: A coordinator gets this much longer than the members that it waits for.

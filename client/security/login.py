@@ -25,7 +25,7 @@ from cluster.errors import ErrorCode
 from cluster.seams import Clock
 from cluster.security import jaas
 from cluster.security.scram import ScramMechanism
-from cluster.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
+from cluster.wire.messages.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from cluster.wire.schema import Request, Response
 
 ResponseT = TypeVar("ResponseT", bound=Response)

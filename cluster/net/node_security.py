@@ -1,4 +1,6 @@
-"""What `LoopNet` asks about the security of connections between nodes. `node/node_auth.py` has the real answers."""
+"""What `LoopNet` asks about the security of connections between nodes. `node/runtime/node_auth.py` has the real
+answers.
+"""
 
 import asyncio
 import socket

@@ -14,8 +14,8 @@ from typing import Any, Final, TypeVar
 
 from cluster.errors import ErrorCode
 from cluster.seams import Buffer
-from cluster.wire.api_versions import API_VERSIONS
 from cluster.wire.codec import decode_message, write_message
+from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.primitives import DecodeError, EncodeError, skip_tags
 from cluster.wire.schema import Request, Response
 

@@ -6,7 +6,7 @@ The versions here are the ones that the codec knows; those that a broker serves 
 from types import MappingProxyType
 from typing import Final
 
-from cluster.wire import (
+from cluster.wire.messages import (
     acls,
     api_versions,
     cluster_admin,

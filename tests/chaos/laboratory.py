@@ -19,8 +19,8 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from cluster.config.properties import render_properties
-from node.local_cluster import LocalCluster, LocalNode
-from node.readiness import brokers_seen_by
+from node.local.cluster import LocalCluster, LocalNode
+from node.local.readiness import brokers_seen_by
 from tests.chaos.disks import Disk
 from tests.chaos.intercept import Intercept, compile_library
 from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, require_root, run, sweep

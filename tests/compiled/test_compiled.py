@@ -13,7 +13,15 @@ import pytest
 ROOT = Path(__file__).parents[2]
 COMPILED = ROOT / "build" / "compiled" / "bin" / "python"
 #: Whose tests call compiled modules.
-UNITS = ("api", "broker", "log", "records", "replication", "seams/test_http2.py", "wire")
+UNITS = (
+    "broker/api",
+    "broker/log",
+    "broker/network",
+    "broker/replication",
+    "cluster/net/test_http2.py",
+    "cluster/records",
+    "cluster/wire",
+)
 
 WHERE_FROM = """
 import sys

@@ -6,8 +6,8 @@ import time
 from typing import Any
 
 from cluster.errors import ErrorCode
-from cluster.wire.groups import FindCoordinatorRequest
 from cluster.wire.headers import decode_response, encode_request
+from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.schema import Request, Response
 from tests.e2e.raw import Raw
 

@@ -17,9 +17,9 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from node.free_ports import free_ports
-from node.local_cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
-from node.up import start_nodes
+from node.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
+from node.local.free_ports import free_ports
+from node.local.up import start_nodes
 from tests.sim.history_checker import EXAMPLES_MAX, Kind, Operation, analyse
 
 _BLUMFELD = (sys.executable, "-P", "-m", "node.main")

@@ -5,9 +5,9 @@ import socket
 from typing import Any, TypeVar
 
 from cluster.records.record import NewRecord, build_batch
-from cluster.wire.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from cluster.wire.headers import decode_response, encode_request
-from cluster.wire.produce import (
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from cluster.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,

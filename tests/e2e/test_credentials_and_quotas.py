@@ -8,9 +8,9 @@ from client.security.mechanisms import SaltedPasswords, ScramExchange
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType, Permission
 from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, salted_password
-from cluster.wire.acls import AclCreation, CreateAclsRequest, DeleteAclsFilter, DeleteAclsRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
-from cluster.wire.quotas import (
+from cluster.wire.messages.acls import AclCreation, CreateAclsRequest, DeleteAclsFilter, DeleteAclsRequest
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.quotas import (
     AlterClientQuotasRequest,
     AlterQuotaEntry,
     DescribeClientQuotasRequest,
@@ -18,8 +18,8 @@ from cluster.wire.quotas import (
     QuotaEntity,
     QuotaOp,
 )
-from cluster.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
-from cluster.wire.scram import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
+from cluster.wire.messages.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
+from cluster.wire.messages.scram import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
 from tests.e2e.raw import Raw
 from tests.e2e.secured import SecuredCluster, secured_cluster
 

@@ -20,7 +20,7 @@ from cluster.errors import ErrorCode
 from cluster.records.batch import iterate_batches
 from cluster.records.record import decode_records
 from cluster.wire.codec import records_view
-from node.local_cluster import ClusterError
+from node.local.cluster import ClusterError
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from cluster.wire.metadata import MetadataRequest
-from node.local_cluster import HOST
-from node.readiness import brokers_seen_by
+from cluster.wire.messages.metadata import MetadataRequest
+from node.local.cluster import HOST
+from node.local.readiness import brokers_seen_by
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
 from tests.e2e.raw import Raw
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from node.free_ports import free_ports
+from node.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 ROOT = Path(__file__).parents[2]

@@ -11,7 +11,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.e2e.group_talk import SocketTalk
 from tests.e2e.harness import Cluster, running_cluster
-from tests.unit.coordinator.groups import classic_table
+from tests.unit.broker.coordinator.groups import classic_table
 
 #: Another cluster that the table is to be true of: an Apache Kafka with the settings below.
 BOOTSTRAP = os.environ.get("BLUMFELD_INTEROP_BOOTSTRAP", "")

@@ -23,7 +23,7 @@ from tests.e2e.logins import CERTIFICATE, MECHANISMS, PASSWORDS, Login
 from tests.e2e.processes import roles
 from tests.e2e.secured import SecuredCluster, secured_cluster
 from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
-from tests.unit.security.authority import Authority
+from tests.unit.cluster.security.certificate_authority import Authority
 
 SECURITY = "org.apache.kafka.common.security."
 #: In every secret, so that it is found wherever it gets to.

@@ -10,15 +10,15 @@ from pathlib import Path
 import grpc
 import pytest
 
-from broker.peers import ASK
 from broker.replication.frames import FOLLOW_METHOD
+from broker.requests.peers import ASK
 from cluster.metadata.messages import HISTORY, PROBE, SESSION, STATUS, SUBMIT, WATCH
 from cluster.net.grpc_net import PEER_KEY
 from controller.raft.transport import METHOD as RAFT
-from node.local_cluster import CONTROLLER_PORT_OFFSET, HOST
+from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST
 from tests.e2e.harness import Load, wait_for, write_in_a_transaction
 from tests.e2e.secured import secured_cluster
-from tests.unit.security.authority import Authority
+from tests.unit.cluster.security.certificate_authority import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
 

@@ -3,7 +3,7 @@
 import functools
 
 from cluster.errors import ErrorCode
-from cluster.wire.cluster_admin import (
+from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
     ListPartitionReassignmentsRequest,
     ReassignablePartition,

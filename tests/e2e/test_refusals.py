@@ -19,12 +19,12 @@ from crc32c import crc32c
 
 from cluster.errors import ErrorCode
 from cluster.records import batch as layout
-from cluster.wire.configs import (
+from cluster.wire.messages.configs import (
     IncrementalAlterableConfig,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResource,
 )
-from cluster.wire.topics import (
+from cluster.wire.messages.topics import (
     CreatableTopic,
     CreatableTopicConfig,
     CreatePartitionsRequest,
@@ -33,8 +33,8 @@ from cluster.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
-from cluster.wire.transactions import InitProducerIdRequest
-from node.local_cluster import load
+from cluster.wire.messages.transactions import InitProducerIdRequest
+from node.local.cluster import load
 from tests.e2e.harness import Cluster, Load, blumfeld, free_ports, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running, resident_bytes, roles
 from tests.e2e.raw import Raw, batch

@@ -8,8 +8,8 @@ from pathlib import Path
 from cluster.errors import ErrorCode
 from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import ANONYMOUS
-from cluster.wire.acls import AclCreation, CreateAclsRequest, DeleteAclsFilter, DeleteAclsRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.acls import AclCreation, CreateAclsRequest, DeleteAclsFilter, DeleteAclsRequest
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.e2e.harness import Cluster, running_cluster
 from tests.e2e.raw import Raw
 

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from blumfeld.sync import Consumer, Producer
-from node.free_ports import free_ports
+from node.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld
 
 COMMAND = (sys.executable, "-P", "-m", "node.main")

@@ -4,8 +4,8 @@ import shutil
 import time
 from pathlib import Path
 
-from node.local_cluster import HOST, start_node
-from node.readiness import brokers_seen_by
+from node.local.cluster import HOST, start_node
+from node.local.readiness import brokers_seen_by
 from tests.e2e.harness import Load, blumfeld, read_all, running_cluster, wait_for
 
 #: Several times what a node needs to be let in.

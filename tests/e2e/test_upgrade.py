@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from node.local_cluster import secure
+from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 

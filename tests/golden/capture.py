@@ -16,28 +16,33 @@ import confluent_kafka
 import kafka
 
 from cluster.ids import Uuid
-from cluster.wire.api_versions import ApiVersion, ApiVersionsResponse
-from cluster.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from cluster.wire.frames import Frame, find_frame
 from cluster.wire.headers import encode_response
-from cluster.wire.list_offsets import (
+from cluster.wire.messages.api_versions import ApiVersion, ApiVersionsResponse
+from cluster.wire.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
+from cluster.wire.messages.list_offsets import (
     ListOffsetsPartitionResponse,
     ListOffsetsRequest,
     ListOffsetsResponse,
     ListOffsetsTopicResponse,
 )
-from cluster.wire.metadata import (
+from cluster.wire.messages.metadata import (
     MetadataRequest,
     MetadataResponse,
     MetadataResponseBroker,
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from cluster.wire.produce import PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse
+from cluster.wire.messages.produce import (
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceResponse,
+)
+from cluster.wire.messages.transactions import InitProducerIdRequest, InitProducerIdResponse
 from cluster.wire.registry import APIS
 from cluster.wire.requests import decode_request, decode_request_header
 from cluster.wire.schema import Request, Response
-from cluster.wire.transactions import InitProducerIdRequest, InitProducerIdResponse
 
 _TOPIC = "orders"
 _TOPIC_ID = Uuid(bytes(range(1, 17)))

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from cluster.ids import ZERO_UUID
-from cluster.wire.api_versions import ApiVersionsRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.api_versions import ApiVersionsRequest
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.schema import Request, Struct, columns
 from tests.e2e.harness import wait_for
 from tests.e2e.raw import Raw

@@ -11,7 +11,7 @@ from tests.e2e.logins import CERTIFICATE, MECHANISMS, Login, librdkafka
 from tests.e2e.secured import secured_cluster
 from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.interop.apache_kafka import running_kafka
-from tests.unit.security.authority import Authority
+from tests.unit.cluster.security.certificate_authority import Authority
 
 #: admin may do everything, the others what they are given.
 USERS = ("admin", "alice", "bob")

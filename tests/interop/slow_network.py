@@ -9,9 +9,9 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.wire.groups import FIND_COORDINATOR, FindCoordinatorResponse
 from cluster.wire.headers import decode_correlation_id, decode_response, encode_response
-from cluster.wire.metadata import METADATA, MetadataResponse
+from cluster.wire.messages.groups import FIND_COORDINATOR, FindCoordinatorResponse
+from cluster.wire.messages.metadata import METADATA, MetadataResponse
 from cluster.wire.requests import decode_request_header
 
 _SIZE_BYTES = 4

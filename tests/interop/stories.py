@@ -3,8 +3,9 @@
 from collections.abc import Callable
 
 from cluster.ids import Uuid
-from cluster.wire.acls import DescribeAclsRequest
-from cluster.wire.cluster_admin import (
+from cluster.wire.codec import encode_versioned
+from cluster.wire.messages.acls import DescribeAclsRequest
+from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
     DescribeClusterRequest,
     ElectLeadersRequest,
@@ -12,9 +13,8 @@ from cluster.wire.cluster_admin import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from cluster.wire.cluster_admin import TopicPartitions as ElectedPartitions
-from cluster.wire.codec import encode_versioned
-from cluster.wire.configs import (
+from cluster.wire.messages.cluster_admin import TopicPartitions as ElectedPartitions
+from cluster.wire.messages.configs import (
     AlterableConfig,
     AlterConfigsRequest,
     AlterConfigsResource,
@@ -25,10 +25,14 @@ from cluster.wire.configs import (
     IncrementalAlterConfigsResource,
     ListConfigResourcesRequest,
 )
-from cluster.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, TopicPartitions
-from cluster.wire.consumer_protocol import ConsumerProtocolSubscription
-from cluster.wire.fetch import FetchPartition, FetchRequest, FetchTopic
-from cluster.wire.groups import (
+from cluster.wire.messages.consumer_groups import (
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupHeartbeatRequest,
+    TopicPartitions,
+)
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.groups import (
     DeleteGroupsRequest,
     DescribeGroupsRequest,
     FindCoordinatorRequest,
@@ -41,7 +45,7 @@ from cluster.wire.groups import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from cluster.wire.list_offsets import (
+from cluster.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsTopic,
@@ -49,9 +53,9 @@ from cluster.wire.list_offsets import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from cluster.wire.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
-from cluster.wire.offsets import (
+from cluster.wire.messages.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.offsets import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
@@ -63,10 +67,10 @@ from cluster.wire.offsets import (
     OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
 )
-from cluster.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.quotas import DescribeClientQuotasRequest
-from cluster.wire.topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
-from cluster.wire.topics import (
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.quotas import DescribeClientQuotasRequest
+from cluster.wire.messages.topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
+from cluster.wire.messages.topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
     CreatableTopicConfig,

@@ -12,11 +12,10 @@ import confluent_kafka
 import kafka
 import pytest
 
-from client import Admin, Consumer, NewTopic, OffsetAndMetadata, Producer, RebalanceListener, TopicPartition
-from client import sync as blocking
-from client.admin_groups import GroupDescription
+from client import Admin, Consumer, NewTopic, OffsetAndMetadata, Producer, RebalanceListener, TopicPartition, sync
+from client.admin.groups import GroupDescription
 from client.config import Setting
-from client.partitioner import partition_for_key
+from client.producer.partitioner import partition_for_key
 from cluster.errors import ErrorCode, KafkaError
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
@@ -509,11 +508,11 @@ def test_groups_are_administered(bootstrap: str) -> None:
 
 def test_programs_without_an_event_loop_do_the_same(bootstrap: str) -> None:
     topic, group = f"library-{uuid.uuid4()}", f"group-{uuid.uuid4()}"
-    with blocking.Admin(bootstrap_servers=bootstrap) as admin:
+    with sync.Admin(bootstrap_servers=bootstrap) as admin:
         admin.create_topic(NewTopic(name=topic, partitions=2, replication_factor=1))
         admin.wait_for_topic(topic)
         told: list[object] = []
-        with blocking.Producer(bootstrap_servers=bootstrap) as producer:
+        with sync.Producer(bootstrap_servers=bootstrap) as producer:
             futures = [
                 producer.send(topic, b"%d" % number, on_delivery=lambda written, _: told.append(written))
                 for number in range(10)
@@ -521,7 +520,7 @@ def test_programs_without_an_event_loop_do_the_same(bootstrap: str) -> None:
             producer.flush()
             assert min(future.result(WAIT_S).offset for future in futures) == 0
         assert len(told) == 10
-        with blocking.Consumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest") as consumer:
+        with sync.Consumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest") as consumer:
             consumer.subscribe([topic])
             values = {next(consumer).value for _ in range(10)}
             assert values == {b"%d" % number for number in range(10)}

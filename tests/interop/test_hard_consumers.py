@@ -16,8 +16,8 @@ import confluent_kafka
 import pytest
 
 from client import sync
-from client.admin import ConfigChange, ConfigResource, ResourceType
-from client.admin_groups import GroupDescription
+from client.admin.admin import ConfigChange, ConfigResource, ResourceType
+from client.admin.groups import GroupDescription
 from cluster.errors import KafkaError
 from tests.e2e.harness import Cluster, blumfeld, running_cluster, wait_for
 from tests.interop.slow_network import slow_network

@@ -16,7 +16,7 @@ from broker.security.authorizer import AccessRules, Authorizer
 from cluster.errors import ErrorCode
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import ANONYMOUS, EVERYBODY
-from cluster.wire.acls import (
+from cluster.wire.messages.acls import (
     AclCreation,
     CreateAclsRequest,
     DeleteAclsFilter,
@@ -24,15 +24,15 @@ from cluster.wire.acls import (
     DescribeAclsRequest,
     DescribeAclsResponse,
 )
-from cluster.wire.groups import FindCoordinatorRequest
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
-from cluster.wire.topics import CreatableTopic, CreateTopicsRequest
-from cluster.wire.transactions import InitProducerIdRequest
+from cluster.wire.messages.groups import FindCoordinatorRequest
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
+from cluster.wire.messages.transactions import InitProducerIdRequest
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.same_requests import Talk, differences
 from tests.interop.test_same_answers import SETTINGS
-from tests.unit.api.questions import (
+from tests.unit.broker.api.guards.requests import (
     ALL,
     GROUP,
     NOTHING,
@@ -45,7 +45,7 @@ from tests.unit.api.questions import (
     WRITE,
     questions,
 )
-from tests.unit.api.test_guards import codes
+from tests.unit.broker.api.guards.test_guards import codes
 
 ADMINISTRATOR = "127.0.0.1"
 #: Where each user comes from.

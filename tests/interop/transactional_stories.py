@@ -6,18 +6,18 @@ See `same_requests`.
 from cluster.records.batch import iterate_batches
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.codec import records_view
-from cluster.wire.consumer_groups import ConsumerGroupHeartbeatRequest
-from cluster.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
-from cluster.wire.fetch import FetchPartition, FetchRequest, FetchTopic
-from cluster.wire.groups import (
+from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
+from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.groups import (
     DeleteGroupsRequest,
     DescribeGroupsRequest,
     FindCoordinatorRequest,
     JoinGroupRequest,
     JoinGroupRequestProtocol,
 )
-from cluster.wire.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from cluster.wire.offsets import (
+from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from cluster.wire.messages.offsets import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
     OffsetDeleteRequestTopic,
@@ -25,9 +25,9 @@ from cluster.wire.offsets import (
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
 )
-from cluster.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.topics import CreatableTopic, CreateTopicsRequest
-from cluster.wire.transactions import (
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
+from cluster.wire.messages.transactions import (
     DescribeProducersRequest,
     DescribeProducersTopic,
     DescribeTransactionsRequest,

@@ -13,14 +13,19 @@ from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
 from cluster.topic_names import CONSUMER_OFFSETS
-from cluster.wire.cluster_admin import ElectLeadersRequest, TopicPartitions
-from cluster.wire.configs import (
+from cluster.wire.messages.cluster_admin import ElectLeadersRequest, TopicPartitions
+from cluster.wire.messages.configs import (
     IncrementalAlterableConfig,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResource,
 )
-from cluster.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicsRequest
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.topics import (
+    CreatePartitionsRequest,
+    CreatePartitionsTopic,
+    CreateTopicsRequest,
+    DeleteTopicsRequest,
+)
 from tests.sim.clients import NAMES_ONLY, PRODUCE_TIMEOUT_MS, Client, creatable
 from tests.sim.scenario import TopicPlan
 

@@ -8,13 +8,13 @@ import random
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from client.connection import Connection, ConnectionSettings
 from client.errors import ClientError
+from client.network.connection import Connection, ConnectionSettings
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint, TopicPartition
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.topics import CreatableTopic, CreatableTopicConfig
 from cluster.wire.schema import Request, Response
-from cluster.wire.topics import CreatableTopic, CreatableTopicConfig
 from tests.sim.host import SimClock
 from tests.sim.loop import Process
 from tests.sim.scenario import TopicPlan

@@ -7,12 +7,12 @@ be carried out at any time; older ones only of who does not coordinate the group
 import asyncio
 from typing import Final, NamedTuple
 
-from client.connection import Connection
 from client.errors import ClientError
+from client.network.connection import Connection
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
-from cluster.wire.groups import FindCoordinatorRequest
-from cluster.wire.offsets import (
+from cluster.wire.messages.groups import FindCoordinatorRequest
+from cluster.wire.messages.offsets import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,

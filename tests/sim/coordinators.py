@@ -9,10 +9,10 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 from broker.coordinator.routing import partition_for
-from client.cluster import Channel, Cluster
-from client.connection import Connection
 from client.group.coordinator import Coordinator
-from client.retry import Deadline
+from client.network.client import Channel, Cluster
+from client.network.connection import Connection
+from client.network.retry import Deadline
 from cluster.ids import TopicIdPartition
 from cluster.topic_names import CONSUMER_OFFSETS
 from tests.sim.invariants import Observer

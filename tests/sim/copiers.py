@@ -14,19 +14,19 @@ from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from client.connection import Connection
 from client.errors import ClientError
+from client.network.connection import Connection
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint, TopicPartition
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType, NewRecord, build_batch, decode_records, parse_end_txn_marker
 from cluster.topic_names import TRANSACTION_STATE
-from cluster.wire.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
-from cluster.wire.groups import FindCoordinatorRequest
-from cluster.wire.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from cluster.wire.offsets import OffsetFetchRequest, OffsetFetchRequestTopic
-from cluster.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.transactions import (
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from cluster.wire.messages.groups import FindCoordinatorRequest
+from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestTopic
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.transactions import (
     AddOffsetsToTxnRequest,
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnTopic,

@@ -8,18 +8,18 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-from client.cluster import Cluster
 from client.config import consumer_config
 from client.group.classic import ClassicMembership
 from client.group.membership import COORDINATOR_GONE, Assigned, GroupRequest, Identity, Membership, MembershipSettings
 from client.group.protocol import decode_assignment
 from client.group.reconciled import ReconciledMembership
 from client.group.session import GroupSession
+from client.network.client import Cluster
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
-from cluster.wire.consumer_groups import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
-from cluster.wire.groups import (
+from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
+from cluster.wire.messages.groups import (
     HeartbeatRequest,
     HeartbeatResponse,
     JoinGroupRequest,

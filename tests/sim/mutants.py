@@ -14,9 +14,9 @@ from typing import Any, Final
 
 import pytest
 
-from broker.api.bursts import Burst
-from broker.api.enlisting import Enlisting
-from broker.api.refused_batches import RefusedBatches, Way
+from broker.api.produce.bursts import Burst
+from broker.api.produce.refused_batches import RefusedBatches, Way
+from broker.api.produce.verification_queue import Enlisting
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.groups.classic.group import ClassicGroup
 from broker.coordinator.groups.classic.lifecycle import Lifecycle
@@ -43,9 +43,9 @@ from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.results import AlteredPartition
 from cluster.records.batch import BatchHeader
-from cluster.wire.groups import SyncGroupRequest
-from cluster.wire.internal_records import GroupMetadataValue
-from cluster.wire.produce import ProduceResponse
+from cluster.wire.messages.groups import SyncGroupRequest
+from cluster.wire.messages.internal_records import GroupMetadataValue
+from cluster.wire.messages.produce import ProduceResponse
 from controller import brokers, isr
 from controller.clients import ClientTable
 from controller.raft import quorum
@@ -470,7 +470,7 @@ def transactions_may_stay_open_for_ever(patch: Patch) -> None:
     patch.setattr(TransactionShard, "_set_timer", lambda *_arguments: None)
 
 
-_PARTITION: Final = "tests/unit/replication/test_partition.py"
+_PARTITION: Final = "tests/unit/broker/replication/test_partition.py"
 
 
 def a_burst_counts_batches_for_records(patch: Patch) -> None:
@@ -493,31 +493,31 @@ MUTANTS: Final = (
     Mutant(syncs_do_nothing, ("S14",)),
     Mutant(
         a_start_believes_what_is_in_memory,
-        test="tests/unit/log/test_recovery.py"
+        test="tests/unit/broker/log/test_recovery.py"
         "::test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart",
     ),
     Mutant(the_journal_is_not_synced, ("fail-stop: controller", "S20")),
     Mutant(
         a_segment_that_grew_during_a_sync_counts_as_synced,
-        test="tests/unit/log/test_partition_log.py"
+        test="tests/unit/broker/log/test_partition_log.py"
         "::test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again",
     ),
     Mutant(
         read_positions_outlive_a_truncation,
-        test="tests/unit/log/test_reads.py::test_reads_stay_right_after_a_truncation",
+        test="tests/unit/broker/log/test_reads.py::test_reads_stay_right_after_a_truncation",
     ),
     Mutant(names_of_new_files_are_not_synced, ("S14", "S23")),
     Mutant(
         a_recovery_point_vouches_for_what_is_not_on_disk,
-        test="tests/unit/log/test_log_dir.py::test_a_recovery_point_on_disk_claims_no_more_than_was_flushed",
+        test="tests/unit/broker/log/test_log_dir.py::test_a_recovery_point_on_disk_claims_no_more_than_was_flushed",
     ),
     Mutant(
         a_deleted_log_keeps_its_recovery_point,
-        test="tests/unit/log/test_log_dir.py::test_a_deleted_partition_is_no_lost_one_for_the_next_start",
+        test="tests/unit/broker/log/test_log_dir.py::test_a_deleted_partition_is_no_lost_one_for_the_next_start",
     ),
     Mutant(
         recovery_believes_every_checksum,
-        test="tests/unit/log/test_recovery.py::test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix",
+        test="tests/unit/broker/log/test_recovery.py::test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix",
     ),
     Mutant(the_high_watermark_waits_for_nobody, ("S8", "S9")),
     Mutant(the_high_watermark_is_one_too_high, ("S9", "S14", "S1")),
@@ -531,7 +531,7 @@ MUTANTS: Final = (
     ),
     Mutant(
         an_old_stream_ends_for_the_new_one,
-        test="tests/unit/replication/test_sessions.py"
+        test="tests/unit/broker/replication/test_sessions.py"
         "::test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_one_ends",
     ),
     Mutant(
@@ -547,7 +547,9 @@ MUTANTS: Final = (
     Mutant(consumers_read_to_the_end_of_the_log, ("dirty-read", "T1")),
     Mutant(repeated_batches_are_appended_again, ("S15", "duplicate")),
     Mutant(batches_overtake_a_refused_one, ("S15", "lost-write")),
-    Mutant(nobody_waits_for_a_refused_batch_that_is_written, test="tests/unit/api/test_refused_batches.py"),
+    Mutant(
+        nobody_waits_for_a_refused_batch_that_is_written, test="tests/unit/broker/api/produce/test_refused_batches.py"
+    ),
     Mutant(changes_of_the_isr_are_not_compared, test="tests/unit/controller/test_isr.py"),
     Mutant(
         any_incarnation_may_join,
@@ -559,7 +561,8 @@ MUTANTS: Final = (
         test="tests/unit/controller/test_machine.py::test_a_repeated_command_is_applied_once_and_answered_alike",
     ),
     Mutant(
-        votes_are_forgotten_with_the_process, test="tests/unit/raft/test_election.py::test_a_vote_survives_a_restart"
+        votes_are_forgotten_with_the_process,
+        test="tests/unit/controller/raft/test_election.py::test_a_vote_survives_a_restart",
     ),
     Mutant(commits_are_taken_of_any_generation, ("S19",), draw=draw_with_groups),
     Mutant(commits_are_taken_of_anybody, ("S19",), draw=draw_with_groups),
@@ -578,12 +581,12 @@ MUTANTS: Final = (
     Mutant(offsets_count_before_their_transaction_is_committed, ("T1",), draw=draw_with_copiers),
     Mutant(
         unstable_offsets_are_told,
-        test="tests/unit/coordinator/groups/test_offsets.py::test_what_an_open_transaction_may_change_is_not_stable",
+        test="tests/unit/broker/coordinator/groups/test_offsets.py::test_what_an_open_transaction_may_change_is_not_stable",
     ),
     Mutant(transactions_may_stay_open_for_ever, ("T3",), draw=draw_with_copiers),
     Mutant(
         sessions_end_while_an_assignment_waits,
-        test="tests/unit/coordinator/test_runtime.py::test_sessions_stand_still_while_an_assignment_is_not_replicated",
+        test="tests/unit/broker/coordinator/test_runtime.py::test_sessions_stand_still_while_an_assignment_is_not_replicated",
     ),
 )
 

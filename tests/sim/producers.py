@@ -15,13 +15,13 @@ from itertools import count
 from typing import Any, Final
 
 from broker.log.producer_state import WINDOW
-from client.connection import Connection
 from client.errors import ClientError
+from client.network.connection import Connection
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
-from cluster.wire.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
-from cluster.wire.transactions import InitProducerIdRequest
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from cluster.wire.messages.transactions import InitProducerIdRequest
 from tests.sim.clients import NAMES_ONLY, PRODUCE_TIMEOUT_MS, Client
 from tests.sim.history import History, Write
 from tests.sim.history_checker import Kind

@@ -21,7 +21,7 @@ from cluster.rpc.raft_pb2 import Message
 from controller.raft.journal import Standing
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected
-from tests.unit.raft.rig import Call, Checker, Rig, Violation
+from tests.unit.controller.raft.rig import Call, Checker, Rig, Violation
 
 TICK_MS: Final = 10
 #: What each look at the clock costs: the library's loops look at it to know when to stop.

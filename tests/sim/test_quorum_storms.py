@@ -3,7 +3,7 @@
 import pytest
 
 from tests.sim.stock_quorum import violation_of
-from tests.unit.raft.storm import storm
+from tests.unit.controller.raft.storm import storm
 
 #: Of the first twenty; some of the others only keep a voter from ever catching up.
 SEEDS = (3, 11, 13, 17, 18, 19)

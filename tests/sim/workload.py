@@ -8,15 +8,15 @@ import random
 from collections import defaultdict
 from typing import Any, Final
 
-from client.connection import Connection
 from client.errors import ClientError
+from client.network.connection import Connection
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import iterate_batches
 from cluster.records.record import decode_records
-from cluster.wire.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
-from cluster.wire.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from cluster.wire.topics import CreateTopicsRequest
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
+from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from cluster.wire.messages.topics import CreateTopicsRequest
 from tests.sim.administrator import Administrator
 from tests.sim.clients import NAMES_ONLY, Client, creatable
 from tests.sim.committers import Committer

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from broker import controller_link
+from broker.metadata import controller_link
 from broker.server import BrokerServer, StartRefused
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties

@@ -2,14 +2,14 @@
 
 from typing import Any, Final
 
-from broker.api.configs import BROKER_LOGGER
+from broker.api.admin.configs import BROKER_LOGGER
 from broker.api.guards.forms import on_each, told
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.configs import (
+from cluster.wire.messages.configs import (
     AlterConfigsResource,
     AlterConfigsResourceResponse,
     DescribeConfigsResource,

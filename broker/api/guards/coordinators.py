@@ -2,14 +2,14 @@
 
 from typing import Any, Final
 
-from broker.api.answers import Answer, RequestContext
-from broker.api.coordinators import KeyType
+from broker.api.discovery.find_coordinator import KeyType
 from broker.api.guards.forms import Guard, on, on_each, told
 from broker.api.guards.gate import Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.groups import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
+from cluster.wire.messages.groups import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
 _FIRST_VERSION_WITH_MANY: Final = 4
 

@@ -12,9 +12,9 @@ from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from typing import Any, Final
 
-from broker.api.answers import Answer, Encoded, Later, RequestContext
 from broker.api.guards.gate import REFUSED, Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, Encoded, Later, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage

@@ -6,9 +6,9 @@ Owns the authorizer of the newest entries. Never knows an API: guards do, which 
 from collections.abc import Iterable
 from typing import Final
 
-from broker.api.answers import RequestContext
 from broker.coordinator.effects import Caller
-from broker.refusals import Refusals
+from broker.requests.responses import RequestContext
+from broker.security.audit_log import Refusals
 from broker.security.authorizer import AccessRules, Authorizer, Resource, Subject, access_rules
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode

@@ -2,22 +2,22 @@
 
 from typing import Any, Final
 
-from broker.api.answers import Answer, RequestContext
 from broker.api.guards.forms import changed, on_each, plainly
 from broker.api.guards.gate import Gate
 from broker.api.operations import GROUP_OPERATIONS
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.consumer_groups import (
+from cluster.wire.messages.consumer_groups import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
     ConsumerGroupHeartbeatRequest,
     DescribedConsumerGroup,
 )
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
     DescribedGroup,

@@ -3,19 +3,24 @@
 from collections.abc import Coroutine, Sequence
 from typing import Any, Final
 
-from broker.api.answers import Answer, RequestContext
+from broker.api.discovery.metadata import FIRST_VERSION_BY_ID
 from broker.api.guards.forms import changed
 from broker.api.guards.gate import Gate
-from broker.api.metadata import FIRST_VERSION_BY_ID
 from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from broker.security.authorizer import CLUSTER, Subject
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import INTERNAL_TOPICS
-from cluster.wire.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
-from cluster.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
-from cluster.wire.topic_partitions import (
+from cluster.wire.messages.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
+from cluster.wire.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponseTopic,
+)
+from cluster.wire.messages.topic_partitions import (
     DescribeTopicPartitionsRequest,
     DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponseTopic,

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
-from broker.api.answers import Answer, RequestContext
-from broker.api.committed_offsets import commit_refused, of_one_group
+from broker.api.groups.committed_offsets import commit_refused, of_one_group
 from broker.api.guards.forms import changed, on, on_each, topic, topic_or_id
 from broker.api.guards.gate import Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.offsets import (
+from cluster.wire.messages.offsets import (
     OffsetCommitRequestTopic,
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,

@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
-from broker.api.answers import Answer, CloseConnection, RequestContext
 from broker.api.guards.forms import guarded, on_each, told, topic, topic_or_id
 from broker.api.guards.gate import Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, CloseConnection, RequestContext
 from broker.security.authorizer import CLUSTER, Resource, Subject
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -14,8 +14,8 @@ from cluster.records.batch import TRANSACTIONAL_BIT
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import is_legal_name
 from cluster.wire.codec import records_view
-from cluster.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, FetchTopic, PartitionData
-from cluster.wire.list_offsets import (
+from cluster.wire.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, FetchTopic, PartitionData
+from cluster.wire.messages.list_offsets import (
     EpochEndOffset,
     ListOffsetsPartitionResponse,
     ListOffsetsTopic,
@@ -24,20 +24,20 @@ from cluster.wire.list_offsets import (
     OffsetForLeaderTopic,
     OffsetForLeaderTopicResult,
 )
-from cluster.wire.produce import (
+from cluster.wire.messages.produce import (
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
     TopicProduceResponse,
 )
-from cluster.wire.schema import Records
-from cluster.wire.topics import DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult
-from cluster.wire.transactions import (
+from cluster.wire.messages.topics import DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult
+from cluster.wire.messages.transactions import (
     DescribeProducersPartitionResponse,
     DescribeProducersTopic,
     DescribeProducersTopicResponse,
 )
+from cluster.wire.schema import Records
 
 #: The low byte of a batch's attributes.
 _ATTRIBUTES_AT: Final = 22

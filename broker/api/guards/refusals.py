@@ -2,7 +2,7 @@
 
 from broker.api.guards.forms import told
 from cluster.errors import ErrorCode
-from cluster.wire.acls import (
+from cluster.wire.messages.acls import (
     AclCreationResult,
     CreateAclsRequest,
     CreateAclsResponse,
@@ -10,7 +10,7 @@ from cluster.wire.acls import (
     DeleteAclsRequest,
     DeleteAclsResponse,
 )
-from cluster.wire.cluster_admin import (
+from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
     ElectLeadersRequest,
@@ -20,20 +20,20 @@ from cluster.wire.cluster_admin import (
     ReassignableTopicResponse,
     ReplicaElectionResult,
 )
-from cluster.wire.log_dirs import (
+from cluster.wire.messages.log_dirs import (
     AlterReplicaLogDirPartitionResult,
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopicResult,
 )
-from cluster.wire.quotas import (
+from cluster.wire.messages.quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
     AlteredQuotaEntry,
     DescribeClientQuotasRequest,
     DescribeClientQuotasResponse,
 )
-from cluster.wire.scram import (
+from cluster.wire.messages.scram import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult,

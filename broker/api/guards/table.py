@@ -21,28 +21,33 @@ from broker.api.guards import (
 )
 from broker.api.guards.forms import Guard, guarded, on, on_cluster
 from broker.api.guards.gate import Gate
-from broker.api.registry import ApiTable
+from broker.requests.registry import ApiTable
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
-from cluster.wire.api_versions import API_VERSIONS
-from cluster.wire.cluster_admin import (
+from cluster.wire.messages.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
+from cluster.wire.messages.api_versions import API_VERSIONS
+from cluster.wire.messages.cluster_admin import (
     ALTER_PARTITION_REASSIGNMENTS,
     DESCRIBE_CLUSTER,
     ELECT_LEADERS,
     LIST_PARTITION_REASSIGNMENTS,
     UNREGISTER_BROKER,
 )
-from cluster.wire.configs import ALTER_CONFIGS, DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS, LIST_CONFIG_RESOURCES
-from cluster.wire.consumer_groups import CONSUMER_GROUP_DESCRIBE, CONSUMER_GROUP_HEARTBEAT
-from cluster.wire.delegation_tokens import (
+from cluster.wire.messages.configs import (
+    ALTER_CONFIGS,
+    DESCRIBE_CONFIGS,
+    INCREMENTAL_ALTER_CONFIGS,
+    LIST_CONFIG_RESOURCES,
+)
+from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_DESCRIBE, CONSUMER_GROUP_HEARTBEAT
+from cluster.wire.messages.delegation_tokens import (
     CREATE_DELEGATION_TOKEN,
     DESCRIBE_DELEGATION_TOKEN,
     EXPIRE_DELEGATION_TOKEN,
     RENEW_DELEGATION_TOKEN,
 )
-from cluster.wire.features import UPDATE_FEATURES
-from cluster.wire.fetch import FETCH
-from cluster.wire.groups import (
+from cluster.wire.messages.features import UPDATE_FEATURES
+from cluster.wire.messages.fetch import FETCH
+from cluster.wire.messages.groups import (
     DELETE_GROUPS,
     DESCRIBE_GROUPS,
     FIND_COORDINATOR,
@@ -52,19 +57,18 @@ from cluster.wire.groups import (
     LIST_GROUPS,
     SYNC_GROUP,
 )
-from cluster.wire.list_offsets import LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH
-from cluster.wire.log_dirs import ALTER_REPLICA_LOG_DIRS, DESCRIBE_LOG_DIRS
-from cluster.wire.metadata import METADATA
-from cluster.wire.offsets import OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH
-from cluster.wire.produce import PRODUCE
-from cluster.wire.quorum import DESCRIBE_QUORUM
-from cluster.wire.quotas import ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS
-from cluster.wire.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
-from cluster.wire.schema import Api
-from cluster.wire.scram import ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS
-from cluster.wire.topic_partitions import DESCRIBE_TOPIC_PARTITIONS
-from cluster.wire.topics import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_RECORDS, DELETE_TOPICS
-from cluster.wire.transactions import (
+from cluster.wire.messages.list_offsets import LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH
+from cluster.wire.messages.log_dirs import ALTER_REPLICA_LOG_DIRS, DESCRIBE_LOG_DIRS
+from cluster.wire.messages.metadata import METADATA
+from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH
+from cluster.wire.messages.produce import PRODUCE
+from cluster.wire.messages.quorum import DESCRIBE_QUORUM
+from cluster.wire.messages.quotas import ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS
+from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
+from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS
+from cluster.wire.messages.topic_partitions import DESCRIBE_TOPIC_PARTITIONS
+from cluster.wire.messages.topics import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_RECORDS, DELETE_TOPICS
+from cluster.wire.messages.transactions import (
     ADD_OFFSETS_TO_TXN,
     ADD_PARTITIONS_TO_TXN,
     DESCRIBE_PRODUCERS,
@@ -75,6 +79,7 @@ from cluster.wire.transactions import (
     TXN_OFFSET_COMMIT,
     WRITE_TXN_MARKERS,
 )
+from cluster.wire.schema import Api
 
 _ALTER: Final = AclOperation.ALTER
 _DESCRIBE: Final = AclOperation.DESCRIBE

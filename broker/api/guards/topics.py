@@ -3,15 +3,15 @@
 from collections import Counter
 from typing import Any, Final
 
-from broker.api.answers import Answer, RequestContext
 from broker.api.guards.forms import changed, on_each, told, topic
 from broker.api.guards.gate import Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from broker.security.authorizer import CLUSTER
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.topics import (
+from cluster.wire.messages.topics import (
     CreatableTopic,
     CreatableTopicResult,
     CreatePartitionsTopic,

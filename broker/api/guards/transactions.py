@@ -3,17 +3,17 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from broker.api.answers import Answer, RequestContext
 from broker.api.guards.forms import changed, on, on_each, plainly, topic
 from broker.api.guards.gate import Gate
-from broker.api.registry import Handle
+from broker.requests.registry import Handle
+from broker.requests.responses import Answer, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import INTERNAL_TOPICS
-from cluster.wire.transactions import (
+from cluster.wire.messages.transactions import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,

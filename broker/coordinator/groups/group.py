@@ -20,7 +20,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.seams import Rng
 from cluster.value_class import value_class
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     DescribedGroup,
 )
 

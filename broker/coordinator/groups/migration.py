@@ -23,12 +23,12 @@ from broker.coordinator.groups.consumer.group import ConsumerGroup
 from broker.coordinator.groups.consumer.reconciliation import MemberState, Ownership
 from broker.coordinator.groups.consumer.state import ownership_value, rows_of
 from broker.coordinator.groups.group import GroupConfig, GroupContext
-from broker.coordinator.groups.happenings import Cause
+from broker.coordinator.groups.rebalance_history import Cause
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.wire.codec import decode_versioned
-from cluster.wire.consumer_protocol import ConsumerProtocolAssignment
-from cluster.wire.internal_records import (
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolAssignment
+from cluster.wire.messages.internal_records import (
     ClassicMemberMetadata,
     ClassicProtocol,
     ConsumerGroupCurrentMemberAssignmentKey,

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from broker.coordinator.effects import Record
 from broker.coordinator.open_transactions import OpenTransactions, Producer
 from cluster.wire.codec import decode_versioned, encode_versioned
-from cluster.wire.internal_records import OffsetCommitKey, OffsetCommitValue
+from cluster.wire.messages.internal_records import OffsetCommitKey, OffsetCommitValue
 
 _KEY_VERSION: Final = 1
 _VALUE_VERSION: Final = 3

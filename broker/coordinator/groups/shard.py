@@ -30,8 +30,8 @@ from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.wire.codec import decode_versioned
-from cluster.wire.consumer_groups import ConsumerGroupHeartbeatRequest
-from cluster.wire.groups import (
+from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
+from cluster.wire.messages.groups import (
     DeletableGroupResult,
     DescribedGroup,
     HeartbeatRequest,
@@ -40,7 +40,7 @@ from cluster.wire.groups import (
     ListedGroup,
     SyncGroupRequest,
 )
-from cluster.wire.internal_records import (
+from cluster.wire.messages.internal_records import (
     ConsumerGroupMetadataKey,
     GroupKey,
     GroupMetadataKey,
@@ -48,7 +48,7 @@ from cluster.wire.internal_records import (
     OffsetCommitKey,
     decode_group_key,
 )
-from cluster.wire.offsets import (
+from cluster.wire.messages.offsets import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitResponse,
@@ -63,7 +63,7 @@ from cluster.wire.offsets import (
     OffsetFetchResponsePartitions,
     OffsetFetchResponseTopics,
 )
-from cluster.wire.transactions import (
+from cluster.wire.messages.transactions import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitResponse,

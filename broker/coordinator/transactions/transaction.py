@@ -23,7 +23,7 @@ from cluster.ids import TopicPartition
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from cluster.value_class import value_class
 from cluster.wire.codec import decode_versioned, encode_versioned
-from cluster.wire.internal_records import TransactionLogKey, TransactionLogValue, TransactionPartitions
+from cluster.wire.messages.internal_records import TransactionLogKey, TransactionLogValue, TransactionPartitions
 from cluster.wire.primitives import DecodeError
 
 #: No producer writes in this epoch: it is kept free for the marker that ends what the last one left open.

@@ -10,7 +10,7 @@ from cluster.seams import StateMachine
 from controller.server import ControllerServer, RunningQuorum
 from tests.sim.host import SimRng
 from tests.unit.controller.fakes import FakeNet, Group, Hub, LoopClock, Spawner
-from tests.unit.raft.disk import MemoryDisk
+from tests.unit.controller.raft.disk import MemoryDisk
 
 VOTERS = {100 + n: Endpoint("controller", 9100 + n) for n in range(3)}
 

@@ -6,11 +6,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.errors import ErrorCode
-from cluster.wire.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from cluster.wire.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.headers import decode_response, encode_request
+from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterRequest, DescribeClusterResponse
 from controller.kafka_clients import KafkaClientRefusal
-from tests.unit.seams.test_http2 import Wire
+from tests.unit.cluster.net.test_http2 import Wire
 
 
 def exchange(*pieces):

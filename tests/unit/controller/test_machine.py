@@ -26,8 +26,8 @@ from controller.config_rules import RULES
 from controller.decision import Context
 from controller.machine import ControllerMachine, decide
 from controller.producer_ids import PRODUCER_ID_MAX
+from tests.unit.cluster.metadata.values import values
 from tests.unit.controller.world import Recorder, World, registration
-from tests.unit.metadata.values import values
 
 CLIENT = Uuid(b"c" * 16)
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from cluster.wire.cluster_admin import DescribeClusterBroker, DescribeClusterResponse
 from cluster.wire.headers import encode_response
+from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterResponse
 from node.health import main
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from broker.coordinator.effects import Caller
 from broker.coordinator.groups.classic.members import Member, Supported
 from cluster.errors import ErrorCode
-from cluster.wire.groups import JoinGroupRequest, JoinGroupResponse
+from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupResponse
 
 #: Of what clients say for people, in characters.
 WORDS_MAX: Final = 255

@@ -23,10 +23,10 @@ from broker.coordinator.groups.classic.members import Member, Members
 from broker.coordinator.groups.classic.records import group_tombstone
 from broker.coordinator.groups.classic.states import CompletingRebalance, Dead, Empty, PreparingRebalance, Stable
 from broker.coordinator.groups.group import CLASSIC, GroupContext
-from broker.coordinator.groups.happenings import Cause, Happenings
 from broker.coordinator.groups.offsets import OffsetRef
+from broker.coordinator.groups.rebalance_history import Cause, Happenings
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     DescribedGroup,
     DescribedGroupMember,
     HeartbeatRequest,
@@ -39,7 +39,7 @@ from cluster.wire.groups import (
     MemberResponse,
     SyncGroupRequest,
 )
-from cluster.wire.internal_records import GroupMetadataValue
+from cluster.wire.messages.internal_records import GroupMetadataValue
 
 #: From this version of JoinGroup a member without an id is given one and asked to come again with it (KIP-394).
 _KNOWN_ID_FROM: Final = 4

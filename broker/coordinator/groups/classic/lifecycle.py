@@ -32,10 +32,10 @@ from broker.coordinator.groups.classic.states import (
     State,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.happenings import LOADED, Cause, Happenings, news
+from broker.coordinator.groups.rebalance_history import LOADED, Cause, Happenings, news
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
-from cluster.wire.internal_records import GroupMetadataValue
+from cluster.wire.messages.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
+from cluster.wire.messages.internal_records import GroupMetadataValue
 
 #: What consumers call the way they use groups; all others are their own business.
 CONSUMER_PROTOCOL: Final = "consumer"

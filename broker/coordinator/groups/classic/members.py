@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from broker.coordinator.effects import Waiter
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.groups import JoinGroupResponseMember
+from cluster.wire.messages.groups import JoinGroupResponseMember
 
 
 class Supported(NamedTuple):

@@ -13,8 +13,8 @@ from typing import Final
 from broker.coordinator.effects import Record
 from broker.coordinator.groups.classic.members import Member, Members, Supported
 from cluster.wire.codec import decode_versioned, encode_versioned
-from cluster.wire.consumer_protocol import ConsumerProtocolSubscription
-from cluster.wire.internal_records import GroupMetadataKey, GroupMetadataValue, MemberMetadata
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
+from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue, MemberMetadata
 from cluster.wire.primitives import DecodeError
 
 _KEY_VERSION: Final = 2

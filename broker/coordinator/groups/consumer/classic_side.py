@@ -20,12 +20,12 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import format_uuid
 from cluster.metadata.image import MetadataImage
 from cluster.wire.codec import decode_versioned, encode_versioned, peek_version
-from cluster.wire.consumer_protocol import (
+from cluster.wire.messages.consumer_protocol import (
     ConsumerProtocolAssignment,
     ConsumerProtocolSubscription,
     ConsumerProtocolTopic,
 )
-from cluster.wire.groups import (
+from cluster.wire.messages.groups import (
     HeartbeatRequest,
     HeartbeatResponse,
     JoinGroupRequest,
@@ -37,7 +37,7 @@ from cluster.wire.groups import (
     SyncGroupRequest,
     SyncGroupResponse,
 )
-from cluster.wire.internal_records import (
+from cluster.wire.messages.internal_records import (
     AssignedTopicPartitions,
     ClassicMemberMetadata,
     ClassicProtocol,

@@ -35,12 +35,12 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.happenings import Cause, Happenings, news
+from broker.coordinator.groups.rebalance_history import Cause, Happenings, news
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import TopicImage
 from cluster.security.acls import Acl
-from cluster.wire.internal_records import (
+from cluster.wire.messages.internal_records import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupMemberMetadataKey,
     ConsumerGroupMemberMetadataValue,

@@ -16,7 +16,7 @@ from broker.coordinator.groups.consumer.reconciliation import MemberState, Owner
 from broker.coordinator.groups.group import EMPTY
 from cluster.ids import Uuid
 from cluster.wire.codec import decode_versioned, encode_versioned
-from cluster.wire.internal_records import (
+from cluster.wire.messages.internal_records import (
     AssignedTopicPartitions,
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,

@@ -1,0 +1,1 @@
+"""The admin APIs for topics, configs and the cluster."""

@@ -1,0 +1,130 @@
+"""DescribeCluster (60), ElectLeaders (43) and UnregisterBroker (64).
+
+DescribeCluster, versions 0-2: what Metadata says of brokers, without topics (KIP-700); 1 asks for brokers or
+controllers, of which clients reach only brokers (KIP-919), 2 for brokers that are fenced as well (KIP-1073).
+ElectLeaders, versions 0-2: preferred leaders (KIP-183), 1 unclean ones as well (KIP-460). Without partitions it means
+all of them, and those that need no election are left out of the answer.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED
+from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, live_brokers
+from broker.metadata.commands import Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.metadata.commands import ElectionType, ElectLeaders, UnregisterBroker
+from cluster.metadata.results import CommandFailed
+from cluster.wire.messages.cluster_admin import (
+    DESCRIBE_CLUSTER,
+    ELECT_LEADERS,
+    UNREGISTER_BROKER,
+    DescribeClusterBroker,
+    DescribeClusterRequest,
+    DescribeClusterResponse,
+    ElectLeadersRequest,
+    ElectLeadersResponse,
+    PartitionResult,
+    ReplicaElectionResult,
+    UnregisterBrokerRequest,
+    UnregisterBrokerResponse,
+)
+
+BROKERS: Final = 1
+CONTROLLERS: Final = 2
+#: The request carries none of its own.
+UNREGISTER_TIMEOUT_MS: Final = 30_000
+
+
+class ClusterApi:
+    def __init__(self, *, broker_id: int, images: Images) -> None:
+        self._broker_id = broker_id
+        self._images = images
+
+    @serves(DESCRIBE_CLUSTER, "0-2")
+    def describe_cluster(self, request: DescribeClusterRequest, context: RequestContext) -> DescribeClusterResponse:
+        if request.endpoint_type != BROKERS:
+            known = request.endpoint_type == CONTROLLERS
+            return DescribeClusterResponse(
+                error_code=ErrorCode.MISMATCHED_ENDPOINT_TYPE if known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
+                error_message="this is a broker" if known else f"there is no endpoint type {request.endpoint_type}",
+            )
+        image = self._images.image
+        brokers = live_brokers(image, context.listener)
+        fenced = fenced_brokers(image, context.listener) if request.include_fenced_brokers else []
+        return DescribeClusterResponse(
+            cluster_id=image.cluster_id,
+            controller_id=controller_id(brokers, self._broker_id),
+            brokers=[
+                DescribeClusterBroker(broker_id=b.node_id, host=b.host, port=b.port, rack=b.rack, is_fenced=b in fenced)
+                for b in sorted([*brokers, *fenced])
+            ],
+            cluster_authorized_operations=(
+                CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else NOT_ASKED
+            ),
+        )
+
+
+class ElectionsApi:
+    def __init__(self, *, controller: Controller) -> None:
+        self._controller = controller
+
+    @serves(ELECT_LEADERS, "0-2")
+    async def elect_leaders(self, request: ElectLeadersRequest, context: RequestContext) -> ElectLeadersResponse:
+        partitions = tuple(
+            TopicPartition(topic.topic, number)
+            for topic in request.topic_partitions or ()
+            for number in topic.partitions
+        )
+        if request.election_type not in frozenset(ElectionType):
+            return _all_refused(partitions, ErrorCode.INVALID_REQUEST, "there is no such kind of election")
+        command = ElectLeaders(
+            election=ElectionType(request.election_type),
+            partitions=partitions,
+            all_partitions=request.topic_partitions is None,
+            reason="a client asked for an election",
+        )
+        result = await decided(self._controller, command, request.timeout_ms)
+        if isinstance(result, CommandFailed):
+            return _all_refused(partitions, result.error_code, result.message)
+        by_topic: dict[str, list[PartitionResult]] = {}
+        for elected in result.partitions:
+            by_topic.setdefault(elected.topic, []).append(
+                PartitionResult(
+                    partition_id=elected.partition,
+                    error_code=elected.error_code,
+                    error_message=elected.error_message or None,
+                )
+            )
+        return ElectLeadersResponse(replica_election_results=_results(by_topic))
+
+
+class UnregisterBrokerApi:
+    """UnregisterBroker (64), version 0: forget a broker that will not come back. One that runs registers again."""
+
+    def __init__(self, *, controller: Controller) -> None:
+        self._controller = controller
+
+    @serves(UNREGISTER_BROKER, "0")
+    async def unregister_broker(
+        self, request: UnregisterBrokerRequest, context: RequestContext
+    ) -> UnregisterBrokerResponse:
+        result = await decided(self._controller, UnregisterBroker(broker_id=request.broker_id), UNREGISTER_TIMEOUT_MS)
+        if isinstance(result, CommandFailed):
+            return UnregisterBrokerResponse(error_code=result.error_code, error_message=result.message)
+        return UnregisterBrokerResponse()
+
+
+def _all_refused(partitions: Iterable[TopicPartition], code: ErrorCode, message: str) -> ElectLeadersResponse:
+    by_topic: dict[str, list[PartitionResult]] = {}
+    for topic, number in partitions:
+        result = PartitionResult(partition_id=number, error_code=code, error_message=message)
+        by_topic.setdefault(topic, []).append(result)
+    return ElectLeadersResponse(error_code=code, replica_election_results=_results(by_topic))
+
+
+def _results(by_topic: dict[str, list[PartitionResult]]) -> list[ReplicaElectionResult]:
+    return [ReplicaElectionResult(topic=topic, partition_result=results) for topic, results in by_topic.items()]

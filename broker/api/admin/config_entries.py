@@ -1,0 +1,173 @@
+"""Configurations as clients read them: every key with its value, where the value comes from, and what it hides.
+
+Pure over an image and this broker's static properties. The order in which values count, highest first: the topic's own
+key, the broker's dynamic key, the dynamic default of all brokers, server.properties, the built-in default; below a
+topic's own key each of them stands under the broker's name for it. Source: KIP-226 (sources, synonyms).
+"""
+
+from collections.abc import Iterator, Mapping
+from enum import IntEnum
+from typing import Final
+
+from broker.api.admin import broker_loggers
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+from cluster.config.properties import BrokerProperties
+from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
+from cluster.config.values import ConfigType, Key
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import ResourceType
+from cluster.value_class import value_class
+
+#: Keys in coarser units that hold a value where the finest one is unset.
+_COARSER: Final = {
+    "log.retention.ms": ("log.retention.minutes", "log.retention.hours"),
+    "log.roll.ms": ("log.roll.hours",),
+}
+
+
+class ConfigSource(IntEnum):
+    """The numbers are those of DescribeConfigs."""
+
+    TOPIC = 1
+    DYNAMIC_BROKER = 2
+    DYNAMIC_DEFAULT_BROKER = 3
+    STATIC_BROKER = 4
+    DEFAULT = 5
+    BROKER_LOGGER = 6
+    CLIENT_METRICS = 7
+    GROUP = 8
+
+
+@value_class(frozen=True, slots=True)
+class Synonym:
+    """One value that counts, or would count if no higher one did."""
+
+    name: str
+    value: str | None
+    source: ConfigSource
+
+
+@value_class(frozen=True, slots=True)
+class ConfigEntry:
+    key: Key
+    #: None when it is unset, or a secret.
+    value: str | None
+    source: ConfigSource
+    #: Highest first; the first one is where the value comes from.
+    synonyms: tuple[Synonym, ...]
+    read_only: bool
+
+    @property
+    def is_sensitive(self) -> bool:
+        return self.key.type is ConfigType.PASSWORD
+
+
+class ConfigEntries:
+    """What this broker answers about topics and about itself."""
+
+    def __init__(self, *, broker_id: int, properties: BrokerProperties, topic_configs: TopicConfigs) -> None:
+        self._broker_id = broker_id
+        self._properties = properties
+        self._topic_configs = topic_configs
+        #: What tools look for under names that this node may not have been configured with.
+        self._told = {
+            "broker.id": str(broker_id),
+            "log.dirs": properties.text("log.dirs") or properties.text("log.dir"),
+        }
+
+    def of_topic(self, image: MetadataImage, topic: str) -> Iterator[ConfigEntry]:
+        """Every topic key, by name."""
+        own = image.topic_config(topic)
+        for name in sorted(TOPIC_KEYS):
+            key = TOPIC_KEYS[name]
+            synonyms = [Synonym(name, own[name], ConfigSource.TOPIC)] if name in own else []
+            if key.broker_key:
+                synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER.get(key.broker_key, ())))
+            else:
+                synonyms.append(Synonym(name, key.default, ConfigSource.DEFAULT))
+            value = self._topic_configs.text(image, topic, name)
+            yield _entry(key, value, synonyms, read_only=False)
+
+    def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
+        """Every key of this broker, by name."""
+        own = image.broker_config(self._broker_id)
+        for name in sorted({*BROKER_KEYS, *own}):
+            key = BROKER_KEYS.get(name)
+            if key is None:
+                yield _unknown(name, ConfigSource.DYNAMIC_BROKER)
+                continue
+            synonyms = self._broker_synonyms(image, (name,))
+            if name in self._told:
+                # Set under another name.
+                synonyms = [Synonym(name, self._told[name], ConfigSource.STATIC_BROKER)]
+            yield _entry(key, synonyms[0].value, synonyms, read_only=not key.dynamic)
+
+    def of_all_brokers(self, image: MetadataImage) -> Iterator[ConfigEntry]:
+        """The keys that are set as the default of all brokers, by name."""
+        values = image.configs.get((ResourceType.BROKER, ""), {})
+        for name in sorted(values):
+            key = BROKER_KEYS.get(name)
+            if key is None:
+                yield _unknown(name, ConfigSource.DYNAMIC_DEFAULT_BROKER)
+            else:
+                synonym = Synonym(name, values[name], ConfigSource.DYNAMIC_DEFAULT_BROKER)
+                yield _entry(key, values[name], [synonym], read_only=False)
+
+    def of_group(self, image: MetadataImage, group_id: str) -> Iterator[ConfigEntry]:
+        """Every key of a group, by name, whether there is such a group or not."""
+        own = image.configs.get((ResourceType.GROUP, group_id), {})
+        for name in sorted(GROUP_KEYS):
+            key = GROUP_KEYS[name]
+            synonyms = [Synonym(name, own[name], ConfigSource.GROUP)] if name in own else []
+            if key.broker_key in BROKER_KEYS:
+                synonyms += self._broker_synonyms(image, (key.broker_key,))
+            else:
+                synonyms.append(Synonym(key.broker_key or name, key.default, ConfigSource.DEFAULT))
+            yield _entry(key, synonyms[0].value, synonyms, read_only=False)
+
+    def of_client_metrics(self, image: MetadataImage, subscription: str) -> Iterator[ConfigEntry]:
+        """Every key of a subscription to client metrics, by name."""
+        own = image.configs.get((ResourceType.CLIENT_METRICS, subscription), {})
+        for name in sorted(CLIENT_METRICS_KEYS):
+            key = CLIENT_METRICS_KEYS[name]
+            if name in own:
+                yield _entry(key, own[name], [Synonym(name, own[name], ConfigSource.CLIENT_METRICS)], read_only=False)
+            else:
+                yield ConfigEntry(key, key.default, ConfigSource.DEFAULT, (), read_only=False)
+
+    def of_loggers(self) -> Iterator[ConfigEntry]:
+        """The level of every logger of this process, by name."""
+        for name, level in broker_loggers.levels():
+            key = Key(name=name, type=ConfigType.STRING, default=None, doc="Level of a logger.", dynamic=True)
+            yield ConfigEntry(key, level, ConfigSource.BROKER_LOGGER, (), read_only=False)
+
+    def _broker_synonyms(self, image: MetadataImage, names: tuple[str, ...]) -> list[Synonym]:
+        """Where one of the broker keys `names` has a value, highest first; at the end the default, if only None."""
+        layers: tuple[tuple[Mapping[str, str], ConfigSource], ...] = (
+            (image.configs.get((ResourceType.BROKER, str(self._broker_id)), {}), ConfigSource.DYNAMIC_BROKER),
+            (image.configs.get((ResourceType.BROKER, ""), {}), ConfigSource.DYNAMIC_DEFAULT_BROKER),
+            (self._properties.explicit, ConfigSource.STATIC_BROKER),
+        )
+        synonyms = [
+            Synonym(synonym, values[synonym], source)
+            for values, source in layers
+            for synonym in names
+            if synonym in values
+        ]
+        defaults = [synonym for synonym in names if BROKER_KEYS[synonym].default is not None] or [names[0]]
+        synonyms += [Synonym(synonym, BROKER_KEYS[synonym].default, ConfigSource.DEFAULT) for synonym in defaults]
+        return synonyms
+
+
+def _unknown(name: str, source: ConfigSource) -> ConfigEntry:
+    """A key that is kept for somebody else: as nothing is known of it, it may be a secret."""
+    key = Key(name=name, type=ConfigType.PASSWORD, default=None, doc="Not a key of this server.", dynamic=True)
+    return _entry(key, None, [Synonym(name, None, source)], read_only=False)
+
+
+def _entry(key: Key, value: str | None, synonyms: list[Synonym], *, read_only: bool) -> ConfigEntry:
+    if key.type is ConfigType.PASSWORD:
+        value = None
+        synonyms = [Synonym(synonym.name, None, synonym.source) for synonym in synonyms]
+    return ConfigEntry(key, value, synonyms[0].source, tuple(synonyms), read_only)

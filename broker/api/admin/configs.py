@@ -1,0 +1,348 @@
+"""DescribeConfigs (32), AlterConfigs (33), IncrementalAlterConfigs (44), ListConfigResources (74).
+
+Resources are topics, brokers, groups (KIP-848), subscriptions to client metrics (KIP-714), which are kept and shown but
+ask no client for anything yet, and the loggers of this process (KIP-412).
+
+DescribeConfigs, versions 0-4: 1 sources and synonyms (KIP-226) where 0 says default or not, 3 types and documentation
+(KIP-569). No keys and an empty list of keys both mean all. A broker answers for itself ("" for what is set for all
+brokers), not for others. Version 0 is older than what Kafka serves by now, and what sarama sends up to 1.40.
+AlterConfigs, versions 0-2, replaces the whole set of a resource. IncrementalAlterConfigs, versions 0-1, changes single
+keys (KIP-339). Both are forwarded; either all changes of a resource happen or none.
+ListConfigResources, versions 0-1, names what has, or may have, a configuration: 0 client metrics alone (KIP-1000), 1
+what is asked for, or everything (KIP-1142).
+"""
+
+import logging
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from broker.api.admin import broker_loggers
+from broker.api.admin.config_entries import ConfigEntries, ConfigEntry, ConfigSource
+from broker.api.admin.resource_checks import check_values
+from broker.api.admin.store_renewals import StoreReader, renewal_keys
+from broker.metadata.cluster_view import live_brokers
+from broker.metadata.commands import TIMEOUT_MS_MIN, Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.commands import (
+    ConfigChange,
+    ConfigChanges,
+    ConfigOperation,
+    ConfigReplacement,
+    ConfigValue,
+    IncrementalAlterConfigs,
+    ReplaceConfigs,
+)
+from cluster.metadata.records import ResourceType
+from cluster.metadata.results import CommandFailed, ConfigsAltered
+from cluster.topic_names import is_legal_name
+from cluster.wire.messages.configs import (
+    ALTER_CONFIGS,
+    DESCRIBE_CONFIGS,
+    INCREMENTAL_ALTER_CONFIGS,
+    LIST_CONFIG_RESOURCES,
+    AlterConfigsRequest,
+    AlterConfigsResource,
+    AlterConfigsResourceResponse,
+    AlterConfigsResponse,
+    ConfigResource,
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResourceResult,
+    DescribeConfigsResponse,
+    DescribeConfigsResult,
+    DescribeConfigsSynonym,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResource,
+    IncrementalAlterConfigsResponse,
+    ListConfigResourcesRequest,
+    ListConfigResourcesResponse,
+)
+
+log = logging.getLogger(__name__)
+
+#: These requests carry no timeout of their own.
+ALTER_TIMEOUT_MS: Final = 30_000
+assert ALTER_TIMEOUT_MS >= TIMEOUT_MS_MIN
+
+#: The type of resources that this process has to itself.
+BROKER_LOGGER: Final = 8
+_ALTERABLE: Final = frozenset(ResourceType)
+_LISTABLE: Final = frozenset((*ResourceType, BROKER_LOGGER))
+#: Those that exist by being configured.
+_LISTED_WHEN_SET: Final = (ResourceType.GROUP, ResourceType.CLIENT_METRICS)
+_SET_OR_DELETE: Final = (ConfigOperation.SET, ConfigOperation.DELETE)
+
+#: By type and name of a resource, what this broker says of its changes without asking a controller.
+Refused = dict[tuple[int, str], tuple[ErrorCode, str]]
+_FIRST_VERSION_WITH_TYPES: Final = 1
+
+
+class ConfigsApi:
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        controller: Controller,
+        entries: ConfigEntries,
+        properties: BrokerProperties,
+        read_stores: StoreReader | None = None,
+    ) -> None:
+        """Without `read_stores`, announcements of renewed certificates are refused like other keys of listeners."""
+        self._read_stores = read_stores
+        self._broker_id = broker_id
+        self._controller = controller
+        self._entries = entries
+        self._properties = properties
+
+    @serves(DESCRIBE_CONFIGS, "0-4")
+    def describe_configs(self, request: DescribeConfigsRequest, context: RequestContext) -> DescribeConfigsResponse:
+        return DescribeConfigsResponse(results=[self._describe(resource, request) for resource in request.resources])
+
+    def _describe(self, resource: DescribeConfigsResource, request: DescribeConfigsRequest) -> DescribeConfigsResult:
+        result = DescribeConfigsResult(resource_type=resource.resource_type, resource_name=resource.resource_name)
+        try:
+            entries = self._entries_of(resource)
+        except KafkaError as error:
+            result.error_code = error.code
+            result.error_message = error.message
+            return result
+        keys = resource.configuration_keys
+        result.configs = [
+            _described(entry, synonyms=request.include_synonyms, documentation=request.include_documentation)
+            for entry in entries
+            if not keys or entry.key.name in keys
+        ]
+        return result
+
+    def _entries_of(self, resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
+        """Raises KafkaError."""
+        image, name = self._controller.image, resource.resource_name
+        match resource.resource_type:
+            case ResourceType.TOPIC:
+                if not is_legal_name(name):
+                    raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "this is no legal topic name")
+                if name not in image.topic_ids:
+                    raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
+                return self._entries.of_topic(image, name)
+            case ResourceType.BROKER if name == "":
+                return self._entries.of_all_brokers(image)
+            case ResourceType.BROKER if name == str(self._broker_id):
+                return self._entries.of_broker(image)
+            case ResourceType.BROKER:
+                raise KafkaError(
+                    ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}; ask the broker itself, or '' for all"
+                )
+            case ResourceType.GROUP | ResourceType.CLIENT_METRICS if name == "":
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "the name of the resource must not be empty")
+            case ResourceType.GROUP:
+                return self._entries.of_group(image, name)
+            case ResourceType.CLIENT_METRICS:
+                return self._entries.of_client_metrics(image, name)
+            case other if other == BROKER_LOGGER:
+                self._check_own(name)
+                return self._entries.of_loggers()
+            case other:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"resources of type {other} have no configuration here")
+
+    def _check_own(self, broker_id: str) -> None:
+        if broker_id != str(self._broker_id):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}; ask the broker itself")
+
+    @serves(ALTER_CONFIGS, "0-2")
+    async def alter_configs(self, request: AlterConfigsRequest, context: RequestContext) -> AlterConfigsResponse:
+        unusable = self._take_renewals(request.resources)
+        refused = self._refused(
+            (item, dict.fromkeys(self._stored(item)) | {config.name: config.value for config in item.configs})
+            for item in request.resources
+        )
+        refused |= unusable
+        command = ReplaceConfigs(
+            resources=tuple(
+                ConfigReplacement(
+                    resource_type=ResourceType(item.resource_type),
+                    resource_name=item.resource_name,
+                    configs=tuple(ConfigValue(key=config.name, value=config.value) for config in item.configs),
+                )
+                for item in request.resources
+                if item.resource_type in _ALTERABLE and _named(item) not in refused
+            ),
+            validate_only=request.validate_only,
+        )
+        result = await self._alter(command)
+        return AlterConfigsResponse(responses=_altered(request.resources, result, refused))
+
+    @serves(INCREMENTAL_ALTER_CONFIGS, "0-1")
+    async def incremental_alter_configs(
+        self, request: IncrementalAlterConfigsRequest, context: RequestContext
+    ) -> IncrementalAlterConfigsResponse:
+        unusable = self._take_renewals(request.resources)
+        refused = self._refused(
+            (
+                item,
+                {
+                    config.name: config.value if config.config_operation == ConfigOperation.SET else None
+                    for config in item.configs
+                    if config.config_operation in _SET_OR_DELETE
+                },
+            )
+            for item in request.resources
+        )
+        refused |= unusable
+        loggers = [item for item in request.resources if item.resource_type == BROKER_LOGGER]
+        for item in loggers:
+            refused[_named(item)] = self._alter_loggers(item, validate_only=request.validate_only)
+        valid = [
+            item
+            for item in request.resources
+            if item.resource_type in _ALTERABLE and _operations_known(item) and _named(item) not in refused
+        ]
+        command = IncrementalAlterConfigs(
+            resources=tuple(
+                ConfigChanges(
+                    resource_type=ResourceType(item.resource_type),
+                    resource_name=item.resource_name,
+                    changes=tuple(
+                        ConfigChange(
+                            key=config.name,
+                            operation=ConfigOperation(config.config_operation),
+                            value=None if config.config_operation == ConfigOperation.DELETE else config.value,
+                        )
+                        for config in item.configs
+                    ),
+                )
+                for item in valid
+            ),
+            validate_only=request.validate_only,
+        )
+        result = await self._alter(command)
+        return IncrementalAlterConfigsResponse(responses=_altered(request.resources, result, refused))
+
+    async def _alter(self, command: IncrementalAlterConfigs | ReplaceConfigs) -> ConfigsAltered | CommandFailed:
+        if not command.resources:
+            return ConfigsAltered(resources=())
+        return await decided(self._controller, command, ALTER_TIMEOUT_MS)
+
+    def _stored(self, item: AlterConfigsResource | IncrementalAlterConfigsResource) -> Mapping[str, str]:
+        if item.resource_type not in _ALTERABLE:
+            return {}
+        return self._controller.image.configs.get((ResourceType(item.resource_type), item.resource_name), {})
+
+    def _refused(
+        self, changes: Iterable[tuple[AlterConfigsResource | IncrementalAlterConfigsResource, dict[str, str | None]]]
+    ) -> "Refused":
+        """Resources whose new values this broker does not allow."""
+        refused: Refused = {}
+        for item, values in changes:
+            try:
+                check_values(self._properties, item.resource_type, self._stored(item), values)
+            except KafkaError as error:
+                refused[_named(item)] = (error.code, error.message)
+        return refused
+
+    def _take_renewals(self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]) -> "Refused":
+        """Remove the keys that announce renewed certificates; returns the resources whose files cannot be used."""
+        refused: Refused = {}
+        for item in resources:
+            if self._read_stores is None or _named(item) != (ResourceType.BROKER, str(self._broker_id)):
+                continue
+            try:
+                keys = renewal_keys(
+                    self._properties, {each.name: each.value for each in item.configs}, self._read_stores
+                )
+            except KafkaError as error:
+                refused[_named(item)] = (error.code, error.message)
+            else:
+                item.configs = [each for each in item.configs if each.name not in keys]  # type: ignore[assignment]
+        return refused
+
+    def _alter_loggers(self, item: IncrementalAlterConfigsResource, *, validate_only: bool) -> tuple[ErrorCode, str]:
+        changes = [(config.name, config.config_operation, config.value) for config in item.configs]
+        try:
+            self._check_own(item.resource_name)
+            broker_loggers.alter(changes, validate_only=validate_only)
+        except KafkaError as error:
+            return error.code, error.message
+        if changes and not validate_only:
+            log.warning("a client changed the levels of loggers: %s", {name: level for name, _, level in changes})
+        return ErrorCode.NONE, ""
+
+    @serves(LIST_CONFIG_RESOURCES, "0-1")
+    def list_config_resources(
+        self, request: ListConfigResourcesRequest, context: RequestContext
+    ) -> ListConfigResourcesResponse:
+        if not _LISTABLE.issuperset(request.resource_types):
+            return ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
+        wanted: Collection[int] = (ResourceType.CLIENT_METRICS,)
+        if context.api_version >= _FIRST_VERSION_WITH_TYPES:
+            wanted = request.resource_types or _LISTABLE
+        image = self._controller.image
+        named = [(int(kind), name) for kind, name in image.configs if kind in _LISTED_WHEN_SET]
+        named += ((int(ResourceType.TOPIC), name) for name in image.topic_ids)
+        for broker in live_brokers(image, context.listener):
+            named += ((kind, str(broker.node_id)) for kind in (int(ResourceType.BROKER), BROKER_LOGGER))
+        return ListConfigResourcesResponse(
+            config_resources=[
+                ConfigResource(resource_name=name, resource_type=kind) for kind, name in sorted(named) if kind in wanted
+            ]
+        )
+
+
+def _described(entry: ConfigEntry, *, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult:
+    result = DescribeConfigsResourceResult(
+        name=entry.key.name,
+        value=entry.value,
+        read_only=entry.read_only,
+        is_default=entry.source is ConfigSource.DEFAULT,
+        config_source=entry.source,
+        is_sensitive=entry.is_sensitive,
+        config_type=entry.key.type,
+        documentation=entry.key.doc if documentation else None,
+    )
+    if synonyms:
+        result.synonyms = [
+            DescribeConfigsSynonym(name=synonym.name, value=synonym.value, source=synonym.source)
+            for synonym in entry.synonyms
+            if synonym.value is not None or entry.is_sensitive
+        ]
+    return result
+
+
+def _operations_known(resource: IncrementalAlterConfigsResource) -> bool:
+    known = frozenset(ConfigOperation)
+    return all(config.config_operation in known for config in resource.configs)
+
+
+def _named(resource: AlterConfigsResource | IncrementalAlterConfigsResource) -> tuple[int, str]:
+    return resource.resource_type, resource.resource_name
+
+
+def _altered(
+    resources: Sequence[AlterConfigsResource | IncrementalAlterConfigsResource],
+    result: ConfigsAltered | CommandFailed,
+    decided_here: "Refused",
+) -> list[AlterConfigsResourceResponse]:
+    """One answer for each resource, in their order; what the controller was not asked about is at fault itself."""
+    answers = {}
+    if isinstance(result, ConfigsAltered):
+        answers = {
+            (item.resource_type, item.resource_name): (item.error_code, item.error_message) for item in result.resources
+        }
+        missing = (ErrorCode.INVALID_REQUEST, "this resource, or an operation on it, does not exist here")
+    else:
+        missing = (result.error_code, result.message)
+    responses = []
+    for item in resources:
+        kind = item.resource_type
+        answer = decided_here.get(_named(item))
+        if answer is None and kind in _ALTERABLE:
+            answer = answers.get((ResourceType(kind), item.resource_name))
+        code, message = answer or missing
+        responses.append(
+            AlterConfigsResourceResponse(
+                error_code=code, error_message=message or None, resource_type=kind, resource_name=item.resource_name
+            )
+        )
+    return responses

@@ -1,0 +1,117 @@
+"""UpdateFeatures (57), and the features that clients are told of (KIP-584).
+
+Versions 0-2: 1 names the kind of change and may only validate (KIP-778), 2 has one answer for all features. Version 0
+raises levels only, as in Kafka, which does not heed the flag that allows more. Either all updates of a request become
+true or none. `transaction.version` is the cluster's and may be changed; the others stand for what this software is:
+`group.version` 1 says that the APIs of KIP-848 are served, in which clients believe only then, and `metadata.version`
+is what tools show as the version of the cluster.
+"""
+
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from broker.metadata.commands import Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode
+from cluster.metadata.commands import UpdateFeature
+from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_KNOWN_FROM, TRANSACTION_VERSION_MAX
+from cluster.metadata.image import BrokerImage, MetadataImage
+from cluster.metadata.results import CommandFailed
+from cluster.wire.messages.features import (
+    UPDATE_FEATURES,
+    FeatureUpdateKey,
+    UpdatableFeatureResult,
+    UpdateFeaturesRequest,
+    UpdateFeaturesResponse,
+)
+
+
+class Feature(NamedTuple):
+    """A feature as clients see it; `lowest` and `highest` are the levels that this broker supports."""
+
+    name: str
+    lowest: int
+    highest: int
+    #: The one that holds; 0 for none.
+    level: int
+
+
+class UpgradeType(IntEnum):
+    """The numbers are the wire's."""
+
+    UPGRADE = 1
+    SAFE_DOWNGRADE = 2
+    UNSAFE_DOWNGRADE = 3
+
+
+#: 21 is what Kafka calls 3.9-IV0.
+METADATA_VERSION: Final = Feature("metadata.version", 21, 21, 21)
+GROUP_VERSION: Final = Feature("group.version", 0, 1, 1)
+_FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_VERSION)}
+#: In front of the first problem of a request.
+_ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
+
+
+def transaction_feature(image: MetadataImage) -> Feature:
+    return Feature(TRANSACTION_VERSION, 0, TRANSACTION_VERSION_MAX, image.transaction_version)
+
+
+class FeaturesApi:
+    def __init__(self, *, controller: Controller) -> None:
+        self._controller = controller
+
+    @serves(UPDATE_FEATURES, "0-2")
+    async def update_features(self, request: UpdateFeaturesRequest, context: RequestContext) -> UpdateFeaturesResponse:
+        command = None
+        for update in request.feature_updates:
+            problem = self._problem(update)
+            if problem:
+                text = f"Invalid update version {update.max_version_level} for feature {update.feature}. {problem}"
+                return _failed(CommandFailed(error_code=ErrorCode.INVALID_UPDATE_VERSION, message=text))
+            if update.feature == TRANSACTION_VERSION:
+                command = UpdateFeature(
+                    name=update.feature,
+                    level=update.max_version_level,
+                    downgrade=update.upgrade_type != UpgradeType.UPGRADE,
+                    validate_only=request.validate_only,
+                )
+        # One command at most: the levels of all other features are what they are asked to become.
+        if command is not None:
+            result = await decided(self._controller, command, request.timeout_ms)
+            if isinstance(result, CommandFailed):
+                return _failed(result)
+        return UpdateFeaturesResponse(
+            results=[UpdatableFeatureResult(feature=update.feature) for update in request.feature_updates]
+            if context.api_version <= 1
+            else ()
+        )
+
+    def _problem(self, update: FeatureUpdateKey) -> str:
+        """What stands against the update, as far as it is known without the controller; "" for nothing."""
+        if update.upgrade_type not in UpgradeType.__members__.values():
+            return "The controller does not support the given upgrade type."
+        if update.max_version_level < 0:
+            return "A feature version cannot be less than 0."
+        if update.feature == TRANSACTION_VERSION:
+            brokers = self._controller.image.brokers.values()
+            lacking = [broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM]
+            return " ".join(map(_lacks_feature, sorted(lacking, key=lambda broker: broker.broker_id)))
+        fixed = _FIXED.get(update.feature)
+        if fixed is None:
+            return "The cluster does not support this feature."
+        if update.max_version_level != fixed.level:
+            return f"The cluster supports version {fixed.level} alone."
+        return ""
+
+
+def _lacks_feature(broker: BrokerImage) -> str:
+    problem = f"Broker {broker.broker_id} does not support this feature."
+    if not broker.fenced:
+        return problem
+    command = f"blumfeld cluster unregister {broker.broker_id}"
+    return f"{problem} It is down: upgrade and start it, or remove it with `{command}`."
+
+
+def _failed(failure: CommandFailed) -> UpdateFeaturesResponse:
+    return UpdateFeaturesResponse(error_code=failure.error_code, error_message=_ALL_FAILED + failure.message)

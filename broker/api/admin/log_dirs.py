@@ -1,0 +1,126 @@
+"""AlterReplicaLogDirs (34) and DescribeLogDirs (35): where the replicas of this broker lie, and how large they are.
+
+There is one log directory, and replicas never move between directories (KIP-113).
+AlterReplicaLogDirs, versions 1-2: to lie where it lies already is granted to every replica, any other directory is
+unknown, also for partitions that are unknown.
+DescribeLogDirs, versions 1-5: 3 a top-level error (KIP-784), 4 sizes of the disk (KIP-827), of which only the free part
+is known, 5 whether a directory is cordoned off (KIP-1066), which none can be.
+Who asks for it by a tagged field of ours, from 2 on, is told which logs were set aside.
+"""
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from broker.replication.partition import Partition
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.log_dirs import (
+    ALTER_REPLICA_LOG_DIRS,
+    DESCRIBE_LOG_DIRS,
+    AlterReplicaLogDirPartitionResult,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+    AlterReplicaLogDirTopicResult,
+    DescribeLogDirsPartition,
+    DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+    DescribeLogDirsResult,
+    DescribeLogDirsTopic,
+)
+
+
+class Replicas(Protocol):
+    """The replicas of this broker, as far as describing them needs."""
+
+    def partition(self, topic: str, number: int) -> Partition:
+        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        ...
+
+    def partitions(self) -> Iterable[Partition]: ...
+
+    def strays(self) -> list[str]: ...
+
+    def on_storage_error(self, error: OSError) -> None: ...
+
+
+class DiskSpace(Protocol):
+    def free_bytes(self) -> int:
+        """Raises OSError."""
+        ...
+
+    def size_bytes(self) -> int:
+        """Raises OSError."""
+        ...
+
+
+class LogDirsApi:
+    """`log_dir` is the directory's path, for people."""
+
+    def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace) -> None:
+        self._log_dir = log_dir
+        self._replicas = replicas
+        self._disk = disk
+
+    @serves(ALTER_REPLICA_LOG_DIRS, "1-2")
+    def alter_replica_log_dirs(
+        self, request: AlterReplicaLogDirsRequest, context: RequestContext
+    ) -> AlterReplicaLogDirsResponse:
+        by_topic: dict[str, list[AlterReplicaLogDirPartitionResult]] = {}
+        for directory in request.dirs:
+            for topic in directory.topics:
+                by_topic.setdefault(topic.name, []).extend(
+                    AlterReplicaLogDirPartitionResult(
+                        partition_index=number, error_code=self._moved(directory.path, topic.name, number)
+                    )
+                    for number in topic.partitions
+                )
+        return AlterReplicaLogDirsResponse(
+            results=[
+                AlterReplicaLogDirTopicResult(topic_name=name, partitions=partitions)
+                for name, partitions in by_topic.items()
+            ]
+        )
+
+    def _moved(self, path: str, topic: str, number: int) -> ErrorCode:
+        if path != self._log_dir:
+            return ErrorCode.LOG_DIR_NOT_FOUND
+        try:
+            self._replicas.partition(topic, number)
+        except KafkaError as error:
+            # The name that this error had when clients learnt of it.
+            elsewhere = error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+            return ErrorCode.REPLICA_NOT_AVAILABLE if elsewhere else error.code
+        return ErrorCode.NONE
+
+    @serves(DESCRIBE_LOG_DIRS, "1-5")
+    def describe_log_dirs(self, request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
+        wanted = None
+        if request.topics is not None:
+            wanted = {(topic.topic, number) for topic in request.topics for number in topic.partitions}
+        by_topic: dict[str, list[DescribeLogDirsPartition]] = {}
+        for partition in self._replicas.partitions():
+            if wanted is None or (partition.topic, partition.partition) in wanted:
+                by_topic.setdefault(partition.topic, []).append(_described(partition))
+        result = DescribeLogDirsResult(
+            log_dir=self._log_dir,
+            topics=[DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic)],
+        )
+        if request.include_strays:
+            result.strays = self._replicas.strays()
+        try:
+            result.usable_bytes = self._disk.free_bytes()
+            result.total_bytes = self._disk.size_bytes()
+        except OSError as error:
+            self._replicas.on_storage_error(error)
+            result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+        return DescribeLogDirsResponse(results=[result])
+
+
+def _described(partition: Partition) -> DescribeLogDirsPartition:
+    log = partition.log
+    return DescribeLogDirsPartition(
+        partition_index=partition.partition,
+        partition_size=log.size_bytes,
+        offset_lag=max(partition.high_watermark - log.log_end_offset, 0),
+    )

@@ -1,0 +1,101 @@
+"""DescribeQuorum (55): who leads the controllers, and how far each of them is.
+
+Versions 0-2: 1 tells when each was last heard of and last lacked nothing (KIP-836), 2 where it is reached (KIP-853).
+The one log that there is to ask about has the name of Kafka's. Its offsets are those of the controllers' own log, and
+its high watermark is what the leader has applied. Which directory a controller's log lies in has no number here.
+"""
+
+from collections.abc import Mapping
+from typing import Final, Protocol
+
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Endpoint
+from cluster.metadata.messages import StatusResponse
+from cluster.wire.messages.quorum import (
+    DESCRIBE_QUORUM,
+    DescribeQuorumRequest,
+    DescribeQuorumResponse,
+    QuorumListener,
+    QuorumNode,
+    QuorumPartitionDescription,
+    QuorumTopic,
+    QuorumTopicDescription,
+    ReplicaState,
+)
+
+METADATA_TOPIC: Final = "__cluster_metadata"
+METADATA_PARTITION: Final = 0
+#: The name of the listener under which controllers are told of.
+CONTROLLER_LISTENER: Final = "CONTROLLER"
+#: The request carries no timeout of its own.
+STATUS_TIMEOUT_MS: Final = 5000
+
+
+class Controllers(Protocol):
+    """The controllers, as far as describing them needs."""
+
+    @property
+    def voters(self) -> Mapping[int, Endpoint]:
+        """By their id, in its order."""
+        ...
+
+    async def quorum_status(self, timeout_ms: int) -> StatusResponse:
+        """What the active controller says. Raises KafkaError REQUEST_TIMED_OUT when there is none in time."""
+        ...
+
+
+class QuorumApi:
+    def __init__(self, *, controllers: Controllers) -> None:
+        self._controllers = controllers
+
+    @serves(DESCRIBE_QUORUM, "0-2")
+    async def describe_quorum(self, request: DescribeQuorumRequest, context: RequestContext) -> DescribeQuorumResponse:
+        asked = [(topic.topic_name, part.partition_index) for topic in request.topics for part in topic.partitions]
+        if asked != [(METADATA_TOPIC, METADATA_PARTITION)]:
+            return DescribeQuorumResponse(topics=[_unknown(topic) for topic in request.topics])
+        try:
+            status = await self._controllers.quorum_status(STATUS_TIMEOUT_MS)
+        except KafkaError as error:
+            return DescribeQuorumResponse(error_code=error.code, error_message=error.message)
+        return DescribeQuorumResponse(
+            topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_described(status)])],
+            nodes=[
+                QuorumNode(
+                    node_id=voter_id,
+                    listeners=[QuorumListener(name=CONTROLLER_LISTENER, host=endpoint.host, port=endpoint.port)],
+                )
+                for voter_id, endpoint in self._controllers.voters.items()
+            ],
+        )
+
+
+def _described(status: StatusResponse) -> QuorumPartitionDescription:
+    return QuorumPartitionDescription(
+        partition_index=METADATA_PARTITION,
+        leader_id=status.node_id,
+        leader_epoch=status.term,
+        high_watermark=status.applied_index + 1,
+        current_voters=[
+            ReplicaState(
+                replica_id=voter.voter_id,
+                log_end_offset=voter.log_end_offset,
+                last_fetch_timestamp=voter.heard_ms,
+                last_caught_up_timestamp=voter.caught_up_ms,
+            )
+            for voter in status.voters
+        ],
+    )
+
+
+def _unknown(topic: QuorumTopic) -> QuorumTopicDescription:
+    return QuorumTopicDescription(
+        topic_name=topic.topic_name,
+        partitions=[
+            QuorumPartitionDescription(
+                partition_index=partition.partition_index, error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            )
+            for partition in topic.partitions
+        ],
+    )

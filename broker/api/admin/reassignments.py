@@ -1,0 +1,106 @@
+"""AlterPartitionReassignments (45) and ListPartitionReassignments (46): partitions that move between brokers (KIP-455).
+
+AlterPartitionReassignments, versions 0-1: 1 may insist on the number of replicas that there is (KIP-860). The answer
+says that a move has begun, not that it is over; no replicas cancel the one under way.
+ListPartitionReassignments, version 0. No topics named means all; partitions that do not move, or do not exist, are left
+out.
+"""
+
+from collections.abc import Iterable
+
+from broker.metadata.commands import Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.metadata.commands import AlterPartitionReassignments, PartitionReassignment
+from cluster.metadata.image import PartitionImage, TopicImage
+from cluster.metadata.results import CommandFailed
+from cluster.wire.messages.cluster_admin import (
+    ALTER_PARTITION_REASSIGNMENTS,
+    LIST_PARTITION_REASSIGNMENTS,
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsResponse,
+    OngoingPartitionReassignment,
+    OngoingTopicReassignment,
+    ReassignablePartitionResponse,
+    ReassignableTopicResponse,
+)
+
+
+class ReassignmentsApi:
+    def __init__(self, *, controller: Controller) -> None:
+        self._controller = controller
+
+    @serves(ALTER_PARTITION_REASSIGNMENTS, "0-1")
+    async def alter_partition_reassignments(
+        self, request: AlterPartitionReassignmentsRequest, context: RequestContext
+    ) -> AlterPartitionReassignmentsResponse:
+        command = AlterPartitionReassignments(
+            partitions=tuple(
+                PartitionReassignment(
+                    topic=topic.name,
+                    partition=item.partition_index,
+                    replicas=None if item.replicas is None else tuple(item.replicas),
+                )
+                for topic in request.topics
+                for item in topic.partitions
+            ),
+            allow_replication_factor_change=request.allow_replication_factor_change,
+        )
+        result = await decided(self._controller, command, request.timeout_ms)
+        response = AlterPartitionReassignmentsResponse(
+            allow_replication_factor_change=request.allow_replication_factor_change
+        )
+        if isinstance(result, CommandFailed):
+            response.error_code, response.error_message = result.error_code, result.message
+            return response
+        by_topic: dict[str, list[ReassignablePartitionResponse]] = {}
+        for item in result.partitions:
+            by_topic.setdefault(item.topic, []).append(
+                ReassignablePartitionResponse(
+                    partition_index=item.partition,
+                    error_code=item.error_code,
+                    error_message=item.error_message or None,
+                )
+            )
+        response.responses = [
+            ReassignableTopicResponse(name=name, partitions=partitions) for name, partitions in by_topic.items()
+        ]
+        return response
+
+    @serves(LIST_PARTITION_REASSIGNMENTS, "0")
+    def list_partition_reassignments(
+        self, request: ListPartitionReassignmentsRequest, context: RequestContext
+    ) -> ListPartitionReassignmentsResponse:
+        image = self._controller.image
+        wanted: dict[str, Iterable[int] | None] = dict.fromkeys(sorted(image.topic_ids))
+        if request.topics is not None:
+            wanted = {topic.name: topic.partition_indexes for topic in request.topics}
+        listed = []
+        for name, numbers in wanted.items():
+            topic = image.topic(name)
+            moving = [] if topic is None else _moving(topic, numbers)
+            if moving:
+                listed.append(OngoingTopicReassignment(name=name, partitions=moving))
+        return ListPartitionReassignmentsResponse(topics=listed)
+
+
+def _moving(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPartitionReassignment]:
+    """Those of the partitions `numbers` that move; None means all."""
+    partitions = topic.partitions
+    known = range(len(partitions))
+    return [
+        OngoingPartitionReassignment(
+            partition_index=number,
+            replicas=partitions[number].replicas,
+            adding_replicas=partitions[number].adding_replicas,
+            removing_replicas=partitions[number].removing_replicas,
+        )
+        for number in (known if numbers is None else numbers)
+        if number in known and _is_moving(partitions[number])
+    ]
+
+
+def _is_moving(partition: PartitionImage) -> bool:
+    return bool(partition.adding_replicas or partition.removing_replicas)

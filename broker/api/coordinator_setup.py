@@ -1,0 +1,138 @@
+"""The coordinators of a broker, put together: of groups and of transactions.
+
+Owns the wiring only: the topics that they live in, the handlers that ask them, and the way to other brokers.
+"""
+
+from collections.abc import Callable
+
+from broker.api.discovery.find_coordinator import CoordinatorsApi
+from broker.api.groups.classic_groups import GroupsApi
+from broker.api.groups.committed_offsets import CommittedOffsetsApi
+from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.guards.gate import Gate
+from broker.api.transactions.handler import TransactionsApi
+from broker.api.transactions.init_producer_id import ProducerIdsApi
+from broker.api.transactions.txn_offsets import TxnOffsetsApi
+from broker.coordinator.groups.coordinator import group_coordinator
+from broker.coordinator.groups.group import GroupConfig, GroupContext
+from broker.coordinator.internal_topics import InternalTopic, offsets_topic, transactions_topic
+from broker.coordinator.runtime import Replicas
+from broker.coordinator.transactions.coordinator import transaction_coordinator
+from broker.coordinator.transactions.markers import Markers
+from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
+from broker.coordinator.transactions.txn_verifier import AskingCoordinators
+from broker.metadata.commands import Controller
+from broker.metadata.producer_ids import ProducerIds
+from broker.requests.peers import Peers
+from broker.requests.registry import ApiTable
+from cluster.config.node import NodeConfig
+from cluster.config.properties import BrokerProperties
+from cluster.metadata.commands import NewTopic
+from cluster.metadata.image import MetadataImage
+from cluster.seams import Clock, Net, Rng, Spawner
+from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+
+
+class BrokerCoordinators:
+    """`table` is what this broker serves; other brokers ask for some of it. `gate` decides what clients may know of."""
+
+    def __init__(
+        self,
+        *,
+        config: NodeConfig,
+        replicas: Replicas,
+        controller: Controller,
+        net: Net,
+        clock: Clock,
+        rng: Rng,
+        spawner: Spawner,
+        table: Callable[[], ApiTable],
+        gate: Gate | None,
+    ) -> None:
+        properties = config.properties
+        peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
+        producer_ids = ProducerIds(broker_id=config.node_id, controller=controller, spawner=spawner)
+        #: How leaders and groups ask whether a partition is part of a transaction.
+        self.enlistment = AskingCoordinators(peers=peers, images=controller, clock=clock, spawner=spawner)
+        self._groups = group_coordinator(
+            topic=CONSUMER_OFFSETS,
+            replicas=replicas,
+            clock=clock,
+            spawner=spawner,
+            context=GroupContext(_group_config(properties), rng, may_know=None if gate is None else gate.may_know),
+            commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
+        )
+        markers = Markers(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
+        self._transactions = markers.coordinator = transaction_coordinator(
+            replicas=replicas,
+            clock=clock,
+            spawner=spawner,
+            context=TransactionContext(_transaction_config(properties), producer_ids.fresh, markers),
+        )
+
+        def internal_topic(wanted: NewTopic) -> InternalTopic:
+            topic = InternalTopic(
+                wanted=wanted,
+                broker_id=config.node_id,
+                controller=controller,
+                clock=clock,
+                spawner=spawner,
+                nodes_expected=len(config.voters),
+            )
+            spawner.spawn(topic.keep_replicated(), f"replicas of {wanted.name}")
+            return topic
+
+        offsets = internal_topic(offsets_topic(CONSUMER_OFFSETS, properties))
+        transactions = internal_topic(transactions_topic(properties))
+        self.handlers = (
+            CoordinatorsApi(
+                images=controller, create={CONSUMER_OFFSETS: offsets.create, TRANSACTION_STATE: transactions.create}
+            ),
+            CommittedOffsetsApi(groups=self._groups),
+            TxnOffsetsApi(groups=self._groups, enlistment=self.enlistment),
+            GroupsApi(groups=self._groups),
+            ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
+            ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),
+            TransactionsApi(
+                transactions=self._transactions,
+                images=controller,
+                clock=clock,
+                create_offsets_topic=offsets.create,
+            ),
+        )
+
+    def on_image(self, image: MetadataImage) -> None:
+        """The replicas act on `image` already."""
+        self._groups.on_image(image)
+        self._transactions.on_image(image)
+
+
+def _transaction_config(properties: BrokerProperties) -> TransactionConfig:
+    return TransactionConfig(
+        timeout_ms_max=properties.integer("transaction.max.timeout.ms"),
+        expiration_ms=properties.integer("transactional.id.expiration.ms"),
+        expiration_check_interval_ms=properties.integer("transaction.remove.expired.transaction.cleanup.interval.ms"),
+    )
+
+
+def _group_config(properties: BrokerProperties) -> GroupConfig:
+    return GroupConfig(
+        session_timeout_ms_min=properties.integer("group.min.session.timeout.ms"),
+        session_timeout_ms_max=properties.integer("group.max.session.timeout.ms"),
+        initial_rebalance_delay_ms=properties.integer("group.initial.rebalance.delay.ms"),
+        size_max=properties.integer("group.max.size"),
+        offset_metadata_bytes_max=properties.integer("offset.metadata.max.bytes"),
+        offsets_retention_ms=properties.integer("offsets.retention.minutes") * 60_000,
+        offsets_retention_check_interval_ms=properties.integer("offsets.retention.check.interval.ms"),
+        batch_bytes_max=min(GroupConfig().batch_bytes_max, properties.integer("message.max.bytes")),
+        consumer_session_timeout_ms=properties.integer("group.consumer.session.timeout.ms"),
+        consumer_session_timeout_ms_min=properties.integer("group.consumer.min.session.timeout.ms"),
+        consumer_session_timeout_ms_max=properties.integer("group.consumer.max.session.timeout.ms"),
+        consumer_heartbeat_interval_ms=properties.integer("group.consumer.heartbeat.interval.ms"),
+        consumer_heartbeat_interval_ms_min=properties.integer("group.consumer.min.heartbeat.interval.ms"),
+        consumer_heartbeat_interval_ms_max=properties.integer("group.consumer.max.heartbeat.interval.ms"),
+        consumer_size_max=properties.integer("group.consumer.max.size"),
+        consumer_assignors=properties.list("group.consumer.assignors"),
+        consumer_assignment_interval_ms=properties.integer("group.consumer.assignment.interval.ms"),
+        consumer_migration_policy=properties.string("group.consumer.migration.policy") or "",
+    )

@@ -1,0 +1,1 @@
+"""The APIs by which clients find versions, brokers, leaders and coordinators."""

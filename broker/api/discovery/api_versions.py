@@ -1,0 +1,88 @@
+"""ApiVersions (18): which APIs and versions this broker serves.
+
+Versions 0-4. Any other version is answered in version 0 with UNSUPPORTED_VERSION and the range of this API alone, which
+is how a newer client learns what to ask instead (KIP-511). From version 3 on the client says what software it is, and a
+name that breaks the rules is refused. By the level of `transaction.version` producers choose how they take part in
+transactions (KIP-890); they heed the features of the broker that tells the highest epoch.
+"""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from broker.api.admin.features import GROUP_VERSION, METADATA_VERSION, transaction_feature
+from broker.metadata.cluster_view import Images
+from broker.requests.registry import VersionRange, served_apis, serves
+from broker.requests.responses import Encoded, RequestContext, encoded
+from cluster.errors import ErrorCode
+from cluster.metadata.image import MetadataImage
+from cluster.wire.messages.api_versions import (
+    API_VERSIONS,
+    ApiVersion,
+    ApiVersionsRequest,
+    ApiVersionsResponse,
+    FinalizedFeatureKey,
+    SupportedFeatureKey,
+)
+from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_HEARTBEAT
+
+_SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
+_FIRST_VERSION_WITH_SOFTWARE: Final = 3
+#: Before, a feature whose lowest level is 0 is not among the supported ones (KAFKA-17011).
+_FIRST_VERSION_WITH_LEVEL_0: Final = 4
+
+
+class ApiVersionsApi:
+    """Answers with `others` and itself. Without `images` it tells of no feature that the cluster agrees on."""
+
+    def __init__(self, others: Iterable[VersionRange], images: Images | None = None) -> None:
+        self._images = images
+        #: Of the answers below. Later ones share its features until a level changes.
+        self._image = MetadataImage(offset=0) if images is None else images.image
+        own = [mark.advertised for _, mark in served_apis(ApiVersionsApi)]
+        self._api_keys = [_api_version(item) for item in sorted([*others, *own])]
+        self._answers: dict[int, Encoded] = {}
+        refusal = ApiVersionsResponse(
+            error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_api_version(item) for item in own]
+        )
+        self.unsupported_version = encoded(refusal, 0)
+
+    @serves(API_VERSIONS, "0-4")
+    def api_versions(self, request: ApiVersionsRequest, context: RequestContext) -> Encoded:
+        version = context.api_version
+        if version >= _FIRST_VERSION_WITH_SOFTWARE and not (
+            _SOFTWARE.fullmatch(request.client_software_name) and _SOFTWARE.fullmatch(request.client_software_version)
+        ):
+            return encoded(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), version)
+        if self._images is not None and self._images.image.features is not self._image.features:
+            self._image = self._images.image
+            self._answers.clear()
+        answer = self._answers.get(version)
+        if answer is None:
+            answer = self._answers[version] = encoded(self._response(version), version)
+        return answer
+
+    def _response(self, version: int) -> ApiVersionsResponse:
+        features = [METADATA_VERSION]
+        if any(item.api_key == CONSUMER_GROUP_HEARTBEAT.key for item in self._api_keys):
+            features.append(GROUP_VERSION)
+        if self._images is not None:
+            features.append(transaction_feature(self._image))
+        return ApiVersionsResponse(
+            api_keys=self._api_keys,
+            finalized_features_epoch=self._image.offset,
+            finalized_features=[
+                FinalizedFeatureKey(name=each.name, max_version_level=each.level, min_version_level=each.level)
+                for each in features
+                if each.level > 0
+            ],
+            supported_features=[
+                SupportedFeatureKey(name=each.name, min_version=each.lowest, max_version=each.highest)
+                for each in features
+                if each.lowest > 0 or version >= _FIRST_VERSION_WITH_LEVEL_0
+            ],
+        )
+
+
+def _api_version(item: VersionRange) -> ApiVersion:
+    return ApiVersion(api_key=item.api_key, min_version=item.min_version, max_version=item.max_version)

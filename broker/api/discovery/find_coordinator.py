@@ -1,0 +1,83 @@
+"""FindCoordinator (10): which broker serves a group or a transaction.
+
+Versions 0-6: 1 kinds of keys (KIP-98), 4 many keys in a request (KIP-699), 5 TRANSACTION_ABORTABLE (KIP-890), which
+does not occur here, 6 share groups (KIP-932), of which there are none. A coordinator is the leader of the partition of
+an internal topic in which its key lives, by the address of the client's own listener. That topic is made when somebody
+asks first. Whatever is the matter, the answer is COORDINATOR_NOT_AVAILABLE, after which clients ask again.
+"""
+
+from collections.abc import Awaitable, Callable, Mapping
+from enum import IntEnum
+from typing import Final
+
+from broker.coordinator.routing import leader_of_key
+from broker.metadata.cluster_view import Images, address_of
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode
+from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.wire.messages.groups import FIND_COORDINATOR, Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
+
+_FIRST_VERSION_WITH_MANY: Final = 4
+
+
+class KeyType(IntEnum):
+    GROUP = 0
+    TRANSACTION = 1
+
+
+#: Where the keys of each type live.
+_TOPICS: Final[Mapping[int, str]] = {KeyType.GROUP: CONSUMER_OFFSETS, KeyType.TRANSACTION: TRANSACTION_STATE}
+
+
+class CoordinatorsApi:
+    """`create` has a function for each internal topic that returns when the topic was made, or could not be."""
+
+    def __init__(self, *, images: Images, create: Mapping[str, Callable[[], Awaitable[None]]]) -> None:
+        self._images = images
+        self._create = create
+
+    @serves(FIND_COORDINATOR, "0-6")
+    def find_coordinator(
+        self, request: FindCoordinatorRequest, context: RequestContext
+    ) -> Answer[FindCoordinatorResponse]:
+        topic = _TOPICS.get(request.key_type)
+        if topic is not None and self._images.image.topic(topic) is None:
+            return self._create_and_find(topic, request, context)
+        return self._find(request, context)
+
+    async def _create_and_find(
+        self, topic: str, request: FindCoordinatorRequest, context: RequestContext
+    ) -> FindCoordinatorResponse:
+        await self._create[topic]()
+        return self._find(request, context)
+
+    def _find(self, request: FindCoordinatorRequest, context: RequestContext) -> FindCoordinatorResponse:
+        if context.api_version >= _FIRST_VERSION_WITH_MANY:
+            keys = request.coordinator_keys
+            return FindCoordinatorResponse(
+                coordinators=[self._coordinator(request.key_type, key, context) for key in keys]
+            )
+        found = self._coordinator(request.key_type, request.key, context)
+        return FindCoordinatorResponse(
+            error_code=found.error_code,
+            error_message=found.error_message,
+            node_id=found.node_id,
+            host=found.host,
+            port=found.port,
+        )
+
+    def _coordinator(self, key_type: int, key: str, context: RequestContext) -> Coordinator:
+        topic = _TOPICS.get(key_type)
+        if topic is None:
+            return _absent(key, ErrorCode.INVALID_REQUEST, f"There are no keys of type {key_type}.")
+        image = self._images.image
+        leader = leader_of_key(image, topic, key)
+        address = None if leader is None else address_of(image, leader, context.listener)
+        if address is None:
+            return _absent(key, ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator is not available.")
+        return Coordinator(key=key, node_id=address.node_id, host=address.host, port=address.port)
+
+
+def _absent(key: str, code: ErrorCode, message: str) -> Coordinator:
+    return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=code, error_message=message)

@@ -1,0 +1,124 @@
+"""DescribeTopicPartitions (75): topics page by page, with their eligible leader replicas (KIP-966).
+
+Version 0.
+- Topics come in the order of their names; none named means all. A page holds at least one partition and at most what
+  the client and max.request.partition.size.limit allow; where it ends early, a cursor says where the next one begins.
+- A cursor must point to a topic that the request names, unless that is all of them; a partition behind the last one is
+  no error.
+- What a client may do with each topic is always told.
+"""
+
+from collections.abc import Iterable
+
+from broker.api.operations import TOPIC_OPERATIONS
+from broker.metadata.cluster_view import Images, is_offline, leader_error
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode
+from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
+from cluster.metadata.records import NO_LEADER
+from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.wire.messages.topic_partitions import (
+    DESCRIBE_TOPIC_PARTITIONS,
+    Cursor,
+    DescribeTopicPartitionsRequest,
+    DescribeTopicPartitionsResponse,
+    DescribeTopicPartitionsResponsePartition,
+    DescribeTopicPartitionsResponseTopic,
+)
+
+
+class TopicPartitionsApi:
+    """`partitions_max` bounds a page, whatever a client asks for."""
+
+    def __init__(self, *, images: Images, partitions_max: int) -> None:
+        assert partitions_max > 0
+        self._images = images
+        self._partitions_max = partitions_max
+
+    @serves(DESCRIBE_TOPIC_PARTITIONS, "0")
+    def describe_topic_partitions(
+        self, request: DescribeTopicPartitionsRequest, context: RequestContext
+    ) -> DescribeTopicPartitionsResponse:
+        image = self._images.image
+        named = {topic.name for topic in request.topics}
+        cursor = request.cursor
+        if cursor is not None and (cursor.partition_index < 0 or (named and cursor.topic_name not in named)):
+            return DescribeTopicPartitionsResponse(
+                topics=[
+                    DescribeTopicPartitionsResponseTopic(error_code=ErrorCode.INVALID_REQUEST, name=topic.name)
+                    for topic in request.topics
+                ]
+            )
+        names = sorted(named or image.topic_ids)
+        first = 0
+        if cursor is not None:
+            names = [name for name in names if name >= cursor.topic_name]
+            first = cursor.partition_index if names[:1] == [cursor.topic_name] else 0
+        limit = max(1, min(request.response_partition_limit, self._partitions_max))
+        return _page(image, context.listener, names, first, limit)
+
+
+def _page(
+    image: MetadataImage, listener: str, names: Iterable[str], first: int, limit: int
+) -> DescribeTopicPartitionsResponse:
+    """At most `limit` partitions of the topics `names`, of the first one those from `first` on."""
+    topics: list[DescribeTopicPartitionsResponseTopic] = []
+    left = limit
+    for name in names:
+        if left == 0:
+            return DescribeTopicPartitionsResponse(
+                topics=topics, next_cursor=Cursor(topic_name=name, partition_index=0)
+            )
+        topic = image.topic(name)
+        if topic is None:
+            topics.append(_missing(name))
+        else:
+            end = min(first + left, len(topic.partitions))
+            topics.append(_described(image, listener, topic, range(first, end)))
+            if end < len(topic.partitions):
+                return DescribeTopicPartitionsResponse(
+                    topics=topics, next_cursor=Cursor(topic_name=name, partition_index=end)
+                )
+            left -= max(end - first, 0)
+        first = 0
+    return DescribeTopicPartitionsResponse(topics=topics)
+
+
+def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
+    legal = is_legal_name(name)
+    return DescribeTopicPartitionsResponseTopic(
+        error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if legal else ErrorCode.INVALID_TOPIC_EXCEPTION,
+        name=name,
+        is_internal=name in INTERNAL_TOPICS,
+        topic_authorized_operations=TOPIC_OPERATIONS,
+    )
+
+
+def _described(
+    image: MetadataImage, listener: str, topic: TopicImage, numbers: Iterable[int]
+) -> DescribeTopicPartitionsResponseTopic:
+    return DescribeTopicPartitionsResponseTopic(
+        name=topic.name,
+        topic_id=topic.topic_id,
+        is_internal=topic.name in INTERNAL_TOPICS,
+        partitions=[_partition(image, listener, number, topic.partitions[number]) for number in numbers],
+        topic_authorized_operations=TOPIC_OPERATIONS,
+    )
+
+
+def _partition(
+    image: MetadataImage, listener: str, number: int, partition: PartitionImage
+) -> DescribeTopicPartitionsResponsePartition:
+    code = leader_error(image, partition, listener)
+    return DescribeTopicPartitionsResponsePartition(
+        error_code=code,
+        partition_index=number,
+        leader_id=partition.leader if code is ErrorCode.NONE else NO_LEADER,
+        leader_epoch=partition.leader_epoch,
+        replica_nodes=partition.replicas,
+        isr_nodes=partition.isr,
+        eligible_leader_replicas=partition.elr,
+        last_known_elr=partition.last_known_elr,
+        offline_replicas=[replica for replica in partition.replicas if is_offline(image, replica, listener)],
+    )

@@ -1,0 +1,1 @@
+"""The APIs that read partitions: Fetch, ListOffsets and OffsetForLeaderEpoch."""

@@ -1,0 +1,236 @@
+"""Groups: JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), DescribeGroups (15), ListGroups (16),
+DeleteGroups (42).
+
+- JoinGroup 0-9: 1 rebalance timeout (KIP-62), 4 MEMBER_ID_REQUIRED (KIP-394), 5 group_instance_id (KIP-345), 7 protocol
+  type (KIP-559), 8 reason (KIP-800), 9 skip_assignment (KIP-814). Up to 6 a missing protocol name is "".
+- SyncGroup 0-5: 3 group_instance_id, 5 protocol type and name. Heartbeat 0-4: 3 group_instance_id.
+- LeaveGroup 0-5: 3 many members with an error each, 5 reasons.
+- DescribeGroups 0-6: 3 authorized operations (KIP-430), 4 group_instance_id. An unknown group is "Dead", without error
+  before 6 (KIP-1043). Who asks for it by a tagged field of ours, from 5 on, is told why a group rebalanced.
+- ListGroups 0-5: the groups that this broker coordinates, no others; 4 by state (KIP-518), 5 by type (KIP-848).
+- DeleteGroups 0-2.
+
+A heartbeat while groups are being loaded is answered as if all was well: nobody shall rejoin for that.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final, Protocol
+
+from broker.api.groups.group_description import as_asked
+from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode
+from cluster.wire.messages.groups import (
+    DELETE_GROUPS,
+    DESCRIBE_GROUPS,
+    HEARTBEAT,
+    JOIN_GROUP,
+    LEAVE_GROUP,
+    LIST_GROUPS,
+    SYNC_GROUP,
+    DeletableGroupResult,
+    DeleteGroupsRequest,
+    DeleteGroupsResponse,
+    DescribedGroup,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+    HeartbeatRequest,
+    HeartbeatResponse,
+    JoinGroupRequest,
+    JoinGroupResponse,
+    LeaveGroupRequest,
+    LeaveGroupResponse,
+    ListedGroup,
+    ListGroupsRequest,
+    ListGroupsResponse,
+    SyncGroupRequest,
+    SyncGroupResponse,
+)
+
+#: From this version of JoinGroup on there may be no protocol name.
+_FIRST_VERSION_WITHOUT_NAME: Final = 7
+#: From this version of SyncGroup on protocol type and name are not optional any more.
+_FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
+_FIRST_LEAVE_VERSION_WITH_MANY: Final = 3
+_FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND: Final = 6
+
+ListedPart = ErrorCode | Sequence[ListedGroup]
+
+
+class Groups(Protocol):
+    """The coordinator of groups."""
+
+    @property
+    def partitions(self) -> tuple[int, ...]: ...
+
+    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
+
+    def ask(self, key: str, question: GroupQuestion, waiter: Waiter) -> None: ...
+
+    def ask_partition(self, partition: int, question: GroupQuestion, waiter: Waiter) -> None: ...
+
+
+class GroupsApi:
+    def __init__(self, *, groups: Groups) -> None:
+        self._groups = groups
+
+    # Members.
+
+    @serves(JOIN_GROUP, "0-9")
+    def join_group(self, request: JoinGroupRequest, context: RequestContext) -> Answer[JoinGroupResponse]:
+        caller = caller_of(context)
+        waiting = _JoinWaiting(request.member_id, context.api_version)
+        self._bring(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiting), waiting)
+        return waiting.outcome
+
+    @serves(SYNC_GROUP, "0-5")
+    def sync_group(self, request: SyncGroupRequest, context: RequestContext) -> Answer[SyncGroupResponse]:
+        caller = caller_of(context)
+        waiting = Waiting(_sync_refused)
+        named = request.protocol_type is not None and request.protocol_name is not None
+        if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not named:
+            waiting.refuse(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+            return waiting.outcome
+        self._bring(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiting), waiting)
+        return waiting.outcome
+
+    @serves(HEARTBEAT, "0-4")
+    def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> Answer[HeartbeatResponse]:
+        caller = caller_of(context)
+        waiting = Waiting(_heartbeat_refused)
+        self._bring(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiting), waiting)
+        return waiting.outcome
+
+    @serves(LEAVE_GROUP, "0-5")
+    def leave_group(self, request: LeaveGroupRequest, context: RequestContext) -> Answer[LeaveGroupResponse]:
+        caller = caller_of(context)
+        waiting = _LeaveWaiting(context.api_version)
+        self._bring(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiting), waiting)
+        return waiting.outcome
+
+    def _bring(self, group_id: str, event: GroupEvent, waiter: Waiter) -> None:
+        """A member's event. Only groups without members may do without a name."""
+        if group_id:
+            self._groups.submit(group_id, event, waiter)
+        else:
+            waiter.refuse(ErrorCode.INVALID_GROUP_ID)
+
+    # People.
+
+    @serves(DESCRIBE_GROUPS, "0-6")
+    def describe_groups(
+        self, request: DescribeGroupsRequest, context: RequestContext
+    ) -> Answer[DescribeGroupsResponse]:
+        def assemble(groups: Sequence[DescribedGroup]) -> DescribeGroupsResponse:
+            if context.api_version < _FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND:
+                for group in groups:
+                    if group.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
+                        group.error_code = ErrorCode.NONE
+            return DescribeGroupsResponse(
+                groups=as_asked(
+                    groups,
+                    include_authorized_operations=request.include_authorized_operations,
+                    include_history=request.include_history,
+                )
+            )
+
+        whole = Waiting[DescribeGroupsResponse]()
+        gathering = Gathering[DescribedGroup, DescribeGroupsResponse](len(request.groups), whole, assemble)
+        for index, group_id in enumerate(request.groups):
+            self._describe(group_id, gathering.part(index, partial(_describe_refused, group_id)))
+        return whole.outcome
+
+    def _describe(self, group_id: str, waiter: Waiter) -> None:
+        self._groups.ask(group_id, lambda shard: shard.describe_group(group_id, waiter), waiter)
+
+    @serves(LIST_GROUPS, "0-5")
+    def list_groups(self, request: ListGroupsRequest, context: RequestContext) -> Answer[ListGroupsResponse]:
+        states = {state.lower() for state in request.states_filter}
+        kinds = {kind.lower() for kind in request.types_filter}
+        partitions = self._groups.partitions
+        whole = Waiting[ListGroupsResponse]()
+        gathering = Gathering[ListedPart, ListGroupsResponse](len(partitions), whole, _listed)
+        for index, partition in enumerate(partitions):
+            self._list(partition, gathering.part(index, _list_refused), states, kinds)
+        return whole.outcome
+
+    def _list(self, partition: int, waiter: Waiter, states: set[str], kinds: set[str]) -> None:
+        self._groups.ask_partition(partition, lambda shard: shard.list_groups(waiter, states, kinds), waiter)
+
+    @serves(DELETE_GROUPS, "0-2")
+    def delete_groups(self, request: DeleteGroupsRequest, context: RequestContext) -> Answer[DeleteGroupsResponse]:
+        names = list(dict.fromkeys(request.groups_names))
+        whole = Waiting[DeleteGroupsResponse]()
+        gathering = Gathering[DeletableGroupResult, DeleteGroupsResponse](
+            len(names), whole, lambda results: DeleteGroupsResponse(results=results)
+        )
+        for index, group_id in enumerate(names):
+            self._delete(group_id, gathering.part(index, partial(_delete_refused, group_id)))
+        return whole.outcome
+
+    def _delete(self, group_id: str, waiter: Waiter) -> None:
+        self._groups.submit(group_id, lambda shard, now: shard.delete_group(group_id, waiter), waiter)
+
+
+class _JoinWaiting(Waiting[JoinGroupResponse]):
+    """Errors come without a protocol name, which was not nullable at first."""
+
+    __slots__ = ("_no_name",)
+
+    def __init__(self, member_id: str, version: int) -> None:
+        super().__init__(lambda code: JoinGroupResponse(error_code=code, member_id=member_id))
+        self._no_name = None if version >= _FIRST_VERSION_WITHOUT_NAME else ""
+
+    def answer(self, response: JoinGroupResponse) -> None:
+        if response.error_code:
+            response.protocol_name = self._no_name
+        super().answer(response)
+
+
+class _LeaveWaiting(Waiting[LeaveGroupResponse]):
+    """Before a request could name many members, the error of its one was that of the answer."""
+
+    __slots__ = ("_version",)
+
+    def __init__(self, version: int) -> None:
+        super().__init__(lambda code: LeaveGroupResponse(error_code=code))
+        self._version = version
+
+    def answer(self, response: LeaveGroupResponse) -> None:
+        if self._version < _FIRST_LEAVE_VERSION_WITH_MANY and response.members:
+            response.error_code = response.members[0].error_code
+        super().answer(response)
+
+
+def _sync_refused(code: ErrorCode) -> SyncGroupResponse:
+    return SyncGroupResponse(error_code=code)
+
+
+def _heartbeat_refused(code: ErrorCode) -> HeartbeatResponse:
+    return HeartbeatResponse(error_code=ErrorCode.NONE if code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS else code)
+
+
+def _describe_refused(group_id: str, code: ErrorCode) -> DescribedGroup:
+    return DescribedGroup(group_id=group_id, error_code=code)
+
+
+def _delete_refused(group_id: str, code: ErrorCode) -> DeletableGroupResult:
+    return DeletableGroupResult(group_id=group_id, error_code=code)
+
+
+def _list_refused(code: ErrorCode) -> ListedPart:
+    return code
+
+
+def _listed(parts: Sequence[ListedPart]) -> ListGroupsResponse:
+    """All groups, or the first error: half a list would be taken for the whole."""
+    groups: list[ListedGroup] = []
+    for part in parts:
+        if isinstance(part, ErrorCode):
+            return ListGroupsResponse(error_code=part)
+        groups += part
+    return ListGroupsResponse(groups=groups)

@@ -1,0 +1,175 @@
+"""OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): how far groups have read.
+
+- OffsetCommit 1-10: 1 a time for each partition, 2-4 retention_time_ms (KIP-211 took it away again), 6 leader epochs
+  (KIP-320), 7 group_instance_id (KIP-345), 9 member epochs and the errors that go with them (KIP-848), 10 ids of
+  topics (KIP-516).
+- OffsetFetch 1-10: 2 null asks for everything that the group has, 5 leader epochs, 7 require_stable (KIP-447: what an
+  open transaction may change is UNSTABLE_OFFSET_COMMIT), 8 many groups (KIP-709), 9 member epochs, 10 ids of topics.
+  What was never committed has offset -1 and no error, also in groups that nobody knows.
+- OffsetDelete 0 (KIP-496).
+
+An answer leaves when everything that it rests on is committed.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Final, Protocol
+
+from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode
+from cluster.wire.messages.offsets import (
+    OFFSET_COMMIT,
+    OFFSET_DELETE,
+    OFFSET_FETCH,
+    OffsetCommitRequest,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteResponse,
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+    OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition,
+    OffsetFetchResponseTopic,
+)
+
+_FIRST_VERSION_WITH_GROUPS: Final = 8
+_FIRST_VERSION_WITH_ERROR: Final = 2
+_FIRST_FETCH_VERSION_BY_ID: Final = 10
+
+
+class Groups(Protocol):
+    """The coordinator of groups, as far as offsets need it."""
+
+    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
+
+    def ask(self, key: str, question: GroupQuestion, waiter: Waiter, *, certain: bool = False) -> None: ...
+
+
+class CommittedOffsetsApi:
+    def __init__(self, *, groups: Groups) -> None:
+        self._groups = groups
+
+    @serves(OFFSET_COMMIT, "1-10")
+    def offset_commit(self, request: OffsetCommitRequest, context: RequestContext) -> Answer[OffsetCommitResponse]:
+        caller = caller_of(context)
+        waiting = Waiting(lambda code: commit_refused(request, code))
+        self._groups.submit(
+            request.group_id, lambda shard, now: shard.commit_offsets(now, caller, request, waiting), waiting
+        )
+        return waiting.outcome
+
+    @serves(OFFSET_FETCH, "1-10")
+    def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext) -> Answer[OffsetFetchResponse]:
+        by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
+        if context.api_version >= _FIRST_VERSION_WITH_GROUPS:
+            whole = Waiting[OffsetFetchResponse]()
+            gathering = Gathering[OffsetFetchResponseGroup, OffsetFetchResponse](
+                len(request.groups), whole, lambda groups: OffsetFetchResponse(groups=groups)
+            )
+            for index, group in enumerate(request.groups):
+                self._fetch(
+                    group, gathering.part(index, _fetch_refused(group)), by_id=by_id, stable=request.require_stable
+                )
+            return whole.outcome
+        topics = request.topics
+        group = OffsetFetchRequestGroup(
+            group_id=request.group_id,
+            member_epoch=-1,
+            topics=None
+            if topics is None
+            else [
+                OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics
+            ],
+        )
+        single = Waiting[OffsetFetchResponse]()
+        only = Gathering[OffsetFetchResponseGroup, OffsetFetchResponse](
+            1, single, lambda groups: of_one_group(request, groups, context.api_version)
+        )
+        self._fetch(group, only.part(0, _fetch_refused(group)), by_id=by_id, stable=request.require_stable)
+        return single.outcome
+
+    def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool, stable: bool) -> None:
+        self._groups.ask(
+            group.group_id,
+            lambda shard: shard.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
+            waiter,
+            # Who copies in transactions goes on from there: an old offset would make it write records again.
+            certain=stable,
+        )
+
+    @serves(OFFSET_DELETE, "0")
+    def offset_delete(self, request: OffsetDeleteRequest, context: RequestContext) -> Answer[OffsetDeleteResponse]:
+        waiting = Waiting(lambda code: OffsetDeleteResponse(error_code=code))
+        if not request.group_id:
+            waiting.refuse(ErrorCode.INVALID_GROUP_ID)
+            return waiting.outcome
+        self._groups.submit(request.group_id, lambda shard, now: shard.delete_offsets(request, waiting), waiting)
+        return waiting.outcome
+
+
+def commit_refused(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse:
+    return OffsetCommitResponse(
+        topics=[
+            OffsetCommitResponseTopic(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                partitions=[
+                    OffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
+                    for partition in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ]
+    )
+
+
+def _fetch_refused(group: OffsetFetchRequestGroup) -> Callable[[ErrorCode], OffsetFetchResponseGroup]:
+    return lambda code: OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
+
+
+def of_one_group(
+    request: OffsetFetchRequest, groups: Sequence[OffsetFetchResponseGroup], version: int
+) -> OffsetFetchResponse:
+    """The older shape of an answer. Before it had a place for the error of a group, every partition told it."""
+    (group,) = groups
+    if group.error_code and version < _FIRST_VERSION_WITH_ERROR:
+        return OffsetFetchResponse(
+            topics=[
+                OffsetFetchResponseTopic(
+                    name=topic.name,
+                    partitions=[
+                        OffsetFetchResponsePartition(
+                            partition_index=number, committed_offset=-1, error_code=group.error_code
+                        )
+                        for number in topic.partition_indexes
+                    ],
+                )
+                for topic in request.topics or ()
+            ]
+        )
+    return OffsetFetchResponse(
+        error_code=group.error_code,
+        topics=[
+            OffsetFetchResponseTopic(
+                name=topic.name,
+                partitions=[
+                    OffsetFetchResponsePartition(
+                        partition_index=partition.partition_index,
+                        committed_offset=partition.committed_offset,
+                        committed_leader_epoch=partition.committed_leader_epoch,
+                        metadata=partition.metadata,
+                        error_code=partition.error_code,
+                    )
+                    for partition in topic.partitions
+                ],
+            )
+            for topic in group.topics
+        ],
+    )

@@ -1,0 +1,139 @@
+"""Consumer groups whose assignments the broker makes: ConsumerGroupHeartbeat (68), ConsumerGroupDescribe (69).
+
+- ConsumerGroupHeartbeat 0-1 (KIP-848): 1 subscribed_topic_regex, and the member makes its own id (KIP-1082); in 0 a
+  member without one is given one. A member says something only when it is new or changed; the broker does likewise
+  with the assignment.
+- ConsumerGroupDescribe 0-1: 1 member_type (KIP-1099). A classic group is not found here. Who asks for it by a tagged
+  field of ours is told why a group rebalanced.
+
+A request that makes no sense is refused before its group is looked for, as by Kafka, and in Kafka's words.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from broker.api.groups.classic_groups import Groups
+from broker.api.groups.group_description import as_asked
+from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.coordinator.effects import Waiter
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.consumer_groups import (
+    CONSUMER_GROUP_DESCRIBE,
+    CONSUMER_GROUP_HEARTBEAT,
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+    DescribedConsumerGroup,
+)
+
+#: From this version of ConsumerGroupHeartbeat on members make their own ids.
+_OWN_IDS_FROM: Final = 1
+#: What a member epoch means beside the epochs themselves.
+_JOIN: Final = 0
+_LEAVE: Final = -1
+_LEAVE_FOR_A_WHILE: Final = -2
+#: Of a name that is part of a key in the log, encoded.
+_NAME_BYTES_MAX: Final = 8192
+
+
+class ConsumerGroupsApi:
+    def __init__(self, *, groups: Groups, assignors: Sequence[str]) -> None:
+        self._groups = groups
+        self._assignors = assignors
+
+    @serves(CONSUMER_GROUP_HEARTBEAT, "0-1")
+    def heartbeat(
+        self, request: ConsumerGroupHeartbeatRequest, context: RequestContext
+    ) -> Answer[ConsumerGroupHeartbeatResponse]:
+        try:
+            check_heartbeat(request, context.api_version, self._assignors)
+        except KafkaError as error:
+            return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
+        caller = caller_of(context)
+        waiting = Waiting(_heartbeat_refused)
+        self._groups.submit(
+            request.group_id,
+            lambda shard, now: shard.consumer_group_heartbeat(now, caller, request, waiting),
+            waiting,
+        )
+        return waiting.outcome
+
+    @serves(CONSUMER_GROUP_DESCRIBE, "0-1")
+    def describe(
+        self, request: ConsumerGroupDescribeRequest, context: RequestContext
+    ) -> Answer[ConsumerGroupDescribeResponse]:
+        def assemble(groups: Sequence[DescribedConsumerGroup]) -> ConsumerGroupDescribeResponse:
+            return ConsumerGroupDescribeResponse(
+                groups=as_asked(
+                    groups,
+                    include_authorized_operations=request.include_authorized_operations,
+                    include_history=request.include_history,
+                )
+            )
+
+        whole = Waiting[ConsumerGroupDescribeResponse]()
+        gathering = Gathering[DescribedConsumerGroup, ConsumerGroupDescribeResponse](
+            len(request.group_ids), whole, assemble
+        )
+        for index, group_id in enumerate(request.group_ids):
+            self._describe(group_id, gathering.part(index, partial(_describe_refused, group_id)))
+        return whole.outcome
+
+    def _describe(self, group_id: str, waiter: Waiter) -> None:
+        if group_id:
+            self._groups.ask(group_id, lambda shard: shard.describe_consumer_group(group_id, waiter), waiter)
+        else:
+            waiter.refuse(ErrorCode.INVALID_GROUP_ID)
+
+
+def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]) -> None:
+    """Whether a request makes sense by itself. Raises INVALID_REQUEST and UNSUPPORTED_ASSIGNOR."""
+    epoch = request.member_epoch
+    _require(bool(request.group_id.strip()), "GroupId can't be empty.")
+    _require(request.instance_id is None or bool(request.instance_id.strip()), "InstanceId can't be empty.")
+    _require(request.rack_id is None or bool(request.rack_id.strip()), "RackId can't be empty.")
+    _require(
+        bool(request.member_id.strip()) or (version < _OWN_IDS_FROM and epoch == _JOIN), "MemberId can't be empty."
+    )
+    for name in (request.group_id, request.member_id, request.instance_id, request.rack_id):
+        _require(
+            name is None or len(name) <= _NAME_BYTES_MAX // 4 or len(name.encode()) <= _NAME_BYTES_MAX,
+            f"A name has at most {_NAME_BYTES_MAX} bytes.",
+        )
+    if epoch == _JOIN:
+        _require(request.rebalance_timeout_ms != -1, "RebalanceTimeoutMs must be provided in first request.")
+        _require(
+            request.topic_partitions is not None and not request.topic_partitions,
+            "TopicPartitions must be empty when (re-)joining.",
+        )
+        _require(
+            request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None,
+            "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+        )
+    elif epoch == _LEAVE_FOR_A_WHILE:
+        _require(request.instance_id is not None, "InstanceId can't be null.")
+    else:
+        _require(epoch > _JOIN or epoch == _LEAVE, "MemberEpoch is invalid.")
+    if request.server_assignor is not None and request.server_assignor not in assignors:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_ASSIGNOR,
+            f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}.",
+        )
+
+
+def _require(holds: bool, otherwise: str) -> None:
+    if not holds:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, otherwise)
+
+
+def _heartbeat_refused(code: ErrorCode) -> ConsumerGroupHeartbeatResponse:
+    return ConsumerGroupHeartbeatResponse(error_code=code)
+
+
+def _describe_refused(group_id: str, code: ErrorCode) -> DescribedConsumerGroup:
+    message = f"Group {group_id} not found." if code is ErrorCode.GROUP_ID_NOT_FOUND else None
+    return DescribedConsumerGroup(group_id=group_id, error_code=code, error_message=message)

@@ -1,0 +1,147 @@
+"""Bursts: small produce requests for one partition that arrive together, and are served as one.
+
+A producer that does not batch its records sends request after request that differ only in correlation id and batch.
+Only the first of them is decoded. Their batches are checked one by one, and appended with one write. The one response
+is copied for each request, with the offset of its batch. If one batch is refused none is appended, and the requests
+are served one by one, so that each gets its own error. Once appended they share their outcome: if the leader is deposed
+before the last one is committed, all are told so.
+
+The batches of a burst have the same codec and the same producer id, or none. Those of an idempotent producer must
+continue its sequence: a retry, or the first batch of a producer, is refused here and served alone. Batches of
+transactions are never part of a burst, as they may have to wait for their coordinator. Pure.
+"""
+
+from struct import Struct
+from typing import Final
+
+from broker.requests.responses import BurstBatches
+from cluster.records.batch import COMPRESSION_MASK, HEADER_SIZE, LOG_OVERHEAD
+from cluster.wire.codec import encode_message, records_view
+from cluster.wire.frames import SIZE_SIZE
+from cluster.wire.headers import encode_response
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from cluster.wire.primitives import encode_uvarint
+
+#: Fewer requests are served as fast one by one.
+REQUESTS_MIN: Final = 3
+#: Larger batches gain nothing either. In flexible versions, their length takes at most two bytes up to here.
+BATCH_SIZE_MAX: Final = 8 * 1024
+
+#: What a request begins with: its size; one number for API key and version; the correlation id.
+_HEAD: Final = Struct(">iii")
+_HEAD_SIZE: Final = 12
+#: Of a batch's header: length, attributes, producer id, number of records.
+_BATCH: Final = Struct(">8xi9xh20xq6xi")
+#: The end of a request of a flexible version: partition, topic and request have no tagged fields.
+_NO_TAGS: Final = b"\0\0\0"
+#: Bytes of a response's size and correlation id, and of an offset.
+_RESPONSE_HEAD_SIZE: Final = 8
+_OFFSET_SIZE: Final = 8
+
+
+class Burst:
+    """What is needed to answer each of its requests."""
+
+    __slots__ = ("correlation_ids", "record_counts", "size")
+
+    def __init__(self) -> None:
+        self.correlation_ids: list[int] = []
+        self.record_counts: list[int] = []
+        #: Bytes of all requests, as they were received.
+        self.size = 0
+
+    def responses(self, response: ProduceResponse, version: int) -> bytes:
+        """One for each request, encoded, from the `response` to all of them."""
+        result = response.responses[0].partition_responses[0]
+        offset: int = result.base_offset
+        first = b"".join(encode_response(response, version, 0))
+        # Encoded again with another offset, the response first differs where that field begins.
+        result.base_offset = ~offset
+        other = b"".join(encode_response(response, version, 0))
+        result.base_offset = offset
+        at = next(at for at in range(len(first)) if first[at] != other[at])
+        size, before, behind = len(first) - SIZE_SIZE, first[_RESPONSE_HEAD_SIZE:at], first[at + _OFFSET_SIZE :]
+        pack = Struct(f">ii{len(before)}sq{len(behind)}s").pack
+        encoded = []
+        for correlation_id, count in zip(self.correlation_ids, self.record_counts, strict=True):
+            encoded.append(pack(size, correlation_id, before, offset, behind))
+            if offset >= 0:
+                offset += count
+        return b"".join(encoded)
+
+
+def find_burst(
+    received: memoryview, first: ProduceRequest, version: int, body_offset: int, size_max: int, requests_max: int
+) -> tuple[Burst, ProduceRequest] | None:
+    """The burst that `received` begins with, and one request with all of its batches; None if there is no burst.
+
+    `first` is the first request of `received`, decoded from `body_offset` on. `size_max` limits the size of a request.
+    """
+    if len(first.topic_data) != 1 or len(first.topic_data[0].partition_data) != 1:
+        return None
+    topic = first.topic_data[0]
+    records = records_view(topic.partition_data[0].records)
+    if records is None or not HEADER_SIZE <= len(records) <= min(BATCH_SIZE_MAX, len(received)):
+        return None
+    _, attributes, producer_id, _ = _BATCH.unpack_from(records)
+    if attributes & ~COMPRESSION_MASK:
+        return None
+    flexible = version in first.flexible
+    tail = _NO_TAGS if flexible else b""
+    first_size, first_api, _ = _HEAD.unpack_from(received)
+    # All that a request says between its correlation id and its batch: client, acks, timeout, topic, partition.
+    shared_end: int = SIZE_SIZE + first_size - len(tail) - len(records) - len(_length_field(len(records), flexible))
+    shared = bytes(received[_HEAD_SIZE:shared_end])
+    if not _enough_requests_share(received, shared):
+        return None
+    if body_offset + len(encode_message(first, version)) != first_size:
+        # It has unknown tagged fields or trailing bytes, so its batch does not stand where it would be looked for.
+        return None
+    data = bytes(received)
+    burst = Burst()
+    batches: list[bytes] = []
+    position = 0
+    while len(batches) < requests_max and data.startswith(shared, position + _HEAD_SIZE):
+        size, api, correlation_id = _HEAD.unpack_from(data, position)
+        length_at = position + shared_end
+        end: int = position + SIZE_SIZE + size
+        if api != first_api or size > size_max or not length_at + HEADER_SIZE < end <= len(data):
+            break
+        batch_at = length_at + (4 if not flexible else 1 if data[length_at] < 0x80 else 2)
+        batch_end = end - len(tail)
+        batch = data[batch_at:batch_end]
+        count = _record_count(batch, attributes, producer_id)
+        if not count or data[length_at:batch_at] != _length_field(len(batch), flexible) or data[batch_end:end] != tail:
+            break
+        batches.append(batch)
+        burst.correlation_ids.append(correlation_id)
+        burst.record_counts.append(count)
+        position = end
+    if len(batches) < REQUESTS_MIN:
+        return None
+    burst.size = position
+    partition = PartitionProduceData(index=topic.partition_data[0].index, records=BurstBatches(b"".join(batches)))
+    topics = [TopicProduceData(name=topic.name, topic_id=topic.topic_id, partition_data=[partition])]
+    return burst, ProduceRequest(acks=first.acks, timeout_ms=first.timeout_ms, topic_data=topics)
+
+
+def _enough_requests_share(received: memoryview, shared: bytes) -> bool:
+    """A quick look, which spares most requests that begin no burst the rest."""
+    position = 0
+    for _ in range(REQUESTS_MIN - 1):
+        position += SIZE_SIZE + int.from_bytes(received[position : position + SIZE_SIZE], "big")
+        if received[position + _HEAD_SIZE : position + _HEAD_SIZE + len(shared)] != shared:
+            return False
+    return True
+
+
+def _record_count(batch: bytes, attributes: int, producer_id: int) -> int:
+    """How many records `batch` claims to have, if it is exactly one small batch with these header fields; else 0."""
+    if not HEADER_SIZE <= len(batch) <= BATCH_SIZE_MAX:
+        return 0
+    fields: tuple[int, int, int, int] = _BATCH.unpack_from(batch)
+    return fields[3] if fields[:3] == (len(batch) - LOG_OVERHEAD, attributes, producer_id) else 0
+
+
+def _length_field(size: int, flexible: bool) -> bytes:
+    return encode_uvarint(size + 1) if flexible else size.to_bytes(4, "big")

@@ -1,0 +1,344 @@
+"""Produce (0): append record batches.
+
+Versions 3-13. Versions 0-2 are advertised and closed on: they would carry formats that are not stored, but librdkafka
+judges a broker's codecs by whether they are in the range (KIP-896 floors).
+- One batch of magic 2 for each partition; zstd from version 7 on (KIP-110).
+- 5 adds log_start_offset (KIP-107), 8 errors of single records (KIP-467), 10 the new leader beside
+  NOT_LEADER_OR_FOLLOWER (KIP-951), 11 TRANSACTION_ABORTABLE, 12 has partitions join the producer's transaction by being
+  written to (KIP-890), 13 names topics by their ids (KIP-516).
+- acks=0 has no response; an error closes the connection, which is all that the client can notice.
+- acks=all is answered when every partition of the request is committed, or failed, or timed out; acks=1 at once, or on
+  topics with flush.messages=1 when the records are on the leader's disk.
+
+Appending happens during the call, so that produce requests of one connection are appended in the order they came in.
+The first batch of a transaction in a partition is the exception: its coordinator is asked first (`enlisting`).
+"""
+
+from collections.abc import Iterable
+from functools import partial
+from typing import Final, NamedTuple, Protocol
+
+from broker.api.produce.pending_produce import PendingProduce
+from broker.api.produce.refused_batches import RefusedBatches, Way
+from broker.api.produce.verification_queue import Enlisting, Question
+from broker.coordinator.transactions.txn_verifier import Enlistment, TransactionalProducer
+from broker.log.partition_log import AppendInfo
+from broker.log.validator import AppendOrigin, RecordsRejected
+from broker.metadata.cluster_view import Address, Images, leader_hint
+from broker.replication.partition import ACKS_ALL, ACKS_LEADER, Partition
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, BurstBatches, BurstRefused, CloseConnection, RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid
+from cluster.records.batch import (
+    COMPRESSION_MASK,
+    HEADER,
+    HEADER_SIZE,
+    MAGIC,
+    TRANSACTIONAL_BIT,
+    BatchHeader,
+    parse_header,
+)
+from cluster.records.compression import CompressionType
+from cluster.seams import Buffer, Clock
+from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.wire.codec import records_view
+from cluster.wire.messages.produce import (
+    PRODUCE,
+    BatchIndexAndErrorMessage,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionProduceData,
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+    TopicProduceResponse,
+)
+
+_ACKS: Final = (ACKS_ALL, 0, ACKS_LEADER)
+_FIRST_VERSION_WITH_ZSTD: Final = 7
+_FIRST_VERSION_WITH_HINTS: Final = 10
+_FIRST_VERSION_WITH_ABORTABLE: Final = 11
+_FIRST_VERSION_THAT_JOINS: Final = 12
+_FIRST_VERSION_BY_ID: Final = 13
+#: The low byte of a batch's attributes, which holds everything that is looked at here.
+_ATTRIBUTES_AT: Final = 22
+#: A client's own timeout counts up to here.
+_TIMEOUT_MS_MAX: Final = 600_000
+
+
+class Replicas(Protocol):
+    """The replicas of this broker, as far as producing needs them."""
+
+    def partition(self, topic: str, number: int) -> Partition:
+        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        ...
+
+    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
+        """Likewise; UNKNOWN_TOPIC_ID for an id that no topic has."""
+        ...
+
+    def append(
+        self,
+        partition: Partition,
+        records: bytearray | memoryview,
+        acks: int,
+        wall_ms: int,
+        *,
+        transaction_verified: bool = False,
+        origin: AppendOrigin = AppendOrigin.CLIENT,
+    ) -> AppendInfo:
+        """Append in place what a client sent. Raises KafkaError."""
+        ...
+
+
+class ProduceApi:
+    def __init__(
+        self, *, broker_id: int, replicas: Replicas, images: Images, clock: Clock, enlistment: Enlistment
+    ) -> None:
+        self._broker_id = broker_id
+        self._replicas = replicas
+        self._images = images
+        self._clock = clock
+        self._refused = RefusedBatches()
+        self._enlisting = Enlisting(enlistment)
+
+    @serves(PRODUCE, "3-13", advertised_from=0)
+    def produce(self, request: ProduceRequest, context: RequestContext) -> Answer[ProduceResponse]:
+        acks = request.acks
+        pending: PendingProduce | None = None
+        if acks in (ACKS_ALL, ACKS_LEADER):
+            deadline_ms = self._clock.now_ms() + min(max(request.timeout_ms, 0), _TIMEOUT_MS_MAX)
+            pending = PendingProduce(self.add_hints, context, request, deadline_ms)
+        responses = [
+            TopicProduceResponse(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                partition_responses=[
+                    self._append(topic, data, acks, context.api_version, pending) for data in topic.partition_data
+                ],
+            )
+            for topic in request.topic_data
+        ]
+        response = ProduceResponse(responses=responses)
+        if pending is not None and pending.outstanding:
+            pending.response = response
+            return pending
+        if acks == 0:
+            _close_on_error(responses)
+            return None
+        self.add_hints(response, context)
+        return response
+
+    def _append(
+        self,
+        topic: TopicProduceData,
+        data: PartitionProduceData,
+        acks: int,
+        version: int,
+        pending: PendingProduce | None,
+    ) -> PartitionProduceResponse:
+        """Append to one partition; `pending` hears when that is as safe as `acks` wants it. Raises BurstRefused."""
+        number = data.index
+        is_burst = isinstance(data.records, BurstBatches)
+        info: AppendInfo | None = None
+        records = records_view(data.records)
+        try:
+            if version < _FIRST_VERSION_BY_ID:
+                partition = self._replicas.partition(topic.name, number)
+            else:
+                partition = self._replicas.partition_by_id(topic.topic_id, number)
+            if records is None:
+                raise KafkaError(ErrorCode.INVALID_RECORD, "there is no record batch")
+            if acks not in _ACKS:
+                raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is none of -1, 0 and 1")
+            if partition.topic in INTERNAL_TOPICS:
+                raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
+            if self._refused:
+                self._check_order(topic.name or topic.topic_id, partition, records)
+            if len(records) >= HEADER_SIZE and records[_ATTRIBUTES_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
+                _check_compression(records[_ATTRIBUTES_AT], version)
+                if records[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT:
+                    waiting = self._enlist(topic, partition, records, version, pending)
+                    if waiting is not None:
+                        return waiting
+            wall_ms = self._clock.wall_ms()
+            if is_burst:
+                info = self._replicas.append(partition, records, acks, wall_ms, origin=AppendOrigin.BURST)
+            else:
+                info = self._replicas.append(partition, records, acks, wall_ms)
+            response = PartitionProduceResponse(
+                index=number,
+                base_offset=info.base_offset,
+                log_append_time_ms=info.log_append_time,
+                log_start_offset=partition.log.log_start_offset,
+            )
+            if pending is not None:
+                pending.wait_for(partition, info.last_offset + 1, response)
+            return response
+        except KafkaError as error:
+            if is_burst and info is None:
+                raise BurstRefused from None
+            self._remember(topic.name or topic.topic_id, number, records, error.code)
+            response = PartitionProduceResponse(index=number)
+            _fail(response, error)
+            return response
+
+    def _enlist(
+        self,
+        topic: TopicProduceData,
+        partition: Partition,
+        records: Buffer,
+        version: int,
+        pending: PendingProduce | None,
+    ) -> PartitionProduceResponse | None:
+        """None when the batch can be appended at once: its transaction is open in this partition.
+
+        Otherwise its coordinator is asked, or was for a batch before it, and the response is completed later. Raises
+        KafkaError.
+        """
+        header = parse_header(records)
+        producer_id, producer_epoch = header.producer_id, header.producer_epoch
+        if producer_id < 0:
+            raise KafkaError(ErrorCode.INVALID_TXN_STATE, "a batch of a transaction has no producer id")
+        transactional_id = None if pending is None else pending.transactional_id
+        if pending is not None and transactional_id is None:
+            raise KafkaError(
+                ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a batch of a transaction without a transactional id"
+            )
+        if self._enlisting.is_settled(partition, producer_id, producer_epoch):
+            return None
+        if pending is None or transactional_id is None:
+            # Differs from Kafka, which appends it. No client sends this, as its transactions could lose records.
+            raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "records of a transaction must be acknowledged")
+        partition.leader_role()
+        partition.log.producers.check_epoch(producer_id, producer_epoch)
+        question = Question(
+            TransactionalProducer(transactional_id, producer_id, producer_epoch),
+            join=version >= _FIRST_VERSION_THAT_JOINS,
+            knows_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
+        )
+        response = PartitionProduceResponse(index=partition.partition)
+        batch = _EnlistedBatch(topic.name or topic.topic_id, partition, header, pending, response)
+        self._enlisting.wait(partition, question, records, partial(self._on_enlisted, batch, question))
+        pending.outstanding += 1
+        return response
+
+    def _on_enlisted(
+        self, batch: "_EnlistedBatch", question: Question, records: bytearray, refusal: KafkaError | None
+    ) -> None:
+        """The coordinator has said whether the partition is part of the transaction."""
+        topic, partition, header, pending, response = batch
+        try:
+            if refusal is not None:
+                raise refusal
+            if self._refused:
+                self._check_order(topic, partition, records)
+            if question.join and header.base_sequence != 0:
+                _check_beginning(partition, header)
+            info = self._replicas.append(
+                partition, records, pending.acks, self._clock.wall_ms(), transaction_verified=True
+            )
+            response.base_offset = info.base_offset
+            response.log_append_time_ms = info.log_append_time
+            response.log_start_offset = partition.log.log_start_offset
+            pending.wait_for(partition, info.last_offset + 1, response)
+        except KafkaError as error:
+            self._remember(topic, partition.partition, records, error.code)
+            _fail(response, error)
+        pending.on_part()
+
+    def _check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
+        """Raises KafkaError when a batch before this one was refused, and has to come again first."""
+        header = _idempotent_header(records)
+        if header is not None:
+            next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
+            self._refused.check(Way(topic, partition.partition, header.producer_id), header, next_sequence)
+
+    def _remember(self, topic: str | Uuid, number: int, records: Buffer | None, code: ErrorCode) -> None:
+        header = _idempotent_header(records)
+        if header is not None and (isinstance(topic, bytes) or is_legal_name(topic)):
+            self._refused.on_refused(Way(topic, number, header.producer_id), header, code)
+
+    def add_hints(self, response: ProduceResponse, context: RequestContext) -> None:
+        """Say who leads the partitions that are not led here (KIP-951)."""
+        if context.api_version < _FIRST_VERSION_WITH_HINTS:
+            return
+        addresses: dict[int, Address] = {}
+        for topic in response.responses:
+            for partition in topic.partition_responses:
+                if partition.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                    continue
+                image = self._images.image
+                topic_id = image.topic_ids.get(topic.name) if topic.name else topic.topic_id
+                hint = leader_hint(image, topic_id, partition.index, context.listener, self._broker_id)
+                if hint is not None:
+                    partition.current_leader = LeaderIdAndEpoch(
+                        leader_id=hint.leader_id, leader_epoch=hint.leader_epoch
+                    )
+                    addresses[hint.leader_id] = hint.address
+        if addresses:
+            response.node_endpoints = [
+                NodeEndpoint(node_id=a.node_id, host=a.host, port=a.port, rack=a.rack) for a in addresses.values()
+            ]
+
+
+class _EnlistedBatch(NamedTuple):
+    """A batch whose coordinator is asked, and where its outcome goes."""
+
+    #: As the producer names it.
+    topic: str | Uuid
+    partition: Partition
+    header: BatchHeader
+    pending: PendingProduce
+    response: PartitionProduceResponse
+
+
+def _check_compression(attributes: int, version: int) -> None:
+    if attributes & COMPRESSION_MASK == CompressionType.ZSTD and version < _FIRST_VERSION_WITH_ZSTD:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs version {_FIRST_VERSION_WITH_ZSTD} of this request"
+        )
+
+
+def _check_beginning(partition: Partition, header: BatchHeader) -> None:
+    """Refuse a batch that would take the place of the first one of its epoch.
+
+    With transactions version 2 each of them has an epoch of its own, whose sequences begin at 0.
+    """
+    if partition.log.producers.next_sequence(header.producer_id, header.producer_epoch) is None:
+        raise KafkaError(
+            ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+            f"producer {header.producer_id} begins a transaction with sequence {header.base_sequence}, not 0",
+        )
+
+
+def _idempotent_header(records: Buffer | None) -> BatchHeader | None:
+    """The header of a batch that has a producer id; it may be wrong in anything else."""
+    if records is None or len(records) < HEADER_SIZE:
+        return None
+    header = BatchHeader._make(HEADER.unpack_from(records))
+    return header if header.magic == MAGIC and header.producer_id >= 0 else None
+
+
+def _fail(response: PartitionProduceResponse, error: KafkaError) -> None:
+    response.error_code = error.code
+    response.base_offset = -1
+    response.error_message = error.message or None
+    if isinstance(error, RecordsRejected):
+        response.record_errors = [
+            BatchIndexAndErrorMessage(batch_index=item.batch_index, batch_index_error_message=item.message)
+            for item in error.record_errors
+        ]
+
+
+def _close_on_error(responses: Iterable[TopicProduceResponse]) -> None:
+    """Raise CloseConnection for the first error of a request that has no response."""
+    for topic in responses:
+        for partition in topic.partition_responses:
+            if partition.error_code:
+                code = ErrorCode(partition.error_code)
+                raise CloseConnection(
+                    f"acks=0 to {topic.name}-{partition.index} failed, {code.name}: {partition.error_message}"
+                )

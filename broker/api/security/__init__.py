@@ -1,0 +1,1 @@
+"""The APIs for logins, ACLs, quotas and credentials."""

@@ -1,0 +1,177 @@
+"""DescribeAcls (29), CreateAcls (30), DeleteAcls (31).
+
+Versions 1-3: 2 and 3 differ in form only (KIP-140, KIP-290, KIP-373). Without an authorizer every one of these requests
+is refused, each creation and each filter for itself, so that nobody takes a rule for enforced.
+"""
+
+from collections.abc import Iterable
+from itertools import groupby
+from typing import Final
+
+from broker.metadata.commands import Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode
+from cluster.metadata.commands import CreateAcls, DeleteAcls
+from cluster.metadata.results import CommandFailed, Outcome
+from cluster.security.acls import (
+    Acl,
+    AclFilter,
+    AclOperation,
+    AclResourceType,
+    PatternType,
+    Permission,
+    pattern_of,
+)
+from cluster.security.hosts import problem_of_range
+from cluster.wire.messages.acls import (
+    CREATE_ACLS,
+    DELETE_ACLS,
+    DESCRIBE_ACLS,
+    AclCreation,
+    AclCreationResult,
+    AclDescription,
+    CreateAclsRequest,
+    CreateAclsResponse,
+    DeleteAclsFilter,
+    DeleteAclsFilterResult,
+    DeleteAclsMatchingAcl,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+    DescribeAclsRequest,
+    DescribeAclsResource,
+    DescribeAclsResponse,
+)
+
+_DISABLED: Final = "no authorizer is configured: everybody may do everything"
+#: The requests carry none of their own.
+_TIMEOUT_MS: Final = 30_000
+
+
+class AclsApi:
+    """`enabled`: there is an authorizer that follows the entries."""
+
+    def __init__(self, *, controller: Controller, enabled: bool) -> None:
+        self._controller = controller
+        self._enabled = enabled
+
+    @serves(DESCRIBE_ACLS, "1-3")
+    def describe_acls(self, request: DescribeAclsRequest, context: RequestContext) -> DescribeAclsResponse:
+        if not self._enabled:
+            return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
+        wanted = _filter(request)
+        if isinstance(wanted, str):
+            return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wanted)
+        found = sorted(acl for acl in self._controller.image.acls if wanted.matches(acl))
+        return DescribeAclsResponse(
+            resources=[
+                DescribeAclsResource(
+                    resource_type=resource_type,
+                    resource_name=name,
+                    pattern_type=pattern_type,
+                    acls=[
+                        AclDescription(
+                            principal=acl.principal,
+                            host=acl.host,
+                            operation=acl.operation,
+                            permission_type=acl.permission,
+                        )
+                        for acl in acls
+                    ],
+                )
+                for (resource_type, name, pattern_type), acls in groupby(found, key=pattern_of)
+            ]
+        )
+
+    @serves(CREATE_ACLS, "1-3")
+    async def create_acls(self, request: CreateAclsRequest, context: RequestContext) -> CreateAclsResponse:
+        wanted = [_acl(creation) for creation in request.creations]
+        outcomes: Iterable[Outcome]
+        if not self._enabled:
+            outcomes = [Outcome(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED) for _ in wanted]
+        else:
+            outcomes = await self._create(wanted)
+        return CreateAclsResponse(
+            results=[
+                AclCreationResult(error_code=outcome.error_code, error_message=outcome.error_message or None)
+                for outcome in outcomes
+            ]
+        )
+
+    async def _create(self, wanted: list[Acl | str]) -> list[Outcome]:
+        """One outcome for each; a text says why there is no entry to make."""
+        acls = tuple(acl for acl in wanted if isinstance(acl, Acl))
+        decision = await decided(self._controller, CreateAcls(acls=acls), _TIMEOUT_MS)
+        if isinstance(decision, CommandFailed):
+            of_acls = iter([Outcome(error_code=decision.error_code, error_message=decision.message)] * len(acls))
+        else:
+            of_acls = iter(decision.items)
+        return [
+            next(of_acls) if isinstance(acl, Acl) else Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=acl)
+            for acl in wanted
+        ]
+
+    @serves(DELETE_ACLS, "1-3")
+    async def delete_acls(self, request: DeleteAclsRequest, context: RequestContext) -> DeleteAclsResponse:
+        if not self._enabled:
+            refused = DeleteAclsFilterResult(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
+            return DeleteAclsResponse(filter_results=[refused for _ in request.filters])
+        wanted = [_filter(item) for item in request.filters]
+        filters = tuple(item for item in wanted if isinstance(item, AclFilter))
+        decision = await decided(self._controller, DeleteAcls(filters=filters), _TIMEOUT_MS)
+        if isinstance(decision, CommandFailed):
+            failed = DeleteAclsFilterResult(error_code=decision.error_code, error_message=decision.message)
+            return DeleteAclsResponse(filter_results=[failed for _ in request.filters])
+        deleted = iter(decision.filters)
+        return DeleteAclsResponse(
+            filter_results=[
+                DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=item)
+                if isinstance(item, str)
+                else DeleteAclsFilterResult(matching_acls=[_matching(acl) for acl in next(deleted).acls])
+                for item in wanted
+            ]
+        )
+
+
+def _acl(creation: AclCreation) -> Acl | str:
+    """What is to be created, or why it makes no sense."""
+    try:
+        return problem_of_range(creation.host) or Acl(
+            resource_type=AclResourceType(creation.resource_type),
+            resource_name=creation.resource_name,
+            pattern_type=PatternType(creation.resource_pattern_type),
+            principal=creation.principal,
+            host=creation.host,
+            operation=AclOperation(creation.operation),
+            permission=Permission(creation.permission_type),
+        )
+    except ValueError as error:
+        return f"unknown value: {error}"
+
+
+def _filter(request: DescribeAclsRequest | DeleteAclsFilter) -> AclFilter | str:
+    """What is looked for, or why it cannot be read."""
+    try:
+        return AclFilter(
+            resource_type=AclResourceType(request.resource_type_filter),
+            resource_name=request.resource_name_filter,
+            pattern_type=PatternType(request.pattern_type_filter),
+            principal=request.principal_filter,
+            host=request.host_filter,
+            operation=AclOperation(request.operation),
+            permission=Permission(request.permission_type),
+        )
+    except ValueError as error:
+        return f"unknown value: {error}"
+
+
+def _matching(acl: Acl) -> DeleteAclsMatchingAcl:
+    return DeleteAclsMatchingAcl(
+        resource_type=acl.resource_type,
+        resource_name=acl.resource_name,
+        pattern_type=acl.pattern_type,
+        principal=acl.principal,
+        host=acl.host,
+        operation=acl.operation,
+        permission_type=acl.permission,
+    )

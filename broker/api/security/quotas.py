@@ -1,0 +1,122 @@
+"""DescribeClientQuotas (48) and AlterClientQuotas (49), versions 0-1: 1 differs in form only (KIP-546)."""
+
+from typing import Final
+
+from broker.metadata.commands import Controller, decided
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.commands import AlterClientQuotas, QuotaChange, QuotaChanges
+from cluster.metadata.results import CommandFailed, Outcome
+from cluster.security import quotas
+from cluster.wire.messages.quotas import (
+    ALTER_CLIENT_QUOTAS,
+    DESCRIBE_CLIENT_QUOTAS,
+    AlterClientQuotasRequest,
+    AlterClientQuotasResponse,
+    AlteredQuotaEntry,
+    AlterQuotaEntry,
+    DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse,
+    QuotaComponent,
+    QuotaEntity,
+    QuotaEntry,
+    QuotaValue,
+)
+
+_KINDS: Final = frozenset((quotas.USER, quotas.CLIENT_ID, quotas.IP))
+#: The request carries none of its own.
+_TIMEOUT_MS: Final = 30_000
+
+
+class QuotasApi:
+    def __init__(self, *, controller: Controller) -> None:
+        self._controller = controller
+
+    @serves(DESCRIBE_CLIENT_QUOTAS, "0-1")
+    def describe_client_quotas(
+        self, request: DescribeClientQuotasRequest, context: RequestContext
+    ) -> DescribeClientQuotasResponse:
+        """`strict`: of entities that have no other parts than those asked for."""
+        try:
+            wanted = _checked(request)
+        except KafkaError as error:
+            return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message, entries=None)
+        found = [
+            QuotaEntry(entity=_named(entity), values=[QuotaValue(key=key, value=limits[key]) for key in sorted(limits)])
+            for entity, limits in sorted(self._controller.image.client_quotas.items(), key=lambda item: item[0].parts)
+            if _matches(wanted, entity) and (not request.strict or len(entity.parts) == len(wanted))
+        ]
+        return DescribeClientQuotasResponse(entries=found)
+
+    @serves(ALTER_CLIENT_QUOTAS, "0-1")
+    async def alter_client_quotas(
+        self, request: AlterClientQuotasRequest, context: RequestContext
+    ) -> AlterClientQuotasResponse:
+        command = AlterClientQuotas(
+            entities=tuple(_changes(entry) for entry in request.entries), validate_only=request.validate_only
+        )
+        decision = await decided(self._controller, command, _TIMEOUT_MS)
+        if isinstance(decision, CommandFailed):
+            failed = Outcome(error_code=decision.error_code, error_message=decision.message)
+            outcomes = [failed] * len(request.entries)
+        else:
+            outcomes = list(decision.items)
+        return AlterClientQuotasResponse(
+            entries=[
+                AlteredQuotaEntry(
+                    error_code=outcome.error_code, error_message=outcome.error_message or None, entity=entry.entity
+                )
+                for entry, outcome in zip(request.entries, outcomes, strict=True)
+            ]
+        )
+
+
+def _checked(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
+    """The components by kind. Raises KafkaError for a filter that makes no sense."""
+    found: dict[str, QuotaComponent] = {}
+    for component in request.components:
+        kind = component.entity_type
+        if kind not in _KINDS:
+            code = ErrorCode.UNSUPPORTED_VERSION if kind else ErrorCode.INVALID_REQUEST
+            raise KafkaError(code, f"there are no quotas for entities of type {kind!r}")
+        if component.match_type not in frozenset(quotas.QuotaMatch):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"there is no match type {component.match_type}")
+        if kind in found:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"entity type {kind} is in the filter twice")
+        if (component.match is None) is (component.match_type == quotas.QuotaMatch.EXACT):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "an exact match, and nothing else, needs a name")
+        found[kind] = component
+    if quotas.IP in found and len(found) > 1:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "addresses have quotas of their own, without user and client id")
+    return found
+
+
+def _matches(wanted: dict[str, QuotaComponent], entity: quotas.QuotaEntity) -> bool:
+    parts = {part.kind: part for part in entity.parts}
+    for kind, component in wanted.items():
+        part = parts.get(kind)
+        if part is None:
+            return False
+        if component.match_type == quotas.QuotaMatch.DEFAULT and not part.is_default:
+            return False
+        if component.match_type == quotas.QuotaMatch.EXACT and (part.is_default or part.name != component.match):
+            return False
+    return True
+
+
+def _named(entity: quotas.QuotaEntity) -> list[QuotaEntity]:
+    return [
+        QuotaEntity(entity_type=part.kind, entity_name=None if part.is_default else part.name) for part in entity.parts
+    ]
+
+
+def _changes(entry: AlterQuotaEntry) -> QuotaChanges:
+    parts = sorted(
+        quotas.QuotaPart(kind=part.entity_type, name=part.entity_name or "", is_default=part.entity_name is None)
+        for part in entry.entity
+    )
+    return QuotaChanges(
+        entity=quotas.QuotaEntity(parts=tuple(parts)),
+        changes=tuple(QuotaChange(key=op.key, value=None if op.remove else op.value) for op in entry.ops),
+    )

@@ -1,0 +1,72 @@
+"""DescribeProducers (61): who wrote to a partition lately, and whose transactions are open there (KIP-664).
+
+Version 0. Every replica answers, from its own log, so that replicas can be compared.
+"""
+
+from typing import Protocol
+
+from broker.replication.partition import Partition
+from broker.requests.registry import serves
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.topic_names import is_legal_name
+from cluster.wire.messages.transactions import (
+    DESCRIBE_PRODUCERS,
+    DescribeProducersPartitionResponse,
+    DescribeProducersRequest,
+    DescribeProducersResponse,
+    DescribeProducersTopicResponse,
+    ProducerState,
+)
+
+
+class Replicas(Protocol):
+    """The replicas of this broker, as far as describing their producers needs them."""
+
+    def partition(self, topic: str, number: int) -> Partition:
+        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        ...
+
+
+class ProducersApi:
+    def __init__(self, *, replicas: Replicas) -> None:
+        self._replicas = replicas
+
+    @serves(DESCRIBE_PRODUCERS, "0")
+    def describe_producers(
+        self, request: DescribeProducersRequest, context: RequestContext
+    ) -> DescribeProducersResponse:
+        return DescribeProducersResponse(
+            topics=[
+                DescribeProducersTopicResponse(
+                    name=topic.name,
+                    partitions=[self._describe(topic.name, number) for number in topic.partition_indexes],
+                )
+                for topic in request.topics
+            ]
+        )
+
+    def _describe(self, topic: str, number: int) -> DescribeProducersPartitionResponse:
+        try:
+            if not is_legal_name(topic):
+                raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "this is no name of a topic")
+            partition = self._replicas.partition(topic, number)
+            partition.any_role()
+        except KafkaError as error:
+            return DescribeProducersPartitionResponse(
+                partition_index=number, error_code=error.code, error_message=error.message or None
+            )
+        return DescribeProducersPartitionResponse(
+            partition_index=number,
+            active_producers=[
+                ProducerState(
+                    producer_id=producer_id,
+                    producer_epoch=entry.epoch,
+                    last_sequence=entry.last_sequence,
+                    last_timestamp=entry.last_timestamp,
+                    coordinator_epoch=entry.coordinator_epoch,
+                    current_txn_start_offset=entry.txn_first_offset,
+                )
+                for producer_id, entry in partition.log.producers.entries.items()
+            ],
+        )

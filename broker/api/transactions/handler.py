@@ -1,0 +1,325 @@
+"""The coordinator of transactions as clients and other brokers ask it: AddPartitionsToTxn (24), AddOffsetsToTxn (25),
+EndTxn (26), DescribeTransactions (65), ListTransactions (66).
+
+- AddPartitionsToTxn 0-5: 2 PRODUCER_FENCED, 4 many transactions, which brokers send, also to ask only (KIP-890).
+- AddOffsetsToTxn 0-4: what a group commits in a transaction is written to its partition of `__consumer_offsets`.
+- EndTxn 0-5: 5 gives the producer its next epoch (KIP-890).
+- ListTransactions 0-2: those that this broker coordinates, no others; 1 by duration (KIP-994), 2 by pattern (KIP-1152).
+
+An answer leaves when what it says is replicated.
+"""
+
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
+from typing import Final, Protocol
+
+from broker.api.waiting import Gathering, Waiting
+from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.consumer.subscriptions import compile_pattern
+from broker.coordinator.open_transactions import Producer
+from broker.coordinator.routing import partition_for
+from broker.coordinator.transactions.coordinator import TransactionEvent, TransactionQuestion
+from broker.coordinator.transactions.shard import Joining
+from broker.coordinator.transactions.transaction import PASSING_STATES, VERSION_2, State, Transaction
+from broker.metadata.cluster_view import Images
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+from cluster.seams import Clock
+from cluster.topic_names import CONSUMER_OFFSETS
+from cluster.wire.messages.transactions import (
+    ADD_OFFSETS_TO_TXN,
+    ADD_PARTITIONS_TO_TXN,
+    DESCRIBE_TRANSACTIONS,
+    END_TXN,
+    LIST_TRANSACTIONS,
+    AddOffsetsToTxnRequest,
+    AddOffsetsToTxnResponse,
+    AddPartitionsToTxnPartitionResult,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnResult,
+    AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnTransaction,
+    DescribedTransaction,
+    DescribeTransactionsRequest,
+    DescribeTransactionsResponse,
+    EndTxnRequest,
+    EndTxnResponse,
+    ListedTransaction,
+    ListTransactionsRequest,
+    ListTransactionsResponse,
+)
+
+#: The first version that knows PRODUCER_FENCED, of each of them.
+_FIRST_VERSION_WITH_FENCED: Final = 2
+_FIRST_ADD_VERSION_WITH_MANY: Final = 4
+#: The version of EndTxn that belongs to the second protocol.
+_FIRST_END_VERSION_WITH_EPOCH: Final = 5
+
+
+class Transactions(Protocol):
+    """The coordinator, as far as requests need it."""
+
+    def submit(self, key: str, event: TransactionEvent, waiter: Waiter) -> None: ...
+
+    def ask(self, key: str, question: TransactionQuestion, waiter: Waiter) -> None: ...
+
+    @property
+    def partitions(self) -> tuple[int, ...]: ...
+
+    def ask_partition(self, partition: int, question: TransactionQuestion, waiter: Waiter) -> None: ...
+
+
+class TransactionsApi:
+    """`create_offsets_topic` returns when the topic of groups was made, or could not be."""
+
+    def __init__(
+        self,
+        *,
+        transactions: Transactions,
+        images: Images,
+        clock: Clock,
+        create_offsets_topic: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._transactions = transactions
+        self._images = images
+        self._clock = clock
+        self._create_offsets_topic = create_offsets_topic
+
+    # Partitions join a transaction.
+
+    @serves(ADD_PARTITIONS_TO_TXN, "0-5")
+    def add_partitions_to_txn(
+        self, request: AddPartitionsToTxnRequest, context: RequestContext
+    ) -> Answer[AddPartitionsToTxnResponse]:
+        version = context.api_version
+        transactions = request.transactions if version >= _FIRST_ADD_VERSION_WITH_MANY else [_only_one(request)]
+        whole = Waiting[AddPartitionsToTxnResponse]()
+        gathering = Gathering[AddPartitionsToTxnResult, AddPartitionsToTxnResponse](
+            len(transactions), whole, partial(_added, version)
+        )
+        for index, asked in enumerate(transactions):
+            self._add(asked, version, gathering.part(index, partial(_same_for_all, asked, version)))
+        return whole.outcome
+
+    def _add(self, asked: AddPartitionsToTxnTransaction, version: int, waiter: Waiter) -> None:
+        transactional_id, producer = asked.transactional_id, Producer(asked.producer_id, asked.producer_epoch)
+        partitions = _partitions_of(asked)
+        unknown = [partition for partition in partitions if not self._exists(partition)]
+        if not transactional_id:
+            waiter.refuse(ErrorCode.INVALID_REQUEST)
+        elif unknown:
+            codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED)
+            codes.update(dict.fromkeys(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            waiter.answer(_result(asked, codes))
+        elif asked.verify_only:
+            respond = partial(_verified, asked)
+            self._transactions.ask(
+                transactional_id, lambda shard: shard.verify(transactional_id, producer, respond, waiter), waiter
+            )
+        else:
+            joining = Joining(
+                transactional_id, producer, partitions, VERSION_2 if version >= _FIRST_ADD_VERSION_WITH_MANY else 0
+            )
+            response = _same_for_all(asked, version, ErrorCode.NONE)
+            self._transactions.submit(
+                transactional_id, lambda shard, now: shard.join(now, joining, response, waiter), waiter
+            )
+
+    def _exists(self, partition: TopicPartition) -> bool:
+        topic = self._images.image.topic(partition.topic)
+        return topic is not None and 0 <= partition.partition < len(topic.partitions)
+
+    @serves(ADD_OFFSETS_TO_TXN, "0-4")
+    def add_offsets_to_txn(
+        self, request: AddOffsetsToTxnRequest, context: RequestContext
+    ) -> Answer[AddOffsetsToTxnResponse]:
+        topic = self._images.image.topic(CONSUMER_OFFSETS)
+        if topic is None:
+            return self._create_offsets()
+        waiting = Waiting(partial(_offsets_refused, context.api_version))
+        if not request.transactional_id:
+            waiting.refuse(ErrorCode.INVALID_REQUEST)
+            return waiting.outcome
+        home = TopicPartition(CONSUMER_OFFSETS, partition_for(request.group_id, len(topic.partitions)))
+        joining = Joining(
+            request.transactional_id, Producer(request.producer_id, request.producer_epoch), (home,), version=0
+        )
+        self._transactions.submit(
+            request.transactional_id,
+            lambda shard, now: shard.join(now, joining, AddOffsetsToTxnResponse(), waiting),
+            waiting,
+        )
+        return waiting.outcome
+
+    async def _create_offsets(self) -> AddOffsetsToTxnResponse:
+        """The client comes again, and finds the topic."""
+        await self._create_offsets_topic()
+        return AddOffsetsToTxnResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+
+    # A transaction ends.
+
+    @serves(END_TXN, "0-5")
+    def end_txn(self, request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResponse]:
+        waiting = Waiting(partial(_end_refused, context.api_version))
+        if not request.transactional_id:
+            waiting.refuse(ErrorCode.INVALID_REQUEST)
+            return waiting.outcome
+        version = VERSION_2 if context.api_version >= _FIRST_END_VERSION_WITH_EPOCH else 0
+        self._transactions.submit(
+            request.transactional_id, lambda shard, now: shard.end(now, request, version, waiting), waiting
+        )
+        return waiting.outcome
+
+    # Looking at transactions.
+
+    @serves(DESCRIBE_TRANSACTIONS, "0")
+    def describe_transactions(
+        self, request: DescribeTransactionsRequest, context: RequestContext
+    ) -> Answer[DescribeTransactionsResponse]:
+        names = list(dict.fromkeys(request.transactional_ids))
+        whole = Waiting[DescribeTransactionsResponse]()
+        gathering = Gathering[DescribedTransaction, DescribeTransactionsResponse](
+            len(names), whole, lambda states: DescribeTransactionsResponse(transaction_states=states)
+        )
+        for index, name in enumerate(names):
+            self._describe(name, gathering.part(index, partial(_describe_refused, name)))
+        return whole.outcome
+
+    def _describe(self, transactional_id: str, waiter: Waiter) -> None:
+        if transactional_id:
+            self._transactions.ask(transactional_id, lambda shard: shard.describe(transactional_id, waiter), waiter)
+        else:
+            waiter.refuse(ErrorCode.INVALID_REQUEST)
+
+    @serves(LIST_TRANSACTIONS, "0-2")
+    def list_transactions(
+        self, request: ListTransactionsRequest, context: RequestContext
+    ) -> Answer[ListTransactionsResponse]:
+        try:
+            wanted = _Filter(request, self._clock.wall_ms())
+        except KafkaError as error:
+            return ListTransactionsResponse(error_code=error.code)
+        partitions = self._transactions.partitions
+        whole = Waiting[ListTransactionsResponse]()
+        gathering = Gathering[_ListedPart, ListTransactionsResponse](
+            len(partitions), whole, partial(_listed, wanted.unknown_states)
+        )
+        for index, partition in enumerate(partitions):
+            self._list(partition, wanted, gathering.part(index, lambda code: code))
+        return whole.outcome
+
+    def _list(self, partition: int, wanted: "_Filter", waiter: Waiter) -> None:
+        self._transactions.ask_partition(partition, lambda shard: shard.list_transactions(wanted, waiter), waiter)
+
+
+#: The transactions of one partition of the log, or why they cannot be told.
+_ListedPart = list[ListedTransaction] | ErrorCode
+
+
+class _Filter:
+    """Which transactions a client wants to see. Raises INVALID_REGULAR_EXPRESSION."""
+
+    def __init__(self, request: ListTransactionsRequest, now_ms: int) -> None:
+        titles = {state.title: state for state in State}
+        self._states = {titles[name] for name in request.state_filters if name in titles}
+        self._any_state = not request.state_filters
+        self.unknown_states = [
+            name for name in request.state_filters if name not in titles and name not in PASSING_STATES
+        ]
+        self._producer_ids = set(request.producer_id_filters)
+        #: Only those that began before; None: all.
+        self._begun_before_ms = None if request.duration_filter < 0 else now_ms - request.duration_filter
+        pattern = request.transactional_id_pattern
+        self._matches = compile_pattern(pattern).fullmatch if pattern else None
+
+    def __call__(self, transactional_id: str, known: Transaction) -> bool:
+        return (
+            (self._any_state or known.state in self._states)
+            and (not self._producer_ids or known.producer_id in self._producer_ids)
+            and (self._begun_before_ms is None or known.started_ms < self._begun_before_ms)
+            and (self._matches is None or self._matches(transactional_id) is not None)
+        )
+
+
+def _listed(unknown_states: Sequence[str], parts: Sequence[_ListedPart]) -> ListTransactionsResponse:
+    refused = next((part for part in parts if isinstance(part, ErrorCode)), None)
+    if refused is not None:
+        return ListTransactionsResponse(error_code=refused)
+    listed = [listed for part in parts if not isinstance(part, ErrorCode) for listed in part]
+    return ListTransactionsResponse(unknown_state_filters=unknown_states, transaction_states=listed)
+
+
+def _only_one(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransaction:
+    """What clients send, in the shape of what brokers send."""
+    return AddPartitionsToTxnTransaction(
+        transactional_id=request.v3_and_below_transactional_id,
+        producer_id=request.v3_and_below_producer_id,
+        producer_epoch=request.v3_and_below_producer_epoch,
+        topics=request.v3_and_below_topics,
+    )
+
+
+def _partitions_of(asked: AddPartitionsToTxnTransaction) -> tuple[TopicPartition, ...]:
+    return tuple(
+        dict.fromkeys(TopicPartition(topic.name, number) for topic in asked.topics for number in topic.partitions)
+    )
+
+
+def _result(
+    asked: AddPartitionsToTxnTransaction, codes: Mapping[TopicPartition, ErrorCode]
+) -> AddPartitionsToTxnResult:
+    return AddPartitionsToTxnResult(
+        transactional_id=asked.transactional_id,
+        topic_results=[
+            AddPartitionsToTxnTopicResult(
+                name=topic.name,
+                results_by_partition=[
+                    AddPartitionsToTxnPartitionResult(
+                        partition_index=number, partition_error_code=codes[TopicPartition(topic.name, number)]
+                    )
+                    for number in topic.partitions
+                ],
+            )
+            for topic in asked.topics
+        ],
+    )
+
+
+def _same_for_all(asked: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
+    return _result(asked, dict.fromkeys(_partitions_of(asked), known_code(version, _FIRST_VERSION_WITH_FENCED, code)))
+
+
+def _verified(asked: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]) -> AddPartitionsToTxnResult:
+    return _result(
+        asked,
+        {
+            partition: ErrorCode.NONE if partition in members else ErrorCode.TRANSACTION_ABORTABLE
+            for partition in _partitions_of(asked)
+        },
+    )
+
+
+def _added(version: int, results: Sequence[AddPartitionsToTxnResult]) -> AddPartitionsToTxnResponse:
+    if version >= _FIRST_ADD_VERSION_WITH_MANY:
+        return AddPartitionsToTxnResponse(results_by_transaction=results)
+    return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results[0].topic_results)
+
+
+def known_code(version: int, first: int, code: ErrorCode) -> ErrorCode:
+    """Before there was PRODUCER_FENCED, clients were told of a wrong epoch."""
+    return ErrorCode.INVALID_PRODUCER_EPOCH if code is ErrorCode.PRODUCER_FENCED and version < first else code
+
+
+def _offsets_refused(version: int, code: ErrorCode) -> AddOffsetsToTxnResponse:
+    return AddOffsetsToTxnResponse(error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code))
+
+
+def _end_refused(version: int, code: ErrorCode) -> EndTxnResponse:
+    return EndTxnResponse(error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code))
+
+
+def _describe_refused(transactional_id: str, code: ErrorCode) -> DescribedTransaction:
+    return DescribedTransaction(error_code=code, transactional_id=transactional_id)

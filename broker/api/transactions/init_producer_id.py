@@ -1,0 +1,58 @@
+"""InitProducerId (22): a producer id that no other producer of the cluster ever gets.
+
+Versions 0-5: 3 carries the producer's id and epoch (KIP-360), 4 PRODUCER_FENCED (KIP-588), 5 TRANSACTION_ABORTABLE
+(KIP-890). A producer without a transactional id gets a new id at every request, with epoch 0. One with a transactional
+id keeps its id and gets the next epoch: whoever had it before can write no more, and what it left open is aborted.
+"""
+
+from functools import partial
+from typing import Final
+
+from broker.api.transactions.handler import Transactions, known_code
+from broker.api.waiting import Waiting
+from broker.metadata.producer_ids import ProducerIds
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext, settled
+from cluster.errors import ErrorCode
+from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+from cluster.wire.messages.transactions import INIT_PRODUCER_ID, InitProducerIdRequest, InitProducerIdResponse
+
+_FIRST_VERSION_WITH_FENCED: Final = 4
+
+
+class ProducerIdsApi:
+    def __init__(self, *, producer_ids: ProducerIds, transactions: Transactions) -> None:
+        self._producer_ids = producer_ids
+        self._transactions = transactions
+
+    @serves(INIT_PRODUCER_ID, "0-5")
+    def init_producer_id(
+        self, request: InitProducerIdRequest, context: RequestContext
+    ) -> Answer[InitProducerIdResponse]:
+        if request.transactional_id == "" or (request.producer_id == NO_PRODUCER_ID) != (
+            request.producer_epoch == NO_PRODUCER_EPOCH
+        ):
+            return _refused(context.api_version, ErrorCode.INVALID_REQUEST)
+        if self._producer_ids.is_empty:
+            return self._refill(request, context)
+        if request.transactional_id is None:
+            return InitProducerIdResponse(producer_id=self._producer_ids.fresh(), producer_epoch=0)
+        waiting = Waiting(partial(_refused, context.api_version))
+        self._transactions.submit(
+            request.transactional_id, lambda shard, now: shard.init_producer_id(now, request, waiting), waiting
+        )
+        return waiting.outcome
+
+    async def _refill(self, request: InitProducerIdRequest, context: RequestContext) -> InitProducerIdResponse:
+        await self._producer_ids.refill()
+        if self._producer_ids.is_empty:
+            return _refused(context.api_version, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return await settled(self.init_producer_id(request, context))
+
+
+def _refused(version: int, code: ErrorCode) -> InitProducerIdResponse:
+    return InitProducerIdResponse(
+        error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code),
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+    )

@@ -1,0 +1,178 @@
+"""WriteTxnMarkers (27): write where transactions end, into the partitions that they wrote to.
+
+Versions 1-2. Coordinators of transactions send it to the leaders of partitions, `kafka-transactions.sh abort` to one.
+- The answer says of each partition whether its marker is committed, for good or not: whoever asks repeats it then. A
+  marker that comes again is written again, and ends nothing twice.
+- 2 tells the version of transactions. From version 2 of those on a marker has an epoch above that of the data, and one
+  that comes too late is told from the next transaction's (KIP-1228).
+
+Markers of one request that go to the same partition are one append.
+"""
+
+import logging
+from collections.abc import Collection, Iterable
+from functools import partial
+from typing import Final, Protocol
+
+from broker.api.waiting import Waiting
+from broker.log.partition_log import AppendInfo
+from broker.replication.partition import Partition
+from broker.requests.registry import serves
+from broker.requests.responses import Answer, RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.seams import Clock
+from cluster.wire.messages.transactions import (
+    WRITE_TXN_MARKERS,
+    WritableTxnMarker,
+    WritableTxnMarkerPartitionResult,
+    WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+)
+
+log = logging.getLogger(__name__)
+
+#: How long markers may take to be committed: Kafka's default of request.timeout.ms.
+_TIMEOUT_MS: Final = 30_000
+
+
+class Replicas(Protocol):
+    """The replicas of this broker, as far as writing markers needs them."""
+
+    def partition(self, topic: str, number: int) -> Partition:
+        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        ...
+
+    def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
+        """Raises KafkaError."""
+        ...
+
+
+class TxnMarkersApi:
+    def __init__(self, *, replicas: Replicas, clock: Clock) -> None:
+        self._replicas = replicas
+        self._clock = clock
+
+    @serves(WRITE_TXN_MARKERS, "1-2")
+    def write_txn_markers(
+        self, request: WriteTxnMarkersRequest, context: RequestContext
+    ) -> Answer[WriteTxnMarkersResponse]:
+        #: What each partition gets, in the order of the request, and where its outcome goes.
+        wanted: dict[tuple[str, int], list[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]]] = {}
+        markers = []
+        for marker in request.markers:
+            topics = []
+            for topic in marker.topics:
+                results = [
+                    WritableTxnMarkerPartitionResult(partition_index=number) for number in topic.partition_indexes
+                ]
+                for result in results:
+                    wanted.setdefault((topic.name, result.partition_index), []).append((marker, result))
+                topics.append(WritableTxnMarkerTopicResult(name=topic.name, partitions=results))
+            markers.append(WritableTxnMarkerResult(producer_id=marker.producer_id, topics=topics))
+        commits = _Commits(WriteTxnMarkersResponse(markers=markers))
+        for (name, number), items in wanted.items():
+            try:
+                partition = self._replicas.partition(name, number)
+                partition.leader_role()
+            except KafkaError as error:
+                _tell((result for _, result in items), error.code)
+            else:
+                self._write(partition, items, commits)
+        commits.on_written()
+        return commits.outcome
+
+    def _write(
+        self,
+        partition: Partition,
+        items: Iterable[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]],
+        commits: "_Commits",
+    ) -> None:
+        batches = bytearray()
+        written: dict[int, WritableTxnMarkerPartitionResult] = {}
+        for marker, result in items:
+            # A second marker of a producer is judged by what the first one left.
+            if marker.producer_id in written or len(batches) > partition.log.config.segment_bytes // 2:
+                self._append(partition, batches, written.values(), commits)
+                batches, written = bytearray(), {}
+            if marker.producer_id < 0 or marker.producer_epoch < 0:
+                result.error_code = ErrorCode.INVALID_REQUEST
+                continue
+            try:
+                partition.log.producers.check_marker(
+                    marker.producer_id,
+                    marker.producer_epoch,
+                    marker.coordinator_epoch,
+                    transaction_version=marker.transaction_version,
+                )
+            except KafkaError as error:
+                log.warning("%s-%d: no marker is written: %s", partition.topic, partition.partition, error)
+                result.error_code = error.code
+                continue
+            kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
+            batches += build_end_txn_marker(
+                EndTxnMarker(kind, marker.coordinator_epoch),
+                producer_id=marker.producer_id,
+                producer_epoch=marker.producer_epoch,
+                timestamp=self._clock.wall_ms(),
+            )
+            written[marker.producer_id] = result
+        if written:
+            self._append(partition, batches, written.values(), commits)
+
+    def _append(
+        self,
+        partition: Partition,
+        batches: bytearray,
+        results: Collection[WritableTxnMarkerPartitionResult],
+        commits: "_Commits",
+    ) -> None:
+        try:
+            info = self._replicas.append_as_coordinator(partition, batches, self._clock.wall_ms())
+            commits.wait_for(partition, info.last_offset + 1, self._clock.now_ms() + _TIMEOUT_MS, results)
+        except KafkaError as error:
+            _tell(results, error.code)
+
+
+class _Commits(Waiting[WriteTxnMarkersResponse]):
+    """The answer, until everything that was written for it is committed."""
+
+    __slots__ = ("_complete_response", "_outstanding")
+
+    def __init__(self, response: WriteTxnMarkersResponse) -> None:
+        super().__init__()
+        #: But for error codes.
+        self._complete_response = response
+        #: Appends, and one for the handler itself.
+        self._outstanding = 1
+
+    def wait_for(
+        self,
+        partition: Partition,
+        end_offset: int,
+        deadline_ms: int,
+        results: Iterable[WritableTxnMarkerPartitionResult],
+    ) -> None:
+        """Raises KafkaError when there is nothing to wait for any more."""
+        self._outstanding += 1
+        try:
+            partition.wait_for(end_offset, deadline_ms, partial(self._on_settled, tuple(results)))
+        except KafkaError:
+            self._outstanding -= 1
+            raise
+
+    def _on_settled(self, results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
+        _tell(results, code)
+        self.on_written()
+
+    def on_written(self) -> None:
+        self._outstanding -= 1
+        if not self._outstanding:
+            self.answer(self._complete_response)
+
+
+def _tell(results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
+    for result in results:
+        result.error_code = code

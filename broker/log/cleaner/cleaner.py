@@ -1,0 +1,275 @@
+"""Compacting one log: the latest record of each key stays, at its offset, and all others go.
+
+Owns one cleaning from beginning to end: which segments are walked, in which order, and when their successors take
+their place. It works in steps that are each short, reads and writes through the log's own files, and never waits: where
+something must reach the disk it says so. A log that is truncated, deleted or loses segments meanwhile stops it.
+Source: KIP-58 (compaction lag), KIP-354 (maximal lag), KIP-534 (tombstones).
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from broker.log import names
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.cleaner.policy import DirtyPart, SealedSegment, find_dirty_part, group_segments
+from broker.log.cleaner.records import iterate_keyed
+from broker.log.cleaner.rewrite import STEP_RECORDS, Rewriter, is_last_of_producer
+from broker.log.cleaner.swap import SegmentSwap, remove_unfinished
+from broker.log.cleaner.transactions import TransactionTracker
+from broker.log.config import LONG_MAX
+from broker.log.partition_log import PartitionLog
+from broker.log.scan import LogCorrupt, batch_fault
+from broker.log.segment import Segment
+from cluster.errors import KafkaError
+from cluster.records.batch import HEADER, HEADER_SIZE, NO_TIMESTAMP, BatchHeader, checksum_matches
+from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
+from cluster.seams import Buffer, File
+from cluster.value_class import value_class
+
+#: Bytes of a segment that are read, and of its successor that are written, at a time.
+CHUNK_BYTES: Final = 128 * 1024
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class SyncDue:
+    """The cleaning must not go on before these are on disk: an open file, files by path, then the names in a folder."""
+
+    files: tuple[File, ...] = ()
+    paths: tuple[str, ...] = ()
+    folders: tuple[str, ...] = ()
+
+
+#: None: a good moment to let others work.
+Step = SyncDue | None
+
+
+def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> DirtyPart | None:
+    """What of `log` may be compacted now; None when it is nothing. `now_ms` is wall time."""
+    start_offset = log.clean_end_offset
+    return find_dirty_part(
+        [facts for _, facts in _sealed_segments(log)],
+        log.config,
+        now_ms=now_ms,
+        start_offset=start_offset if log.log_start_offset <= start_offset <= log.log_end_offset else 0,
+        stable_offset=log.last_stable_offset(high_watermark),
+    )
+
+
+def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
+    config = log.config
+    with_first = config.max_compaction_lag_ms != LONG_MAX
+    with_max = config.min_compaction_lag_ms > 0
+    return [
+        (
+            segment,
+            SealedSegment(
+                segment.base_offset,
+                next_offset,
+                segment.size,
+                first_timestamp=segment.load_first_timestamp() if with_first else NO_TIMESTAMP,
+                max_timestamp=segment.max_timestamp if with_max else NO_TIMESTAMP,
+                has_leftover=next_offset <= log.clean_end_offset and _has_leftover(log, segment),
+            ),
+        )
+        for segment, next_offset in log.sealed_segments()
+    ]
+
+
+def _has_leftover(log: PartitionLog, segment: Segment) -> bool:
+    last = segment.last_batch
+    return (
+        last is not None
+        and last.record_count == 0
+        and segment is not log.last_segment_with_batches
+        and not is_last_of_producer(log.producers.entries, last)
+    )
+
+
+class Cleaning:
+    """One cleaning of `dirty`, which `dirty_part_of` found. `latest` is empty, and bounds how far this one comes."""
+
+    def __init__(self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, now_ms: int) -> None:
+        self._log = log
+        self._dirty = dirty
+        self._latest = latest
+        self._now_ms = now_ms
+        self._layout = log.layout
+        self._new: Segment | None = None
+        #: Of the segments that were replaced, and of their successors.
+        self.bytes_before = 0
+        self.bytes_written = 0
+        #: Whether everything that `dirty` promised, or fitted the map, is compacted.
+        self.completed = False
+
+    def steps(self) -> Iterator[Step]:
+        """Work until the next step; the caller may do anything between two of them.
+
+        After an OSError, and where it is not taken to its end, `abandon` must follow.
+        """
+        for step in self._run():
+            yield step
+            if self._log.layout != self._layout:
+                self.abandon()
+                return
+        self.completed = True
+
+    def abandon(self) -> None:
+        """Remove what was written and did not take its place; idempotent."""
+        if self._new is not None:
+            self._new.release()
+            self._new = None
+        if not self._log.closed:
+            remove_unfinished(self._log.files, self._log.folder)
+
+    def _run(self) -> Iterator[Step]:
+        log = self._log
+        remove_unfinished(log.files, log.folder)
+        sealed = [entry for entry in _sealed_segments(log) if entry[1].base_offset < self._dirty.end_offset]
+        yield from self._build_map(sealed)
+        end_offset = self._latest.end_offset
+        walked = [entry for entry in sealed if entry[1].base_offset < end_offset]
+        log.allow_gaps()
+        rewriter = Rewriter(
+            latest=self._latest,
+            transactions=TransactionTracker(log.aborted_transactions(0, walked[-1][1].next_offset)),
+            producers=log.producers.entries,
+            now_ms=self._now_ms,
+            delete_retention_ms=log.config.delete_retention_ms,
+        )
+        facts = [each._replace(index_bytes=segment.index_file_bytes) for segment, each in walked]
+        at = 0
+        for count in group_segments(facts, log.config):
+            old = walked[at : at + count]
+            yield from self._replace([segment for segment, _ in old], old[-1][1].next_offset, rewriter)
+            at += count
+        log.clean_end_offset = end_offset
+
+    # --- The map
+
+    def _build_map(self, sealed: Sequence[tuple[Segment, SealedSegment]]) -> Iterator[Step]:
+        latest, start_offset = self._latest, self._dirty.start_offset
+        latest.end_offset = start_offset
+        transactions = TransactionTracker(self._log.aborted_transactions(start_offset, self._dirty.end_offset))
+        for segment in [segment for segment, facts in sealed if facts.next_offset > start_offset]:
+            for item in self._walk(segment):
+                if item is None:
+                    yield None
+                    continue
+                header, data, _ = item
+                if header.last_offset < start_offset:
+                    continue
+                if latest.full:
+                    return
+                if header.is_control:
+                    _note_marker(transactions, header, data)
+                elif not transactions.on_data(header):
+                    yield from self._note_keys(header, data)
+                latest.end_offset = header.next_offset
+
+    def _note_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
+        latest, base_offset, start_offset = self._latest, header.base_offset, self._dirty.start_offset
+        try:
+            payload = records_payload(data, header)
+            for number, record in enumerate(iterate_keyed(payload, header.record_count), 1):
+                if not number % STEP_RECORDS:
+                    yield None
+                if record.key is not None and base_offset + record.offset_delta >= start_offset:
+                    latest.put(record.key, base_offset + record.offset_delta)
+        except KafkaError:
+            # Whoever cannot be opened stays, and is nobody's newer value.
+            return
+
+    # --- The new segments
+
+    def _replace(self, old: Sequence[Segment], end_offset: int, rewriter: Rewriter) -> Iterator[Step]:
+        """Make one segment of `old`, which reach to `end_offset`, and put it in their place."""
+        log = self._log
+        self._new = new = log.cleaned_segment(old[0].base_offset)
+        new.create()
+        self.bytes_before += sum(segment.size for segment in old)
+        last = log.last_segment_with_batches
+        out = bytearray()
+        headers: list[BatchHeader] = []
+        for segment in old:
+            for item in self._walk(segment):
+                if item is None:
+                    yield None
+                    continue
+                header, data, ends_segment = item
+                kept = yield from rewriter.rewrite(data, header, is_last=ends_segment and segment is last)
+                for aborted in rewriter.take_aborted():
+                    new.txn_index.append(aborted)
+                if kept is not None and len(kept) >= CHUNK_BYTES:
+                    # A large batch is not copied: one step would take too long.
+                    self._write(new, out, headers)
+                    new.append(kept)
+                    self._note(new, BatchHeader._make(HEADER.unpack_from(kept)))
+                elif kept is not None:
+                    out += kept
+                    headers.append(BatchHeader._make(HEADER.unpack_from(kept)))
+                if len(out) >= CHUNK_BYTES:
+                    self._write(new, out, headers)
+        self._write(new, out, headers)
+        new.seal()
+        yield SyncDue(files=(new.file,), paths=new.companion_paths())
+        new.release()
+        log.begin_swap(SegmentSwap(log.files, log.folder, new, old, end_offset))
+        self._new = None
+        yield SyncDue(folders=(log.folder,))
+        log.complete_swap()
+
+    def _write(self, new: Segment, out: bytearray, headers: list[BatchHeader]) -> None:
+        if headers:
+            new.append(out)
+            for header in headers:
+                self._note(new, header)
+        out.clear()
+        headers.clear()
+
+    def _note(self, new: Segment, header: BatchHeader) -> None:
+        new.note(header, header.last_offset)
+        self.bytes_written += header.size
+
+    def _walk(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
+        """(header, bytes, is last) of each batch of a sealed segment, all of them checked; None where a pause is due.
+
+        The bytes are good until the next step.
+        """
+        position, expected_offset, records = 0, segment.base_offset, 0
+        chunk, at = memoryview(b""), 0
+        while position < segment.size:
+            size = HEADER_SIZE
+            if at + HEADER_SIZE <= len(chunk):
+                header = BatchHeader._make(HEADER.unpack_from(chunk, at))
+                fault = batch_fault(header, segment.size - position, expected_offset, segment.dense, -1)
+                if fault:
+                    raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, fault)
+                size = header.size
+            if at + size > len(chunk):
+                wanted = min(max(size, CHUNK_BYTES), segment.size - position)
+                chunk, at = memoryview(segment.file.pread(wanted, position)), 0
+                if len(chunk) < max(wanted, HEADER_SIZE):
+                    raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, "the file is too short")
+                yield None
+                continue
+            data = chunk[at : at + size]
+            if not checksum_matches(data, header):
+                reason = "the checksum does not match"
+                raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, reason)
+            expected_offset = header.next_offset
+            position += size
+            at += size
+            yield header, data, position == segment.size
+            records += 1 + min(header.record_count, STEP_RECORDS)
+            if records >= STEP_RECORDS:
+                records = 0
+                yield None
+
+
+def _note_marker(transactions: TransactionTracker, header: BatchHeader, data: Buffer) -> None:
+    if header.record_count:
+        try:
+            marker = parse_end_txn_marker(decode_records(data, header))
+        except KafkaError:
+            return
+        transactions.on_marker(header, marker)

@@ -1,0 +1,129 @@
+"""What compaction leaves of one batch.
+
+Owns the rules: the latest record of each key stays; a tombstone stays until its delete horizon, which the first
+compaction that meets it sets; what was aborted goes; a marker goes some time after the last batch of its transaction.
+A batch that keeps no record goes, unless it is the last of its producer: some clients come to an empty batch and stay
+there. Pure; works in steps, so that its caller may pause.
+Source: KIP-98, KIP-534.
+"""
+
+from collections.abc import Generator, Mapping
+from typing import Final
+
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.cleaner.records import KeyedRecord, empty_batch, iterate_keyed, shrunk_batch
+from broker.log.cleaner.transactions import TransactionTracker
+from broker.log.producer_state import ProducerEntry
+from broker.log.txn_index import AbortedTxn
+from cluster.errors import KafkaError
+from cluster.records.batch import BatchHeader
+from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
+from cluster.seams import Buffer
+
+#: Records that are looked at between two pauses.
+STEP_RECORDS: Final = 256
+_NO_HORIZON: Final = -1
+
+#: Yields where its caller may pause, and returns the batch that stays, or None.
+Rewritten = Generator[None, None, Buffer | None]
+
+
+def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHeader) -> bool:
+    """Whether the sequence number that its producer goes on from stands in this batch alone."""
+    entry = producers.get(header.producer_id)
+    if entry is None:
+        return False
+    if entry.batches:
+        return header.last_offset == entry.batches[-1].last_offset
+    return header.is_control and header.producer_epoch == entry.epoch
+
+
+class Rewriter:
+    """For one walk over a log from its start. `producers` is its producer state, by id; `now_ms` is wall time."""
+
+    def __init__(
+        self,
+        *,
+        latest: OffsetMap,
+        transactions: TransactionTracker,
+        producers: Mapping[int, ProducerEntry],
+        now_ms: int,
+        delete_retention_ms: int,
+    ) -> None:
+        self._latest = latest
+        self._transactions = transactions
+        self._producers = producers
+        self._now_ms = now_ms
+        self._delete_horizon = now_ms + delete_retention_ms
+        #: Of markers that stayed, since `take_aborted`.
+        self._aborted: list[AbortedTxn] = []
+
+    def take_aborted(self) -> list[AbortedTxn]:
+        """The aborted transactions whose markers were met and stayed; each is told once."""
+        aborted, self._aborted = self._aborted, []
+        return aborted
+
+    def rewrite(self, data: Buffer, header: BatchHeader, *, is_last: bool) -> Rewritten:
+        """What stays of the batch `data`, whose checksum was found right: `data` itself if nothing changes.
+
+        `is_last`: it is the last batch of the log, which says where that ends, and stays until there is another.
+        """
+        must_stay = is_last or is_last_of_producer(self._producers, header)
+        if header.is_control:
+            result = self._rewrite_control(data, header)
+        else:
+            result = yield from self._rewrite_data(data, header)
+        if result is None and must_stay:
+            # A marker stays whole: the epochs of its producer and of the coordinator may stand there alone.
+            return data if header.record_count == 0 or header.is_control else empty_batch(header)
+        return result
+
+    def _rewrite_control(self, data: Buffer, header: BatchHeader) -> Buffer | None:
+        if header.record_count == 0:
+            return None
+        try:
+            payload = records_payload(data, header)
+            marker = parse_end_txn_marker(decode_records(data, header))
+        except KafkaError:
+            return data
+        has_outlived, aborted = self._transactions.on_marker(header, marker)
+        if aborted is not None:
+            self._aborted.append(aborted)
+        if not has_outlived:
+            return data
+        if not header.has_delete_horizon:
+            return shrunk_batch(header, payload, list(iterate_keyed(payload, 1)), self._delete_horizon)
+        return data if self._now_ms < header.base_timestamp else None
+
+    def _rewrite_data(self, data: Buffer, header: BatchHeader) -> Rewritten:
+        if self._transactions.on_data(header) or header.record_count == 0:
+            return None
+        latest, base_offset = self._latest, header.base_offset
+        tombstones_stay = not header.has_delete_horizon or self._now_ms < header.base_timestamp
+        has_tombstones = False
+        kept: list[KeyedRecord] = []
+        try:
+            payload = records_payload(data, header)
+            for number, record in enumerate(iterate_keyed(payload, header.record_count), 1):
+                if not number % STEP_RECORDS:
+                    yield
+                offset = base_offset + record.offset_delta
+                if offset < latest.end_offset and (
+                    record.key is None
+                    or not (record.has_value or tombstones_stay)
+                    or not latest.is_latest(record.key, offset)
+                ):
+                    continue
+                kept.append(record)
+                has_tombstones = has_tombstones or not record.has_value
+        except KafkaError:
+            # A producer may have sent what passes its checksum and cannot be opened. It is nobody's older value.
+            return data
+        if not kept:
+            return None
+        horizon = self._delete_horizon if has_tombstones and not header.has_delete_horizon else _NO_HORIZON
+        if len(kept) == header.record_count and horizon == _NO_HORIZON:
+            return data
+        if header.has_delete_horizon:
+            horizon = header.base_timestamp
+        return shrunk_batch(header, payload, kept, horizon)

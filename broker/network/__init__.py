@@ -1,0 +1,1 @@
+"""Client listeners and connections: reading requests, writing responses, and SASL sessions."""

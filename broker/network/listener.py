@@ -1,0 +1,244 @@
+"""The client listeners of a broker and the connections that they accept.
+
+Owns the listening sockets, the limit of open connections (max.connections), and the end of idle ones
+(connections.max.idle.ms). Never looks into a connection.
+"""
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from broker.network.connection import ClientConnection, ConnectionLimits, Receive
+from broker.network.sasl_session import LoginDesk
+from broker.quotas.client_quotas import Allowances
+from broker.quotas.connection_quotas import Admission, Visitor
+from broker.quotas.request_throttle import Toll
+from broker.requests.registry import ApiTable
+from cluster.complaints import Complaints
+from cluster.config.node import BoundListener
+from cluster.ids import Endpoint
+from cluster.metadata.records import Listener
+from cluster.net.loopback import stop_pacing_on_loopback
+from cluster.seams import Clock, Spawner, Timer
+from cluster.value_class import value_class
+
+log = logging.getLogger(__name__)
+
+_SWEEP_MS_MIN: Final = 100
+_SWEEP_MS_MAX: Final = 10_000
+_BACKLOG: Final = 512
+_FINISH_POLL_MS: Final = 10
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class ListenerLimits:
+    connection: ConnectionLimits
+    max_idle_ms: int
+
+
+class SecurePort(Protocol):
+    """A port that looks at a connection before it hands it out, for TLS or for other nodes: `cluster/net/port.py`."""
+
+    async def bind(self, bind: Endpoint, backlog: int) -> int: ...
+
+    def start(self, connect: Callable[[], ClientConnection], observer: "Connections") -> None: ...
+
+    def stop(self) -> None: ...
+
+    def principal(self, transport: asyncio.BaseTransport) -> str | None: ...
+
+
+class Connections:
+    """The open client connections of one broker, whichever listener they came in on."""
+
+    def __init__(self, *, limits: ListenerLimits, admission: Admission, clock: Clock) -> None:
+        self._limits = limits
+        self._admission = admission
+        self._clock = clock
+        #: In the order of their coming, which is also that of their end.
+        self._open: dict[ClientConnection, Visitor] = {}
+        #: Clients that a port has accepted and not handed out yet. They count as connections already.
+        self._handshakes: Counter[Visitor] = Counter()
+        self._complaints = Complaints(log, clock)
+        #: Bytes of responses that lie in transports because their clients do not take them.
+        self.unsent_bytes = 0
+        self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
+        self._timer: Timer | None = None
+
+    def __len__(self) -> int:
+        return len(self._open)
+
+    def start(self) -> None:
+        """Begin to look for idle connections."""
+        self._timer = self._clock.call_later_ms(self._sweep_ms, self._sweep)
+
+    async def stop(self, grace_ms: int) -> None:
+        """Close every connection: those that wait for an answer when it has left, or after `grace_ms`."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        for connection in tuple(self._open):
+            connection.finish()
+        deadline_ms = self._clock.now_ms() + grace_ms
+        while self._open and self._clock.now_ms() < deadline_ms:
+            await self._clock.sleep_ms(_FINISH_POLL_MS)
+        for connection in tuple(self._open):
+            connection.abort()
+
+    # What a port tells.
+
+    def has_room(self, listener: str, host: str) -> bool:
+        return not self._admission.refusal(Visitor(listener, host), self._clock.now_ms())
+
+    def on_handshake(self, client: str, listener: str, host: str) -> bool:
+        visitor = Visitor(listener, host)
+        if not self._enter(client, visitor):
+            return False
+        self._handshakes[visitor] += 1
+        return True
+
+    def on_handshake_failure(self, listener: str, host: str) -> None:
+        visitor = Visitor(listener, host)
+        if self._end_handshake(visitor):
+            self._admission.leave(visitor)
+
+    def _end_handshake(self, visitor: Visitor) -> bool:
+        """Whether there was one; its place is left to the caller."""
+        there = self._handshakes[visitor]
+        self._handshakes[visitor] = there - 1
+        if there <= 1:
+            del self._handshakes[visitor]
+        return there > 0
+
+    def _enter(self, client: str, visitor: Visitor) -> bool:
+        """Give one more client a place, if there is one."""
+        now_ms = self._clock.now_ms()
+        refusal = self._admission.refusal(visitor, now_ms)
+        if refusal:
+            self.complain(f"{client}: turned away: {refusal}")
+            return False
+        self._admission.enter(visitor, now_ms)
+        return True
+
+    # What a connection tells its owner.
+
+    def on_open(self, connection: ClientConnection) -> bool:
+        visitor = Visitor(connection.listener, connection.host)
+        if not self._end_handshake(visitor) and not self._enter(repr(connection), visitor):
+            return False
+        self._open[connection] = visitor
+        return True
+
+    def on_close(self, connection: ClientConnection) -> None:
+        visitor = self._open.pop(connection, None)
+        if visitor is not None:
+            self._admission.leave(visitor)
+
+    def on_unsent(self, change: int) -> None:
+        self.unsent_bytes += change
+
+    def complain(self, text: str) -> None:
+        self._complaints.complain(text)
+
+    def _sweep(self) -> None:
+        idle_since_ms = self._clock.now_ms() - self._limits.max_idle_ms
+        for connection in tuple(self._open):
+            if connection.idle and connection.last_active_ms <= idle_since_ms:
+                connection.abort()
+            else:
+                connection.shrink()
+        self._timer = self._clock.call_later_ms(self._sweep_ms, self._sweep)
+
+
+class ClientListener:
+    """One listening port. `table` is asked for at each connection: it may not exist yet when the port is taken.
+
+    A listener with TLS, or one that other nodes share, needs a `secure_port`. With a `desk` clients log in.
+    """
+
+    def __init__(
+        self,
+        *,
+        listener: BoundListener,
+        table: Callable[[], ApiTable],
+        connections: Connections,
+        limits: ConnectionLimits,
+        clock: Clock,
+        spawner: Spawner,
+        allowances: Allowances,
+        secure_port: SecurePort | None = None,
+        desk: LoginDesk | None = None,
+    ) -> None:
+        assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
+        assert (listener.sasl is None) == (desk is None), "nobody comes in unseen where clients log in"
+        self._secure_port = secure_port
+        self._receive: Receive | None = self._identify if desk is None and listener.tls is not None else None
+        if desk is not None:
+            self._receive = lambda connection, _: desk.receive(connection)
+        self._listener = listener
+        self._allowances = allowances
+        self._table = table
+        self._connections = connections
+        self._limits = limits
+        self._clock = clock
+        self._spawner = spawner
+        self._server: asyncio.Server | None = None
+
+    @property
+    def advertised(self) -> Listener:
+        """What the configuration says that clients are told; port 0 stands for the port that is bound."""
+        return self._listener.advertised
+
+    async def bind(self) -> Endpoint:
+        """Take the port without accepting yet; returns it. Raises OSError when it cannot be had."""
+        bind = self._listener.bind
+        if self._secure_port is not None:
+            return Endpoint(bind.host, await self._secure_port.bind(bind, _BACKLOG))
+        loop = asyncio.get_running_loop()
+        self._server = await loop.create_server(
+            self._connection, bind.host or None, bind.port, backlog=_BACKLOG, start_serving=False
+        )
+        for listening in self._server.sockets:
+            stop_pacing_on_loopback(listening)
+        port = self._server.sockets[0].getsockname()[1]
+        return Endpoint(bind.host, port)
+
+    async def start(self) -> None:
+        """Accept connections."""
+        if self._secure_port is not None:
+            self._secure_port.start(self._connection, self._connections)
+            return
+        assert self._server is not None, "a listener binds before it starts"
+        await self._server.start_serving()
+
+    async def stop(self) -> None:
+        """Accept no more; the connections stay with their owner."""
+        if self._secure_port is not None:
+            self._secure_port.stop()
+        if self._server is not None:
+            self._server.close()
+            self._server = None
+
+    def _identify(self, connection: ClientConnection, transport: asyncio.Transport) -> None:
+        """A client is who its certificate says, if it has shown one."""
+        assert self._secure_port is not None, "certificates come by TLS"
+        principal = self._secure_port.principal(transport)
+        if principal is None:
+            connection.complain("turned away: no rule of ssl.principal.mapping.rules fits the name in its certificate")
+            connection.abort()
+        else:
+            connection.admit(principal)
+
+    def _connection(self) -> ClientConnection:
+        return ClientConnection(
+            listener=self.advertised.name,
+            table=self._table(),
+            limits=self._limits,
+            owner=self._connections,
+            clock=self._clock,
+            spawner=self._spawner,
+            toll=Toll(self._allowances),
+            receive=self._receive,
+        )

@@ -1,0 +1,226 @@
+"""Where the clients of one listener log in: runs a `Login` for each connection, in its own time.
+
+Owns what waiting there is: failures are told late, addresses from which many come wait for their turn, a login takes so
+long and no longer, and a session ends. Never decides who somebody is.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final, Protocol
+
+from broker.network.connection import ConnectionLimits
+from broker.requests.responses import Answer, BareToken, Later
+from broker.security.login import Challenge, LoggedIn, Login, Mechanism, Refused, Step, Undecided
+from broker.security.login_backoff import Patience
+from cluster.errors import ErrorCode
+from cluster.seams import Clock, Timer
+from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
+
+#: From the connection on, until somebody is logged in.
+LOGIN_MS_MAX: Final = 60_000
+#: How often an undecided token is judged again, and for how long. Then the connection is closed without an answer,
+#: after which clients try again.
+UNDECIDED_RETRY_MS: Final = 100
+UNDECIDED_MS_MAX: Final = 10_000
+#: In place of an answer: ask again after UNDECIDED_RETRY_MS.
+_NOT_YET: Final = object()
+
+
+class Connection(Protocol):
+    """What is asked of the connection of a client."""
+
+    @property
+    def host(self) -> str: ...
+
+    def confine(self, reason: str, login: "ClientLogin", limits: ConnectionLimits | None = None) -> None: ...
+
+    def admit(self, principal: str) -> None: ...
+
+    def finish(self) -> None: ...
+
+    def abort(self) -> None: ...
+
+    def complain(self, reason: str) -> None: ...
+
+
+class LoginDesk:
+    """Of one listener. `protocol` is what clients must be configured for."""
+
+    def __init__(
+        self,
+        *,
+        protocol: str,
+        mechanisms: Mapping[str, Mechanism],
+        limits: ConnectionLimits,
+        patience: Patience,
+        failure_ms: int,
+        clock: Clock,
+    ) -> None:
+        self.protocol = protocol
+        self.mechanisms = mechanisms
+        self.limits = limits
+        self.patience = patience
+        #: connection.failed.authentication.delay.ms.
+        self.failure_ms = failure_ms
+        self.clock = clock
+
+    def receive(self, connection: Connection) -> None:
+        """Somebody came in, who may do nothing but log in."""
+        ClientLogin(self, connection)
+
+
+class ClientLogin:
+    """How one client logs in, for the first time and again."""
+
+    def __init__(self, desk: LoginDesk, connection: Connection) -> None:
+        self._desk = desk
+        self._connection = connection
+        self._login = Login(desk.mechanisms)
+        self.takes_bare_tokens = False
+        reason = f"the client has not logged in: this listener takes security.protocol={desk.protocol}"
+        connection.confine(reason, self, desk.limits)
+        #: Until somebody is logged in, and then until that is over.
+        self._timer: Timer | None = desk.clock.call_later_ms(LOGIN_MS_MAX, self._on_late)
+
+    def on_close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    # Requests.
+
+    def on_handshake(self, mechanism: str, version: int) -> Answer[SaslHandshakeResponse]:
+        refused = self._login.on_handshake(mechanism)
+        if refused is None and version == 0 and self._login.principal is not None:
+            refused = Refused("", "a login cannot be repeated by bare tokens", ErrorCode.ILLEGAL_SASL_STATE)
+        response = SaslHandshakeResponse(mechanisms=list(self._desk.mechanisms))
+        if refused is None:
+            self.takes_bare_tokens = version == 0
+            return response
+        response.error_code = refused.code
+        return self._fail(refused, lambda: response)
+
+    def on_authenticate(self, token: bytes) -> Answer[SaslAuthenticateResponse]:
+        if self._login.is_idle:
+            return SaslAuthenticateResponse(
+                error_code=ErrorCode.ILLEGAL_SASL_STATE,
+                error_message="the client is logged in, and has not asked to log in again",
+            )
+        answer: Answer[SaslAuthenticateResponse] = self._in_turn(token, _response)
+        return answer
+
+    def on_bare_token(self, token: bytes) -> BareToken | Later[Any]:
+        answer: BareToken | Later[Any] = self._in_turn(token, _bare_response)
+        return answer
+
+    def _in_turn(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
+        """The answer to a token: at once, unless it is undecided or many logins from the same address have failed."""
+        desk, host = self._desk, self._connection.host
+        wait_ms = desk.patience.wait_ms(host, desk.clock.now_ms())
+        if not wait_ms:
+            step = self._step(token)
+            if isinstance(step, Refused):
+                return self._fail(step, lambda: self._last_word(response_to(step)))
+            if not isinstance(step, Undecided):
+                return response_to(step)
+            wait_ms = UNDECIDED_RETRY_MS
+        deadline_ms = desk.clock.now_ms() + wait_ms + UNDECIDED_MS_MAX
+        return _Delayed(desk.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token), deadline_ms))
+
+    def _step(self, token: bytes) -> Step | Undecided:
+        desk, host = self._desk, self._connection.host
+        step = self._login.on_token(token, desk.clock.wall_ms())
+        if isinstance(step, Refused):
+            desk.patience.on_failure(host, desk.clock.now_ms())
+        if isinstance(step, LoggedIn):
+            self.takes_bare_tokens = False
+            self._connection.admit(step.principal)
+            self._set_timer(step.session_ms, self._on_session_end)
+        return step
+
+    # Failures.
+
+    def _fail(self, refused: Refused, response: Callable[[], Any]) -> Later[Any]:
+        """Tell the client later, and end the connection."""
+        self._connection.complain(f"login failed: {refused.reason}")
+        return _Delayed(self._desk.clock, self._desk.failure_ms, response, self._connection.finish)
+
+    def _finish_late(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
+        """The answer to a token that has waited already, so that a refusal is not delayed again."""
+        if isinstance(step, Undecided):
+            if self._desk.clock.now_ms() < deadline_ms:
+                return _NOT_YET
+            self._connection.complain(f"connection closed during the login: {step.reason}")
+            self._connection.abort()
+            return None
+        if isinstance(step, Refused):
+            self._connection.complain(f"login failed: {step.reason}")
+            self._connection.finish()
+            return self._last_word(response_to(step))
+        return response_to(step)
+
+    def _last_word(self, response: Any) -> Any:
+        if response is None:
+            # There is no way to say it in tokens alone.
+            self._connection.abort()
+        return response
+
+    # Time.
+
+    def _set_timer(self, delay_ms: int, callback: Callable[[], None]) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = self._desk.clock.call_later_ms(delay_ms, callback) if delay_ms else None
+
+    def _on_late(self) -> None:
+        self._timer = None
+        self._connection.complain(f"connection closed: nobody logged in within {LOGIN_MS_MAX // 1000} s")
+        self._connection.finish()
+
+    def _on_session_end(self) -> None:
+        """As in Kafka the connection stays, and ends as soon as it is used for anything but the next login."""
+        self._timer = None
+        self._connection.confine("the session is over, and the client has not logged in again", self)
+
+
+class _Delayed(Later[Any]):
+    """An answer that is made when its time has come. `begun` is called when the connection waits for it."""
+
+    def __init__(
+        self, clock: Clock, delay_ms: int, make: Callable[[], Any], begun: Callable[[], None] | None = None
+    ) -> None:
+        super().__init__()
+        self._clock = clock
+        self._delay_ms = delay_ms
+        self._make = make
+        self._begun = begun
+        self._timer: Timer | None = None
+
+    def deliver_to(self, deliver: Callable[[Any], None]) -> None:
+        super().deliver_to(deliver)
+        if self._begun is not None:
+            self._begun()
+        self._timer = self._clock.call_later_ms(self._delay_ms, self._on_time)
+
+    def abandon(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _on_time(self) -> None:
+        response = self._make()
+        if response is _NOT_YET:
+            self._timer = self._clock.call_later_ms(UNDECIDED_RETRY_MS, self._on_time)
+        elif response is not None:
+            self.complete(response)
+
+
+def _response(step: Step) -> SaslAuthenticateResponse:
+    match step:
+        case Challenge():
+            return SaslAuthenticateResponse(error_message="", auth_bytes=step.data)
+        case LoggedIn():
+            return SaslAuthenticateResponse(error_message="", auth_bytes=step.data, session_lifetime_ms=step.session_ms)
+        case Refused():
+            return SaslAuthenticateResponse(error_code=step.code, error_message=step.told)
+
+
+def _bare_response(step: Step) -> BareToken | None:
+    return None if isinstance(step, Refused) else BareToken(step.data)

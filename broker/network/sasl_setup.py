@@ -1,0 +1,89 @@
+"""The logins of all listeners of a broker: their desks, and the keys of tokens, which are read in the background."""
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Final
+
+from broker.network.connection import ConnectionLimits
+from broker.network.sasl_session import LoginDesk
+from broker.security.login import Exchange
+from broker.security.login_backoff import Patience
+from broker.security.mechanisms import Images, MetadataCredentials, build_mechanisms
+from cluster.config.node import BoundListener
+from cluster.config.properties import BrokerProperties
+from cluster.config.sasl import TokenSettings
+from cluster.ids import format_uuid
+from cluster.seams import Clock, Rng, Spawner
+
+if TYPE_CHECKING:
+    from broker.security.jwks import KeySet
+
+_DELAY: Final = "connection.failed.authentication.delay.ms"
+
+
+class Logins:
+    """`images` is asked when somebody logs in. `fetch` reads keys of tokens; without it no listener may want any."""
+
+    def __init__(
+        self,
+        *,
+        properties: BrokerProperties,
+        limits: ConnectionLimits,
+        images: Callable[[], Images],
+        fetch: Callable[[str], Awaitable[bytes]] | None,
+        clock: Clock,
+        rng: Rng,
+    ) -> None:
+        self._properties = properties
+        self._limits = limits
+        self._fetch = fetch
+        self._clock = clock
+        self._rng = rng
+        self._images = images
+        #: One for all listeners: an address is the same on each.
+        self._patience = Patience(properties.integer(_DELAY))
+        self._key_sets: list[KeySet] = []
+
+    def desk(self, listener: BoundListener) -> LoginDesk | None:
+        """Where the clients of a listener log in; None where they need not."""
+        sasl = listener.sasl
+        if sasl is None:
+            return None
+        return LoginDesk(
+            protocol=listener.advertised.security_protocol,
+            mechanisms=build_mechanisms(
+                sasl,
+                credentials=MetadataCredentials(self._images, self._rng.uuid()),
+                new_nonce=lambda: format_uuid(self._rng.uuid()),
+                token_exchange=self._token_exchange,
+            ),
+            limits=ConnectionLimits(
+                request_bytes=min(sasl.request_bytes_max, self._limits.request_bytes),
+                queued_bytes=self._limits.queued_bytes,
+                requests=1,
+            ),
+            patience=self._patience,
+            failure_ms=self._properties.integer(_DELAY),
+            clock=self._clock,
+        )
+
+    async def start(self, spawner: Spawner) -> None:
+        """Keep the keys for tokens fresh, and return when all have been read: Java clients take a refusal as final."""
+        for number, keys in enumerate(self._key_sets):
+            spawner.spawn(keys.run(), f"token-keys-{number}")
+        for keys in self._key_sets:
+            await keys.wait_for_keys()
+
+    def _token_exchange(self, settings: TokenSettings) -> Callable[[], Exchange]:
+        # Libraries that few brokers need.
+        from broker.security.jwks import KeySet
+        from broker.security.oauthbearer import OAuthBearerExchange
+        from broker.security.tokens import SignedTokens, UnsignedTokens
+
+        if settings.keys is None:
+            unsigned = UnsignedTokens(settings)
+            return lambda: OAuthBearerExchange(unsigned)
+        assert self._fetch is not None, "somebody reads the keys"
+        keys = KeySet(settings.keys, self._fetch, self._clock)
+        self._key_sets.append(keys)
+        signed = SignedTokens(settings, keys)
+        return lambda: OAuthBearerExchange(signed, keys.watch())

@@ -1,0 +1,1 @@
+"""Quotas and throttling of clients and connections."""

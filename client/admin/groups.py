@@ -1,0 +1,406 @@
+"""Administration of groups: who is there, how far they are, where they go on.
+
+Owns the part of `Admin` that concerns groups of either protocol; each question goes to the group's coordinator. Offsets
+of a group can be changed only while it has no members, or of topics that none of them subscribes.
+
+Source: KIP-222, KIP-496 (OffsetDelete), KIP-518 (states), KIP-571 (removing members), KIP-848, KIP-1043.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from client.admin.calls import AdminCalls, error_or_none
+from client.errors import failure
+from client.group.coordinator import Coordinator
+from client.group.membership import Identity
+from client.group.protocol import PROTOCOL_TYPE, by_topic, decode_assignment, decode_subscription
+from client.network.retry import TRANSIENT, Deadline
+from client.offsets import LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+from cluster.wire.messages.consumer_groups import (
+    CONSUMER_GROUP_DESCRIBE,
+    ConsumerGroupDescribeRequest,
+    DescribedAssignment,
+    DescribedConsumerGroup,
+    DescribedMember,
+)
+from cluster.wire.messages.groups import (
+    DeleteGroupsRequest,
+    DescribedGroup,
+    DescribedGroupMember,
+    DescribeGroupsRequest,
+    LeaveGroupRequest,
+    ListGroupsRequest,
+    MemberIdentity,
+    ToldHappening,
+)
+from cluster.wire.messages.offsets import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
+from cluster.wire.primitives import DecodeError
+
+T = TypeVar("T")
+
+#: Questions about different groups that are under way at a time.
+_AT_ONCE: Final = 16
+_NOT_FOUND_IN_TEXT: Final = "Dead"
+
+
+@dataclass(frozen=True, slots=True)
+class GroupListing:
+    """A group, as the list of all groups tells. `type` is classic or consumer; "" where an old broker does not tell."""
+
+    group_id: str
+    protocol_type: str
+    state: str
+    type: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupMember:
+    """A member, with what it subscribes and has. Epochs are those of KIP-848, -1 in classic groups."""
+
+    member_id: str
+    group_instance_id: str | None
+    client_id: str
+    host: str
+    rack: str | None = None
+    topics: frozenset[str] = frozenset()
+    regex: str | None = None
+    assignment: frozenset[TopicPartition] = frozenset()
+    #: What it shall have when everybody has let go of what they shall not have.
+    target: frozenset[TopicPartition] = frozenset()
+    epoch: int = -1
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupHappening:
+    """Why a group rebalanced, in words."""
+
+    #: By the clock of the coordinator, in ms since the Unix epoch.
+    timestamp: int
+    #: The generation of a classic group, the group epoch of another, that ended with it.
+    generation: int
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupDescription:
+    """A group as its coordinator sees it. Subscriptions and assignments are known of consumers alone."""
+
+    group_id: str
+    #: classic or consumer.
+    type: str
+    protocol_type: str
+    state: str
+    assignor: str
+    coordinator: int
+    members: tuple[GroupMember, ...]
+    epoch: int = -1
+    assignment_epoch: int = -1
+    #: What made it rebalance lately, oldest first, since its coordinator is where it is. Apache Kafka does not tell.
+    history: tuple[GroupHappening, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PartitionLag:
+    """How far a group is in one partition. `committed` is None where it has committed nothing."""
+
+    partition: TopicPartition
+    committed: OffsetAndMetadata | None
+    #: The offset of the next record to be visible; None where the partition does not tell.
+    end: int | None
+    member: GroupMember | None
+
+    @property
+    def lag(self) -> int | None:
+        """Offsets between what is committed and the end; None where either is unknown."""
+        if self.committed is None or self.end is None:
+            return None
+        return max(0, self.end - self.committed.offset)
+
+
+class GroupAdmin(AdminCalls):
+    """The calls of `Admin` about groups."""
+
+    async def list_groups(
+        self, *, states: Collection[str] = (), types: Collection[str] = (), timeout_ms: int | None = None
+    ) -> list[GroupListing]:
+        """All groups, by name; `states` and `types` as Kafka spells them, as in Stable, Empty; classic, consumer."""
+        deadline = self._cluster.deadline(timeout_ms)
+        request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
+
+        async def of_broker(node_id: int) -> list[GroupListing]:
+            response = await self._ask(node_id, request, deadline)
+            if response.error_code != ErrorCode.NONE:
+                raise failure(response.error_code, f"broker {node_id}")
+            return [
+                GroupListing(group.group_id, group.protocol_type, group.group_state, group.group_type)
+                for group in response.groups
+            ]
+
+        return sorted(set(await self._of_all_coordinators(of_broker, deadline)), key=lambda group: group.group_id)
+
+    async def describe_groups(
+        self, group_ids: Collection[str], *, timeout_ms: int | None = None
+    ) -> dict[str, GroupDescription | KafkaError]:
+        """Groups of either protocol; GROUP_ID_NOT_FOUND for one that does not exist."""
+        deadline = self._cluster.deadline(timeout_ms)
+        return await self._of_each(group_ids, lambda group_id: self._describe(group_id, deadline))
+
+    async def delete_groups(
+        self, group_ids: Collection[str], *, timeout_ms: int | None = None
+    ) -> dict[str, KafkaError | None]:
+        """For each group None, or why it was not deleted; it must have no members."""
+        deadline = self._cluster.deadline(timeout_ms)
+
+        async def delete(group_id: str) -> None:
+            response = await self._ask_coordinator(
+                Coordinator(self._cluster, group_id), DeleteGroupsRequest(groups_names=[group_id]), deadline
+            )
+            for result in response.results:
+                if result.error_code != ErrorCode.NONE:
+                    raise failure(result.error_code, group_id)
+
+        return await self._of_each(group_ids, lambda group_id: self._retrying(lambda: delete(group_id), deadline))
+
+    async def list_group_offsets(
+        self,
+        group_id: str,
+        partitions: Collection[TopicPartition] | None = None,
+        *,
+        require_stable: bool = False,
+        timeout_ms: int | None = None,
+    ) -> dict[TopicPartition, OffsetAndMetadata]:
+        """What a group committed, of `partitions` or of all; partitions without a commit are left out."""
+        coordinator = Coordinator(self._cluster, group_id)
+        deadline = self._cluster.deadline(timeout_ms)
+        return await coordinator.committed(partitions, deadline, require_stable=require_stable)
+
+    async def alter_group_offsets(
+        self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata], *, timeout_ms: int | None = None
+    ) -> dict[TopicPartition, KafkaError | None]:
+        """Have a group without members go on at other offsets; it is made if it does not exist."""
+        deadline = self._cluster.deadline(timeout_ms)
+        coordinator = Coordinator(self._cluster, group_id)
+
+        async def attempt() -> dict[TopicPartition, KafkaError | None]:
+            results = await coordinator.commit_once(Identity(group_id), offsets, deadline)
+            for error in results.values():
+                if error is not None and error.code in TRANSIENT:
+                    raise error
+            return results
+
+        return await self._cluster.retrying(attempt, deadline) if offsets else {}
+
+    async def delete_group_offsets(
+        self, group_id: str, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
+    ) -> dict[TopicPartition, KafkaError | None]:
+        """Forget what a group committed; GROUP_SUBSCRIBED_TO_TOPIC where a member still subscribes the topic."""
+        deadline = self._cluster.deadline(timeout_ms)
+        coordinator = Coordinator(self._cluster, group_id)
+        request = OffsetDeleteRequest(
+            group_id=group_id,
+            topics=[
+                OffsetDeleteRequestTopic(
+                    name=topic,
+                    partitions=[OffsetDeleteRequestPartition(partition_index=number) for number in numbers],
+                )
+                for topic, numbers in by_topic(partitions)
+            ],
+        )
+
+        async def attempt() -> dict[TopicPartition, KafkaError | None]:
+            response = await self._ask_coordinator(coordinator, request, deadline)
+            self._check(response.error_code, group_id, coordinator)
+            return {
+                TopicPartition(topic.name, answer.partition_index): error_or_none(
+                    answer.error_code, f"{topic.name}/{answer.partition_index}"
+                )
+                for topic in response.topics
+                for answer in topic.partitions
+            }
+
+        return await self._retrying(attempt, deadline)
+
+    async def remove_members(
+        self,
+        group_id: str,
+        members: Collection[str] | None = None,
+        *,
+        reason: str = "removed by an administrator",
+        timeout_ms: int | None = None,
+    ) -> dict[str, KafkaError | None]:
+        """Have members leave a classic group: by group.instance.id or member id; None removes all of them."""
+        deadline = self._cluster.deadline(timeout_ms)
+        described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
+        if isinstance(described, KafkaError):
+            raise described
+        there = {member.group_instance_id or member.member_id: member for member in described.members}
+        wanted = [
+            MemberIdentity(
+                member_id="" if name in there and there[name].group_instance_id else name,
+                group_instance_id=name if name in there and there[name].group_instance_id else None,
+                reason=reason,
+            )
+            for name in (there if members is None else members)
+        ]
+        if not wanted:
+            return {}
+        coordinator = Coordinator(self._cluster, group_id)
+
+        async def attempt() -> dict[str, KafkaError | None]:
+            request = LeaveGroupRequest(group_id=group_id, members=wanted)
+            response = await self._ask_coordinator(coordinator, request, deadline)
+            self._check(response.error_code, group_id, coordinator)
+            results: dict[str, KafkaError | None] = {}
+            for answer in response.members:
+                name = answer.group_instance_id or answer.member_id
+                results[name] = error_or_none(answer.error_code, f"{group_id} member {name}")
+            return results
+
+        return await self._retrying(attempt, deadline)
+
+    async def group_lag(self, group_id: str, *, timeout_ms: int | None = None) -> list[PartitionLag]:
+        """How far a group is in every partition that it committed or that is assigned to a member, by partition."""
+        deadline = self._cluster.deadline(timeout_ms)
+        described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
+        if isinstance(described, KafkaError):
+            raise described
+        committed = await self.list_group_offsets(group_id, timeout_ms=deadline.remaining_ms())
+        readers = {partition: member for member in described.members for partition in member.assignment}
+        partitions = sorted({*committed, *readers})
+        ends = await list_offsets(self._cluster, dict.fromkeys(partitions, LATEST), READ_UNCOMMITTED, deadline)
+        lags = []
+        for partition in partitions:
+            end = ends.get(partition)
+            lags.append(
+                PartitionLag(
+                    partition=partition,
+                    committed=committed.get(partition),
+                    end=None if end is None or isinstance(end, KafkaError) else end.offset,
+                    member=readers.get(partition),
+                )
+            )
+        return lags
+
+    # Questions.
+
+    async def _describe(self, group_id: str, deadline: Deadline) -> GroupDescription:
+        coordinator = Coordinator(self._cluster, group_id)
+
+        async def attempt() -> GroupDescription:
+            connection = await coordinator.connection(deadline)
+            node_id = coordinator.node_id
+            assert node_id is not None
+            try:
+                connection.version_for(CONSUMER_GROUP_DESCRIBE)
+                described = await self._describe_consumer_group(coordinator, node_id, group_id, deadline)
+            except KafkaError as error:
+                # A broker of before KIP-848, or a group of the other kind.
+                if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.GROUP_ID_NOT_FOUND):
+                    raise
+                described = await self._describe_classic_group(coordinator, node_id, group_id, deadline)
+            return described
+
+        return await self._retrying(attempt, deadline)
+
+    async def _describe_consumer_group(
+        self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
+    ) -> GroupDescription:
+        request = ConsumerGroupDescribeRequest(group_ids=[group_id], include_history=True)
+        response = await self._ask_coordinator(coordinator, request, deadline)
+        for group in response.groups:
+            self._check(group.error_code, group_id, coordinator, group.error_message)
+            return _consumer_group(group, node_id)
+        raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
+
+    async def _describe_classic_group(
+        self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
+    ) -> GroupDescription:
+        request = DescribeGroupsRequest(groups=[group_id], include_history=True)
+        response = await self._ask_coordinator(coordinator, request, deadline)
+        for group in response.groups:
+            self._check(group.error_code, group_id, coordinator)
+            if group.group_state != _NOT_FOUND_IN_TEXT:
+                return _classic_group(group, node_id)
+        raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
+
+
+def _consumer_group(group: DescribedConsumerGroup, node_id: int) -> GroupDescription:
+    return GroupDescription(
+        group_id=group.group_id,
+        type="consumer",
+        protocol_type=PROTOCOL_TYPE,
+        state=group.group_state,
+        assignor=group.assignor_name,
+        coordinator=node_id,
+        members=tuple(sorted(map(_consumer_member, group.members), key=lambda member: member.member_id)),
+        epoch=group.group_epoch,
+        assignment_epoch=group.assignment_epoch,
+        history=_history(group.history),
+    )
+
+
+def _consumer_member(member: DescribedMember) -> GroupMember:
+    return GroupMember(
+        member_id=member.member_id,
+        group_instance_id=member.instance_id,
+        client_id=member.client_id,
+        host=member.client_host.removeprefix("/"),
+        rack=member.rack_id,
+        topics=frozenset(member.subscribed_topic_names),
+        regex=member.subscribed_topic_regex or None,
+        assignment=frozenset(_partitions(member.assignment)),
+        target=frozenset(_partitions(member.target_assignment)),
+        epoch=member.member_epoch,
+    )
+
+
+def _partitions(assignment: DescribedAssignment) -> Iterable[TopicPartition]:
+    return (
+        TopicPartition(topic.topic_name, number) for topic in assignment.topic_partitions for number in topic.partitions
+    )
+
+
+def _classic_group(group: DescribedGroup, node_id: int) -> GroupDescription:
+    members = [_classic_member(member, group) for member in group.members]
+    return GroupDescription(
+        group_id=group.group_id,
+        type="classic",
+        protocol_type=group.protocol_type,
+        state=group.group_state,
+        assignor=group.protocol_data,
+        coordinator=node_id,
+        members=tuple(sorted(members, key=lambda member: member.member_id)),
+        history=_history(group.history),
+    )
+
+
+def _history(told: Sequence[ToldHappening]) -> tuple[GroupHappening, ...]:
+    return tuple(GroupHappening(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in told)
+
+
+def _classic_member(member: DescribedGroupMember, group: DescribedGroup) -> GroupMember:
+    topics: frozenset[str] = frozenset()
+    assignment: frozenset[TopicPartition] = frozenset()
+    rack = None
+    if group.protocol_type == PROTOCOL_TYPE:
+        # Others, like Connect, put bytes of their own there; and a group that rebalances has none.
+        try:
+            assignment = decode_assignment(bytes(member.member_assignment))
+            if member.member_metadata:
+                told = decode_subscription(member.member_id, None, bytes(member.member_metadata), "")
+                topics, rack = told.topics, told.rack
+        except DecodeError:
+            pass
+    return GroupMember(
+        member_id=member.member_id,
+        group_instance_id=member.group_instance_id,
+        client_id=member.client_id,
+        host=member.client_host.removeprefix("/"),
+        rack=rack,
+        topics=topics,
+        assignment=assignment,
+        target=assignment,
+    )

@@ -1,0 +1,156 @@
+"""`blumfeld acl`: add, list, remove."""
+
+from collections.abc import Callable
+from typing import Any, Final, TypeVar
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_RESOURCES: Final = (
+    click.option("--topic", "topics", multiple=True, metavar="NAME", help="A topic; '*' for all. May be repeated."),
+    click.option("--group", "groups", multiple=True, metavar="NAME", help="A group of consumers; '*' for all."),
+    click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="As producers have it."),
+    click.option("--cluster", is_flag=True, help="The cluster itself."),
+    click.option("--delegation-token", "tokens", multiple=True, metavar="ID", help="A delegation token."),
+    click.option("--user-principal", "users", multiple=True, metavar="USER", help="Somebody's tokens."),
+)
+
+
+def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
+    def attach(command: F) -> F:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return attach
+
+
+def _pattern(*choices: str, help: str) -> Callable[[F], F]:
+    return click.option(
+        "--resource-pattern-type", "pattern", type=click.Choice(choices, case_sensitive=False), help=help
+    )
+
+
+_OPERATION: Final = click.option(
+    "--operation",
+    "operations",
+    multiple=True,
+    metavar="NAME",
+    help="read, write, describe, ..., all. May be repeated.",
+)
+_WANTED_PATTERN: Final = _pattern(
+    "any",
+    "match",
+    "literal",
+    "prefixed",
+    help="match: also what is about the names by a prefix or by '*'.  [default: any]",
+)
+_PRODUCER: Final = click.option("--producer", is_flag=True, help="What it takes to write to --topic.")
+_CONSUMER: Final = click.option("--consumer", is_flag=True, help="What it takes to read --topic as --group.")
+
+
+@click.group(context_settings=HELP_OPTIONS)
+def acl() -> None:
+    """Say who may do what: access control lists.
+
+    Where a cluster has an authorizer, nobody may do what no entry allows, but for its super users. What one entry
+    denies no other can allow.
+    """
+
+
+@acl.command()
+@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="Who may; '*' for everybody.")
+@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="Who may not, whoever allows it.")
+@_PRODUCER
+@_CONSUMER
+@_OPERATION
+@_options(*_RESOURCES)
+@_pattern("literal", "prefixed", help="prefixed: whatever begins with the names.  [default: literal]")
+@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Only from there.")
+@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Only from there.")
+@click.option("--idempotent", is_flag=True, hidden=True, help="With --producer, for Kafka before 3.0.")
+@format_option("table", "json", "kafka")
+@target_options
+def add(style: str, target: Target, **options: Any) -> None:
+    """Add entries. Without --operation or --producer or --consumer they are for everything.
+
+    \b
+      blumfeld acl add --allow-principal alice --producer --topic orders
+      blumfeld acl add --allow-principal bob --consumer --topic orders --group billing
+      blumfeld acl add --allow-principal carol --operation describe --topic tmp- --resource-pattern-type prefixed
+      blumfeld acl add --deny-principal '*' --deny-host 10.0.0.0/8 --operation delete --topic '*'
+    """
+    from client.cli import failures
+    from client.cli.acl import run
+    from client.cli.acl.rules import RuleError, new_entries
+
+    try:
+        entries = new_entries(run.rules(**options))
+    except RuleError as error:
+        raise click.UsageError(str(error)) from None
+    failures.run(run.add(target, entries, style))
+
+
+@acl.command("list")
+@click.option("--principal", "principals", multiple=True, metavar="USER", help="Only entries for this user.")
+@_OPERATION
+@_options(*_RESOURCES)
+@_WANTED_PATTERN
+@format_option("table", "json", "kafka")
+@target_options
+def list_entries(style: str, target: Target, **options: Any) -> None:
+    """List entries: all of them, or those that the options are about.
+
+    \b
+      blumfeld acl list
+      blumfeld acl list --principal alice
+      blumfeld acl list --topic orders --resource-pattern-type match        whatever decides about this topic
+    """
+    from client.cli import failures
+    from client.cli.acl import run
+    from client.cli.acl.rules import RuleError, wanted_filters
+
+    try:
+        filters = wanted_filters(run.rules(**options))
+    except RuleError as error:
+        raise click.UsageError(str(error)) from None
+    failures.run(run.list_entries(target, filters, style))
+
+
+@acl.command()
+@click.option("--principal", "principals", multiple=True, metavar="USER", help="Entries for this user.")
+@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="Those that allow something.")
+@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="Those that deny something.")
+@_PRODUCER
+@_CONSUMER
+@_OPERATION
+@_options(*_RESOURCES)
+@_WANTED_PATTERN
+@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Of those that allow.")
+@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Of those that deny.")
+@click.option("--dry-run", is_flag=True, help="Say which they are, and remove none.")
+@click.option("--force", is_flag=True, hidden=True, expose_value=False, help="Nobody is asked.")
+@format_option("table", "json", "kafka")
+@target_options
+def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
+    """Remove entries. What the options do not say may be anything.
+
+    \b
+      blumfeld acl remove --allow-principal alice --producer --topic orders
+      blumfeld acl remove --principal bob        everything about bob
+    """
+    from client.cli import failures
+    from client.cli.acl import run
+    from client.cli.acl.rules import RuleError, wanted_filters
+    from cluster.security.acls import AclFilter
+
+    try:
+        filters = wanted_filters(run.rules(**options))
+    except RuleError as error:
+        raise click.UsageError(str(error)) from None
+    if filters == [AclFilter()]:
+        raise click.UsageError("say which: --principal alice, or --topic orders")
+    failures.run(run.remove(target, filters, style, dry_run=dry_run))

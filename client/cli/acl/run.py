@@ -1,0 +1,140 @@
+"""What the `acl` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+
+from client.admin.admin import Admin
+from client.cli.acl.rules import Rules, operation_of, resources_of
+from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, end_with
+from client.cli.options import Target
+from client.cli.output import as_json, count, table
+from client.cli.terminal import say
+from cluster.errors import KafkaError
+from cluster.printable import one_line
+from cluster.security.acls import Acl, AclFilter, PatternType, pattern_of
+
+
+def rules(
+    *,
+    topics: Sequence[str],
+    groups: Sequence[str],
+    transactional_ids: Sequence[str],
+    tokens: Sequence[str],
+    users: Sequence[str],
+    cluster: bool,
+    operations: Sequence[str],
+    pattern: str | None,
+    principals: Sequence[str] = (),
+    allowed: Sequence[str] = (),
+    denied: Sequence[str] = (),
+    allowed_hosts: Sequence[str] = (),
+    denied_hosts: Sequence[str] = (),
+    producer: bool = False,
+    consumer: bool = False,
+    idempotent: bool = False,
+) -> Rules:
+    """The options of a command, read. Raises RuleError."""
+    return Rules(
+        resources=resources_of(topics, groups, transactional_ids, tokens, users, cluster=cluster or idempotent),
+        pattern=None if pattern is None else PatternType[pattern.upper()],
+        allowed=allowed,
+        denied=denied,
+        anyhow=principals,
+        allowed_hosts=allowed_hosts,
+        denied_hosts=denied_hosts,
+        operations=[operation_of(text) for text in operations],
+        for_producer=producer,
+        for_consumer=consumer,
+    )
+
+
+async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        results = await admin.create_acls(entries)
+    errors = [error for error in results.values() if error is not None]
+    _print([acl for acl, error in results.items() if error is None], style, "added")
+    end_with(_different(errors))
+
+
+async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = {acl for each in filters for acl in await admin.describe_acls(each)}
+    _print(sorted(found), style)
+    if not found and style == "table":
+        say("no such entries -> make one: blumfeld acl add --help", err=True)
+
+
+async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dry_run: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found: set[Acl] = set()
+        errors = []
+        if dry_run:
+            found = {acl for each in filters for acl in await admin.describe_acls(each)}
+        else:
+            for result in (await admin.delete_acls(filters)).values():
+                if isinstance(result, KafkaError):
+                    errors.append(result)
+                else:
+                    found.update(result)
+    _print(sorted(found), style, "would be removed" if dry_run else "removed")
+    end_with(_different(errors))
+    if not found:
+        raise CommandFailed("there are no such entries -> see those there are: blumfeld acl list", EXIT_NOT_FOUND)
+
+
+def _print(entries: Sequence[Acl], style: str, done: str = "") -> None:
+    if style == "json":
+        say(as_json([_content(acl) for acl in entries]))
+    elif style == "kafka":
+        say(_as_kafka_does(entries), nl=bool(entries))
+    elif entries:
+        say(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
+        if done:
+            say(f"{count(len(entries), 'entry', 'entries')} {done}")
+
+
+def _row(acl: Acl) -> tuple[str, ...]:
+    return (
+        acl.principal,
+        acl.permission.name,
+        acl.operation.name,
+        acl.resource_type.name,
+        acl.pattern_type.name,
+        acl.resource_name,
+        acl.host,
+    )
+
+
+def _content(acl: Acl) -> dict[str, str]:
+    return {
+        "principal": acl.principal,
+        "permission": acl.permission.name,
+        "operation": acl.operation.name,
+        "resource_type": acl.resource_type.name,
+        "resource_name": acl.resource_name,
+        "pattern_type": acl.pattern_type.name,
+        "host": acl.host,
+    }
+
+
+def _as_kafka_does(entries: Sequence[Acl]) -> str:
+    """As kafka-acls.sh lists them."""
+    lines = []
+    for (resource_type, name, pattern), acls in groupby(sorted(entries), key=pattern_of):
+        what = f"resourceType={resource_type.name}, name={one_line(name)}, patternType={pattern.name}"
+        lines.append(f"Current ACLs for resource `ResourcePattern({what})`:")
+        lines += [
+            f"\t(principal={one_line(acl.principal)}, host={one_line(acl.host)}, operation={acl.operation.name}, "
+            f"permissionType={acl.permission.name})"
+            for acl in acls
+        ]
+        lines.append("")
+    return "\n".join(lines)
+
+
+def _different(errors: Iterable[KafkaError]) -> list[KafkaError]:
+    """One of each text: twenty entries that one user may not make are one failure."""
+    return list({str(error): error for error in errors}.values())

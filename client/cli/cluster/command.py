@@ -1,0 +1,82 @@
+"""`blumfeld cluster`: how it is, and the settings of its brokers."""
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
+
+
+@click.group(context_settings=HELP_OPTIONS)
+def cluster() -> None:
+    """Say how a cluster is; configure and unregister its brokers."""
+
+
+@cluster.command()
+@click.option("--wait", is_flag=True, help="Wait until it is healthy, for as long as --timeout says.")
+@format_option("table", "json")
+@target_options
+def status(wait: bool, style: str, target: Target) -> None:
+    """Say whether the cluster is healthy, and what it lacks if not.
+
+    Checks controllers, brokers, disks and partitions, and names what this user may not see. Ends with 0 when it found
+    no problem, with 10 when it found one, and with 1 when the cluster could not be asked.
+
+    \b
+      blumfeld cluster status
+      blumfeld cluster status --wait --timeout 60s && ./run-tests
+    """
+    from client.cli import failures
+    from client.cli.cluster import run
+
+    failures.run(run.status(target, wait=wait, style=style))
+
+
+@cluster.command()
+@click.argument("broker", type=click.IntRange(0, 2**31 - 1))
+@click.option("--force", is_flag=True, help="Also if partitions are still assigned to it.")
+@target_options
+def unregister(broker: int, force: bool, target: Target) -> None:
+    """Forget a broker that is gone for good.
+
+    Until then the cluster counts it as down, may place new replicas on it, and uses no feature that it lacks. If the
+    node is also a controller, it stays one.
+
+    \b
+      blumfeld cluster unregister 4
+    """
+    from client.cli import failures
+    from client.cli.cluster import run
+
+    failures.run(run.unregister(target, broker, force=force))
+
+
+@cluster.command()
+@click.argument("words", nargs=-1, metavar="[WORD]...")
+@click.option("--broker", type=click.IntRange(min=0), metavar="ID", help="Only this one.  [default: all]")
+@click.option("--set", "changes", multiple=True, callback=parse_assignments, metavar="KEY=VALUE", help="Set a key.")
+@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Go back to what the broker's file says.")
+@click.option("--all", "everything", is_flag=True, help="Also what nobody has set.")
+@target_options
+def config(
+    words: tuple[str, ...],
+    broker: int | None,
+    changes: tuple[tuple[str, str], ...],
+    removals: tuple[str, ...],
+    everything: bool,
+    target: Target,
+) -> None:
+    """Show the settings of brokers that have all WORDs in their names, or change them while the brokers run.
+
+    \b
+      blumfeld cluster config
+      blumfeld cluster config retention --all --broker 1
+      blumfeld cluster config --set num.partitions=6
+    """
+    from client.cli import failures
+    from client.cli.cluster import run
+
+    if changes or removals:
+        if words or everything:
+            raise click.UsageError("--set and --unset change keys, WORD and --all show them; do one of the two")
+        failures.run(run.alter(target, broker, dict(changes), removals))
+    else:
+        failures.run(run.show(target, broker, words, everything=everything))

@@ -1,0 +1,168 @@
+"""Whether a cluster is healthy, judged from what `cluster status` found out. Pure."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from client.admin.cluster import LogDir
+from client.admin.quorum import QuorumDescription, Voter
+from client.cli.output import count
+from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
+from cluster.errors import ErrorCode, KafkaError
+from cluster.outage import majority
+from cluster.storage import ROOM_BYTES
+
+#: A controller that has been silent or behind for longer does not count. Kafka's controller.quorum.fetch.timeout.ms.
+_CONTROLLER_LAG_MS_MAX: Final = 2000
+#: Errors that say nothing about the cluster's health, and why the answer is missing.
+_NOT_TOLD: Final = {
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "this user may not describe the cluster",
+    ErrorCode.UNSUPPORTED_VERSION: "the brokers do not report them",
+}
+
+
+class ControllerState(StrEnum):
+    ACTIVE = "active"
+    STANDBY = "standby"
+    CATCHING_UP = "catching up"
+    DOWN = "down"
+    #: The cluster does not report when it last heard from its controllers.
+    UNKNOWN = "unknown"
+
+
+def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
+    """Whether the controllers could not be described because none of them is active."""
+    return isinstance(quorum, KafkaError) and quorum.code not in _NOT_TOLD
+
+
+def is_full(log_dir: LogDir) -> bool:
+    return 0 <= log_dir.usable_bytes < ROOM_BYTES
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Health:
+    """What was found out about a cluster."""
+
+    cluster: ClusterDescription
+    quorum: QuorumDescription | KafkaError
+    topics: Sequence[TopicMetadata]
+    log_dirs: Mapping[int, list[LogDir] | KafkaError]
+    #: By topic; a topic whose configuration could not be read is left out.
+    min_insync: Mapping[str, int]
+
+    @property
+    def partitions(self) -> list[PartitionMetadata]:
+        return [partition for topic in self.topics for partition in topic.partitions.values()]
+
+    @property
+    def missing(self) -> list[int]:
+        """Brokers that are registered or have replicas, and are not in service."""
+        expected = {replica for partition in self.partitions for replica in partition.replicas}
+        expected.update(broker.node_id for broker in self.cluster.fenced)
+        return sorted(expected - {broker.node_id for broker in self.cluster.brokers})
+
+    @property
+    def active_controller(self) -> int:
+        """-1 if there is none, or it is not known."""
+        if isinstance(self.quorum, QuorumDescription):
+            return self.quorum.leader_id
+        # Without a quorum, as with ZooKeeper, the metadata names the real controller.
+        return self.cluster.controller_id if self.quorum.code is ErrorCode.UNSUPPORTED_VERSION else -1
+
+    def controllers(self) -> list[tuple[Voter, ControllerState]]:
+        """Empty if they are not known."""
+        quorum = self.quorum
+        return [] if isinstance(quorum, KafkaError) else [(voter, _state(voter, quorum)) for voter in quorum.voters]
+
+    def leads(self, node_id: int) -> int:
+        return sum(partition.leader_id == node_id for partition in self.partitions)
+
+    def holds(self, node_id: int) -> int:
+        return sum(node_id in partition.replicas for partition in self.partitions)
+
+    def free_bytes(self, node_id: int) -> int | None:
+        """On the broker's fullest disk; None if it is not known."""
+        dirs = self.log_dirs.get(node_id, [])
+        if isinstance(dirs, KafkaError):
+            return None
+        return min((each.usable_bytes for each in dirs if each.usable_bytes >= 0), default=None)
+
+    def problems(self) -> list[str]:
+        """Sentences, the worst first; none when all is well."""
+        return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
+
+    def unchecked(self) -> list[str]:
+        """What health depends on and could not be seen, each with the reason."""
+        answers: dict[str, list[object]] = {"controllers": [self.quorum], "disks": list(self.log_dirs.values())}
+        found = [
+            f"{subject}: {reason}"
+            for subject, results in answers.items()
+            for code, reason in _NOT_TOLD.items()
+            if any(isinstance(result, KafkaError) and result.code is code for result in results)
+        ]
+        if any(state is ControllerState.UNKNOWN for _, state in self.controllers()):
+            found.append("standby controllers: the brokers do not report them")
+        if isinstance(self.quorum, KafkaError) and self.quorum.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            found.append("topics that this user may not describe")
+        return found
+
+    def _outage(self) -> Iterator[str]:
+        consequence = "no failover and no change is possible, and what is shown here may be out of date"
+        controllers = self.controllers()
+        if isinstance(self.quorum, KafkaError) and is_outage(self.quorum):
+            yield f"no active controller can be reached: {consequence} ({self.quorum.message})"
+        elif controllers:
+            lost = sum(state in (ControllerState.DOWN, ControllerState.CATCHING_UP) for _, state in controllers)
+            if len(controllers) - lost < majority(len(controllers)):
+                yield f"{len(controllers) - lost} of {len(controllers)} controllers are no majority: {consequence}"
+
+    def _partition_problems(self) -> Iterator[str]:
+        leaderless = under_min = behind = 0
+        for topic in self.topics:
+            for partition in topic.partitions.values():
+                if partition.leader_id < 0:
+                    leaderless += 1
+                elif len(partition.isr) < min(self.min_insync.get(topic.name, 1), len(partition.replicas)):
+                    under_min += 1
+                elif len(partition.isr) < len(partition.replicas):
+                    behind += 1
+        if leaderless:
+            yield f"{count(leaderless, 'partition')} without a leader: neither read nor written"
+        if under_min:
+            yield f"{count(under_min, 'partition')} under min.insync.replicas: acks=all is refused"
+        if behind:
+            yield f"{count(behind, 'partition')} under-replicated"
+
+    def _node_problems(self) -> Iterator[str]:
+        for node_id in self.missing:
+            advice = f" and holds no replica; if it is gone for good: blumfeld cluster unregister {node_id}"
+            yield f"broker {node_id} is down{'' if self.holds(node_id) else advice}"
+        for voter, state in self.controllers():
+            if state in (ControllerState.DOWN, ControllerState.CATCHING_UP):
+                yield f"controller {voter.node_id} is {state}"
+
+    def _disk_problems(self) -> Iterator[str]:
+        for node_id, dirs in self.log_dirs.items():
+            if isinstance(dirs, KafkaError):
+                if dirs.code not in _NOT_TOLD:
+                    yield f"broker {node_id} does not answer: {dirs.message}"
+                continue
+            strays = sum(len(each.strays) for each in dirs)
+            if strays:
+                kept = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
+                yield f"{kept}: see blumfeld salvage --help"
+            yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
+            yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
+
+
+def _state(voter: Voter, quorum: QuorumDescription) -> ControllerState:
+    if voter.node_id == quorum.leader_id:
+        return ControllerState.ACTIVE
+    if all(each.silent_ms is None for each in quorum.voters):
+        return ControllerState.UNKNOWN
+    if voter.silent_ms is None or voter.silent_ms > _CONTROLLER_LAG_MS_MAX:
+        return ControllerState.DOWN
+    if voter.behind_ms is None or voter.behind_ms - voter.silent_ms > _CONTROLLER_LAG_MS_MAX:
+        return ControllerState.CATCHING_UP
+    return ControllerState.STANDBY

@@ -1,0 +1,81 @@
+"""What `cluster status` prints: text for people, JSON for programs. Pure."""
+
+from typing import Any
+
+from client.cli.cluster.health import Health
+from client.cli.output import count, table
+from cluster.printable import one_line
+
+
+def health_text(health: Health) -> str:
+    problems, unchecked = health.problems(), health.unchecked()
+    verdict = "unhealthy" if problems else "healthy as far as checked" if unchecked else "healthy"
+    sizes = (
+        count(len(health.cluster.brokers), "broker"),
+        count(len(health.topics), "topic"),
+        count(len(health.partitions), "partition"),
+    )
+    lines = [
+        one_line(f"{verdict}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
+        *(f"  {one_line(problem)}" for problem in problems),
+        *(f"  not checked: {subject}" for subject in unchecked),
+        table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "FREE"), _broker_rows(health)),
+    ]
+    controllers = [(str(voter.node_id), str(voter.endpoint or "-"), state) for voter, state in health.controllers()]
+    if controllers:
+        lines.append(table(("CONTROLLER", "ADDRESS", "STATE"), controllers))
+    return "\n".join(lines)
+
+
+def health_json(health: Health) -> dict[str, Any]:
+    problems = health.problems()
+    return {
+        "healthy": not problems,
+        "problems": problems,
+        "unchecked": health.unchecked(),
+        "cluster_id": health.cluster.cluster_id,
+        "controller": health.active_controller,
+        "controllers": [
+            {"id": voter.node_id, "address": voter.endpoint and str(voter.endpoint), "state": state}
+            for voter, state in health.controllers()
+        ],
+        "brokers": [
+            {
+                "id": broker.node_id,
+                "address": str(broker.endpoint),
+                "rack": broker.rack,
+                "leads": health.leads(broker.node_id),
+                "holds": health.holds(broker.node_id),
+                "free_bytes": health.free_bytes(broker.node_id),
+            }
+            for broker in health.cluster.brokers
+        ],
+        "missing": health.missing,
+        "topics": len(health.topics),
+        "partitions": len(health.partitions),
+    }
+
+
+def _broker_rows(health: Health) -> list[tuple[str, ...]]:
+    known = {broker.node_id: broker for broker in (*health.cluster.brokers, *health.cluster.fenced)}
+    missing = health.missing
+    rows: list[tuple[str, ...]] = []
+    for node_id in sorted({*known, *missing}):
+        broker = known.get(node_id)
+        rows.append(
+            (
+                f"{node_id} (controller)" if node_id == health.active_controller else str(node_id),
+                str(broker.endpoint) if broker else "-",
+                (broker and broker.rack) or "-",
+                str(health.leads(node_id)),
+                str(health.holds(node_id)),
+                "down" if node_id in missing else _size(health.free_bytes(node_id)),
+            )
+        )
+    return rows
+
+
+def _size(size_bytes: int | None) -> str:
+    if size_bytes is None:
+        return "?"
+    return f"{size_bytes / 2**30:,.1f} GiB" if size_bytes >= 2**30 else f"{size_bytes / 2**20:,.0f} MiB"

@@ -1,0 +1,160 @@
+"""What the `cluster` commands do. Imported when one of them runs."""
+
+import asyncio
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from client.admin.admin import (
+    Admin,
+    AlterOperation,
+    ConfigChange,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    ResourceType,
+)
+from client.admin.quorum import QuorumDescription
+from client.cli.cluster.health import Health
+from client.cli.cluster.health_view import health_json, health_text
+from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, end_with
+from client.cli.options import Target
+from client.cli.output import as_json, count, joined, table
+from client.cli.terminal import say
+from client.network.retry import Deadline
+from cluster.errors import KafkaError
+from cluster.host.clock import SystemClock
+
+#: Pause between two checks of `status --wait`.
+_PAUSE_MS: Final = 500
+#: A broker gets a third of a check's timeout to describe its disks, and at least this long.
+_BROKER_TIMEOUT_MS_MIN: Final = 3000
+#: The last check of `status --wait` gets at least this long, so that its result is about the cluster.
+_CHECK_TIMEOUT_MS_MIN: Final = 3000
+
+
+async def status(target: Target, *, wait: bool, style: str) -> None:
+    deadline = Deadline(SystemClock(), target.timeout_ms)
+    timeout_ms = target.timeout_ms
+    async with Admin(target.config()) as admin:
+        while True:
+            try:
+                health = await _check(admin, timeout_ms)
+            except KafkaError:
+                if not wait or not deadline.remaining_ms():
+                    raise
+            else:
+                problems = health.problems()
+                if not problems or not wait or not deadline.remaining_ms():
+                    break
+            await asyncio.sleep(deadline.cap(_PAUSE_MS) / 1000)
+            timeout_ms = max(deadline.remaining_ms(), _CHECK_TIMEOUT_MS_MIN)
+    say(as_json(health_json(health)) if style == "json" else health_text(health))
+    if problems:
+        raise CommandFailed(f"the cluster is not healthy: {problems[0]}", EXIT_UNHEALTHY)
+
+
+async def _check(admin: Admin, timeout_ms: int) -> Health:
+    """Raises KafkaError if no broker can be asked."""
+    await admin.open(timeout_ms)
+    # What may have to wait for a failover comes first, so that the rest shows the cluster after it.
+    in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
+    log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
+    quorum = await quorum_of(admin, timeout_ms)
+    cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
+    topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
+    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
+    configs = await admin.describe_configs(resources, names=["min.insync.replicas"], timeout_ms=timeout_ms)
+    return Health(
+        cluster=cluster,
+        quorum=quorum,
+        topics=topics,
+        log_dirs={each.node_id: log_dirs[each.node_id] for each in cluster.brokers if each.node_id in log_dirs},
+        min_insync={
+            resource.name: int(entry.value or 1)
+            for resource, entries in configs.items()
+            if not isinstance(entries, KafkaError)
+            for entry in entries
+            if entry.name == "min.insync.replicas"
+        },
+    )
+
+
+async def quorum_of(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
+    """The controllers, or why they are not known."""
+    try:
+        return await admin.describe_quorum(timeout_ms=timeout_ms)
+    except KafkaError as error:
+        return error
+
+
+async def unregister(target: Target, node_id: int, *, force: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        if any(broker.node_id == node_id for broker in (await admin.describe_cluster()).brokers):
+            raise CommandFailed(f"broker {node_id} is running and would register again -> stop it first")
+        holding = [
+            topic.name
+            for topic in await admin.list_topics(internal=True)
+            if any(node_id in partition.replicas for partition in topic.partitions.values())
+        ]
+        if holding and not force:
+            raise CommandFailed(
+                f"broker {node_id} holds replicas of {count(len(holding), 'topic')} -> move them first, as in: "
+                f"blumfeld topic reassign {holding[0]} --to ID,ID,...; or leave them assigned to it: --force"
+            )
+        await admin.unregister_broker(node_id)
+    say(f"unregistered broker {node_id}")
+
+
+async def show(target: Target, broker: int | None, words: Collection[str], *, everything: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        ids = [each.node_id for each in (await admin.describe_cluster()).brokers] if broker is None else [broker]
+        found = dict(zip(ids, await asyncio.gather(*(_settings_of(admin, node_id) for node_id in ids)), strict=True))
+    #: (key, value, source) -> the brokers that have it.
+    values: dict[tuple[str, str, str], list[int]] = {}
+    errors = [entries for entries in found.values() if isinstance(entries, KafkaError)]
+    for node_id, entries in found.items():
+        if isinstance(entries, KafkaError):
+            continue
+        for entry in entries:
+            if (everything or entry.source is not ConfigSource.DEFAULT) and all(word in entry.name for word in words):
+                value = "(hidden)" if entry.is_sensitive else entry.value or ""
+                values.setdefault((entry.name, value, _SOURCES[entry.source]), []).append(node_id)
+    rows = [
+        (name, "all" if len(having) == len(ids) > 1 else joined(having), source, value)
+        for (name, value, source), having in sorted(values.items())
+    ]
+    if rows:
+        say(table(("KEY", "BROKERS", "FROM", "VALUE"), rows))
+    elif not errors:
+        say("no such settings; --all shows also those that nobody has set", err=True)
+    end_with(errors)
+
+
+async def _settings_of(admin: Admin, node_id: int) -> tuple[ConfigEntry, ...] | KafkaError:
+    resource = ConfigResource(ResourceType.BROKER, str(node_id))
+    try:
+        return (await admin.describe_configs([resource])).get(resource, ())
+    except KafkaError as error:
+        return error
+
+
+_SOURCES: Final = {
+    ConfigSource.UNKNOWN: "?",
+    ConfigSource.TOPIC: "topic",
+    ConfigSource.DYNAMIC_BROKER: "the cluster, for this broker",
+    ConfigSource.DYNAMIC_DEFAULT_BROKER: "the cluster",
+    ConfigSource.STATIC_BROKER: "its file",
+    ConfigSource.DEFAULT: "default",
+}
+
+
+async def alter(target: Target, broker: int | None, changes: Mapping[str, str], removals: Collection[str]) -> None:
+    wanted = [ConfigChange(key, value) for key, value in changes.items()]
+    wanted += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), wanted)
+    told = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
+    say(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(told)}")

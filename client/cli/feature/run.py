@@ -1,0 +1,30 @@
+"""What the `feature` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+from dataclasses import asdict
+
+from client.admin.admin import Admin
+from client.cli.options import Target
+from client.cli.output import as_json, table
+from client.cli.terminal import say
+
+
+async def list_features(target: Target, style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = await admin.describe_features()
+    if style == "json":
+        say(as_json([asdict(each) for each in found]))
+    else:
+        rows = [(each.name, str(each.level), _range(each.lowest, each.highest)) for each in found]
+        say(table(("FEATURE", "LEVEL", "SUPPORTED"), rows))
+
+
+def _range(lowest: int, highest: int) -> str:
+    return str(lowest) if lowest == highest else f"{lowest}-{highest}"
+
+
+async def update(target: Target, name: str, level: int, *, downgrade: bool, dry_run: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await admin.update_features({name: level}, downgrade=downgrade, validate_only=dry_run)
+    say(f"{name} {'could be' if dry_run else 'is'} at level {level}")

@@ -1,0 +1,160 @@
+"""What the `group` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+from collections.abc import Collection, Sequence
+
+from client.admin.admin import Admin
+from client.admin.groups import GroupDescription, PartitionLag
+from client.cli.failures import CommandFailed, end_with, exit_code_of
+from client.cli.group import view as group_view
+from client.cli.offset_search import offsets_at
+from client.cli.options import Target
+from client.cli.output import as_json, count
+from client.cli.position import Position
+from client.cli.terminal import say
+from client.consumer.consumer import Consumer
+from client.errors import failure
+from client.offsets import OffsetAndMetadata
+from cluster.errors import ErrorCode, KafkaError
+from cluster.host.clock import SystemClock
+from cluster.ids import TopicPartition
+from cluster.printable import one_line
+
+#: How long unread records are waited for whose age is asked for.
+_AGE_MS: int = 2000
+
+
+async def list_groups(target: Target, states: Collection[str], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        groups = await admin.list_groups(states=states)
+    if style == "json":
+        say(group_view.list_json(groups))
+    elif style == "kafka":
+        for each in groups:
+            say(one_line(each.group_id))
+    elif groups:
+        say(group_view.listed(groups))
+    else:
+        say("no groups yet -> make one: blumfeld consume orders --group billing", err=True)
+
+
+async def describe(target: Target, names: Sequence[str], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found, errors = await _described(admin, names)
+        lags = {each.group_id: await admin.group_lag(each.group_id) for each in found}
+    if style == "json":
+        say(as_json([group_view.group_json(each, lags[each.group_id]) for each in found]))
+    elif style == "kafka":
+        say("\n\n".join(group_view.kafka_described(each, lags[each.group_id]) for each in found), nl=bool(found))
+    else:
+        wall_ms = SystemClock().wall_ms()
+        texts = [group_view.described(each, lags[each.group_id], wall_ms) for each in found]
+        say("\n\n".join(texts), nl=bool(found))
+    end_with(errors)
+
+
+async def lag(target: Target, names: Sequence[str], style: str) -> None:
+    views = []
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found, errors = await _described(admin, names)
+        for each in found:
+            lags = await admin.group_lag(each.group_id)
+            ages = await _ages(target, lags)
+            views.append(group_view.LagView(each, tuple(lags), ages))
+    if style == "json":
+        say(as_json([group_view.lag_json(view) for view in views]))
+    else:
+        say("\n\n".join(group_view.lagging(view, wide=style == "wide") for view in views), nl=bool(views))
+    end_with(errors)
+
+
+async def seek(
+    target: Target,
+    name: str,
+    position: Position,
+    topics: Sequence[tuple[str, tuple[int, ...]]],
+    *,
+    dry_run: bool,
+) -> None:
+    async with Admin(target.config()) as admin, Consumer(target.config(allow_auto_create_topics=False)) as consumer:
+        await admin.open(target.timeout_ms)
+        committed = await admin.list_group_offsets(name)
+        partitions = await _chosen(consumer, topics) if topics else sorted(committed)
+        if not partitions:
+            raise CommandFailed(
+                f"{name} has committed nothing -> say which topics: blumfeld group seek {name} --to ... -t orders",
+                exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
+            )
+        ends = await consumer.end_offsets(partitions)
+        wanted = await offsets_at(consumer, position, ends)
+        errors: dict[TopicPartition, KafkaError | None] = {}
+        if not dry_run:
+            described = (await admin.describe_groups([name]))[name]
+            if isinstance(described, GroupDescription) and described.members:
+                raise failure(
+                    ErrorCode.NON_EMPTY_GROUP,
+                    name,
+                    f"it has {count(len(described.members), 'member')}, which would go on where they are",
+                )
+            offsets = {partition: OffsetAndMetadata(offset) for partition, offset in wanted.items()}
+            errors = await admin.alter_group_offsets(name, offsets)
+    say(group_view.moved(committed, wanted, {each for each, error in errors.items() if error is not None}))
+    if dry_run:
+        say("nothing was changed (--dry-run)", err=True)
+    end_with([error for error in errors.values() if error is not None])
+
+
+async def delete(target: Target, names: Sequence[str]) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        results = await admin.delete_groups(names)
+    for name, error in results.items():
+        if error is None:
+            say(f"deleted {name}")
+    end_with([error for error in results.values() if error is not None])
+
+
+async def _described(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:
+    found, errors = [], []
+    for result in (await admin.describe_groups(names)).values():
+        if isinstance(result, KafkaError):
+            errors.append(result)
+        else:
+            found.append(result)
+    return found, errors
+
+
+async def _chosen(consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]) -> list[TopicPartition]:
+    """Raises KafkaError where there is no such topic or partition."""
+    chosen = []
+    for topic, numbers in topics:
+        there = (await consumer.partitions_for(topic)).partitions
+        for number in numbers:
+            if number not in there:
+                raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
+        chosen += [TopicPartition(topic, number) for number in numbers or there]
+    return chosen
+
+
+async def _ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
+    """How old the oldest unread record of each partition is, in ms, as far as that can be read in a moment."""
+    starts = {each.partition: each.committed.offset for each in lags if each.lag and each.committed is not None}
+    ages: dict[TopicPartition, int] = {}
+    if not starts:
+        return ages
+    clock = SystemClock()
+    deadline_ms = clock.now_ms() + _AGE_MS
+    config = target.config(auto_offset_reset="earliest", max_partition_fetch_bytes=1, fetch_max_wait_ms=100)
+    async with Consumer(config) as consumer:
+        consumer.assign(starts)
+        for partition, offset in starts.items():
+            consumer.seek(partition, offset)
+        while len(ages) < len(starts) and clock.now_ms() < deadline_ms:
+            for record in await consumer.poll(max(1, deadline_ms - clock.now_ms())):
+                partition = TopicPartition(record.topic, record.partition)
+                if partition not in ages and record.timestamp >= 0:
+                    ages[partition] = max(0, clock.wall_ms() - record.timestamp)
+                    consumer.pause(partition)
+    return ages

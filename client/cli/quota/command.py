@@ -1,0 +1,104 @@
+"""`blumfeld quota`: set, list."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def _entity_options(command: F) -> F:
+    """For whom a quota is; Kafka's tool has the same options."""
+    for option in (
+        click.option("--ip-defaults", is_flag=True, help="All addresses without a quota of their own."),
+        click.option("--ip", metavar="ADDRESS", help="An address, for connection_creation_rate."),
+        click.option("--client-defaults", is_flag=True, help="All client ids without a quota of their own."),
+        click.option("--client-id", "--client", "client_id", metavar="ID", help="Whoever has this client.id."),
+        click.option("--user-defaults", is_flag=True, help="All users without a quota of their own."),
+        click.option("--user", "user", metavar="NAME", help="A user; with --client-id, this program of the user's."),
+    ):
+        command = option(command)
+    return command
+
+
+def _entity(
+    user: str | None,
+    user_defaults: bool,
+    client_id: str | None,
+    client_defaults: bool,
+    ip: str | None,
+    ip_defaults: bool,
+) -> dict[str, str | None]:
+    """As `Admin` takes it: None stands for all without a quota of their own."""
+    found: dict[str, str | None] = {}
+    for kind, name, is_default in (
+        ("user", user, user_defaults),
+        ("client-id", client_id, client_defaults),
+        ("ip", ip, ip_defaults),
+    ):
+        if name is not None and is_default:
+            raise click.UsageError(f"{name} and the default are two different quotas; set one after the other")
+        if name is not None or is_default:
+            found[kind] = name
+    if "ip" in found and len(found) > 1:
+        raise click.UsageError("an address has a quota of its own, whoever comes from there")
+    return found
+
+
+@click.group(context_settings=HELP_OPTIONS)
+def quota() -> None:
+    """Say how much of the cluster somebody gets.
+
+    \b
+      producer_byte_rate         bytes a second that are written to each broker
+      consumer_byte_rate         bytes a second that are read from each broker
+      request_percentage         of the time of one processor
+      controller_mutation_rate   partitions made and deleted a second
+      connection_creation_rate   connections a second, of an address
+    """
+
+
+@quota.command("set")
+@click.argument("limits", nargs=-1, metavar="[NAME=VALUE]...")
+@click.option("--unset", "removals", multiple=True, metavar="NAME", help="Take a limit away; may be repeated.")
+@_entity_options
+@click.option("--dry-run", is_flag=True, help="Say whether it could be done, and change nothing.")
+@target_options
+def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool, target: Target, **entity: Any) -> None:
+    """Set limits, or take them away; others stay as they are. Of bytes, 10M is 10,000,000 and 10Mi is 10,485,760.
+
+    \b
+      blumfeld quota set producer_byte_rate=1M consumer_byte_rate=5M --user alice
+      blumfeld quota set request_percentage=50 --user-defaults
+      blumfeld quota set --unset producer_byte_rate --user alice
+    """
+    from client.cli import failures
+    from client.cli.quota import run
+
+    whom = _entity(**entity)
+    if not whom:
+        raise click.UsageError("say for whom: --user alice, --client-id app, --ip 10.0.0.1 or one of the defaults")
+    wanted = run.parse_limits(limits, removals)
+    if not wanted:
+        raise click.UsageError("nothing to change: give NAME=VALUE or --unset NAME")
+    failures.run(run.set_quota(target, whom, wanted, dry_run=dry_run))
+
+
+@quota.command("list")
+@_entity_options
+@format_option("table", "json")
+@target_options
+def list_quotas(style: str, target: Target, **entity: Any) -> None:
+    """List quotas: all of them, or those that are about somebody.
+
+    \b
+      blumfeld quota list
+      blumfeld quota list --user alice
+    """
+    from client.cli import failures
+    from client.cli.quota import run
+
+    failures.run(run.list_quotas(target, _entity(**entity), style))

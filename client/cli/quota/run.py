@@ -1,0 +1,92 @@
+"""What the `quota` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import click
+
+from client.admin.admin import Admin
+from client.cli.options import Target
+from client.cli.output import as_json, table
+from client.cli.terminal import say
+from cluster.config.values import did_you_mean
+from cluster.printable import one_line
+from cluster.security.quotas import (
+    CONNECTION_CREATION_RATE,
+    CONSUMER_BYTE_RATE,
+    CONTROLLER_MUTATION_RATE,
+    PRODUCER_BYTE_RATE,
+    REQUEST_PERCENTAGE,
+)
+
+_NAMES: Final = (
+    PRODUCER_BYTE_RATE,
+    CONSUMER_BYTE_RATE,
+    REQUEST_PERCENTAGE,
+    CONTROLLER_MUTATION_RATE,
+    CONNECTION_CREATION_RATE,
+)
+_VALUE: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?) ?(?:([kMG])(i?)B?)?", re.ASCII | re.IGNORECASE)
+_UNITS: Final = {"k": 1, "m": 2, "g": 3}
+
+
+def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, float | None]:
+    """By name; None takes one away. Raises click.UsageError."""
+    wanted: dict[str, float | None] = {}
+    for text in limits:
+        name, equals, value = text.partition("=")
+        if not equals:
+            raise click.UsageError(f"{text!r} is no NAME=VALUE, such as producer_byte_rate=1M")
+        wanted[_known(name)] = _number(name, value)
+    for name in removals:
+        if _known(name) in wanted:
+            raise click.UsageError(f"{name} is to be set and to be taken away")
+        wanted[_known(name)] = None
+    return wanted
+
+
+def _known(text: str) -> str:
+    name = text.strip().lower().replace("-", "_").replace(".", "_")
+    if name not in _NAMES:
+        raise click.UsageError(f"there is no quota {text}{did_you_mean(name, _NAMES)}: there are {', '.join(_NAMES)}")
+    return name
+
+
+def _number(name: str, text: str) -> float:
+    match = _VALUE.fullmatch(text.strip())
+    if match is None or (match[2] and "byte" not in name):
+        takes = "bytes a second, as 500000, 500k or 2Mi" if "byte" in name else "a number"
+        raise click.UsageError(f"{name}={text!r} is not valid: it takes {takes}")
+    unit = (1024 if match[3] else 1000) ** _UNITS[match[2].lower()] if match[2] else 1
+    return float(match[1]) * unit
+
+
+async def set_quota(
+    target: Target, entity: Mapping[str, str | None], limits: Mapping[str, float | None], *, dry_run: bool
+) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await admin.alter_client_quotas(entity, limits, validate_only=dry_run)
+    told = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())
+    say(f"{_words(entity)}  {'could get' if dry_run else 'has'}  {told}")
+
+
+async def list_quotas(target: Target, entity: Mapping[str, str | None], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = await admin.describe_client_quotas(entity)
+    if style == "json":
+        say(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in found]))
+    elif found:
+        rows = [(_words(each.entity), name, f"{value:.15g}") for each in found for name, value in each.limits.items()]
+        say(table(("FOR", "QUOTA", "VALUE"), rows))
+    else:
+        say("no quotas -> set one: blumfeld quota set producer_byte_rate=1M --user alice", err=True)
+
+
+def _words(entity: Mapping[str, str | None]) -> str:
+    """`user alice, any other client-id`."""
+    return ", ".join(
+        f"any other {kind}" if name is None else f"{kind} {one_line(name)}" for kind, name in entity.items()
+    )

@@ -1,0 +1,1 @@
+"""The commands `produce`, `consume` and `cat`."""

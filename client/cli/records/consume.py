@@ -1,0 +1,151 @@
+"""`blumfeld consume`: records of a topic on the standard output."""
+
+import sys
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, target_options
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.argument("topic")
+@click.option(
+    "--from",
+    "begin",
+    metavar="WHERE",
+    help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
+    "[default: end]",
+)
+@click.option(
+    "-p",
+    "--partition",
+    "partitions",
+    type=click.IntRange(min=0),
+    multiple=True,
+    metavar="N",
+    help="Only this one; may be repeated.",
+)
+@click.option("--tail", type=click.IntRange(min=0), metavar="N", help="The last N of each partition first: --from -N.")
+@click.option(
+    "-g",
+    "--group",
+    metavar="GROUP",
+    help="Share the topic with the other members of this group, go on where it stopped, commit what was printed.",
+)
+@click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after so many records.")
+@click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the end of what is there now.")
+@click.option(
+    "-f",
+    "--format",
+    "template",
+    metavar="TEXT",
+    help=r"%t topic, %p partition, %o offset, %T time, %k key, %s value, %K %S their lengths, %h headers, \n \t.  "
+    r"[default: %s\n]",
+)
+@click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
+@click.option("--committed", is_flag=True, help="Leave out records of open and aborted transactions.")
+@click.option("-q", "--quiet", is_flag=True, help="Nothing but records.")
+@target_options
+def consume(
+    topic: str,
+    begin: str | None,
+    partitions: tuple[int, ...],
+    tail: int | None,
+    group: str | None,
+    limit: int | None,
+    exit_at_end: bool,
+    template: str | None,
+    as_json: bool,
+    committed: bool,
+    quiet: bool,
+    target: Target,
+) -> None:
+    """Print the records of a topic, in order within each partition, and go on with those to come.
+
+    Without --group no group is joined and no offset is committed.
+
+    \b
+      blumfeld consume orders                                      what is written from now on
+      blumfeld consume orders --from beginning -e                  all there is
+      blumfeld consume orders --from -10 -e -p 0                   the last ten of partition 0
+      blumfeld consume orders --tail 10                            the last ten, and what comes
+      blumfeld consume orders --group billing                      where the group stopped
+      blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
+      blumfeld consume orders --from beginning -e --json | jq .value
+    """
+    if begin is not None and tail is not None:
+        raise click.UsageError("--from and --tail say where to begin; choose one of them")
+    if tail is not None and group is not None:
+        raise click.UsageError("--group goes on where it stopped: it does not take --tail")
+    start(
+        target,
+        topic,
+        begin=f"-{tail}" if tail is not None else begin or "end",
+        partitions=partitions,
+        group=group,
+        limit=limit,
+        exit_at_end=exit_at_end,
+        template=template,
+        as_json=as_json,
+        committed=committed,
+        quiet=quiet,
+    )
+
+
+def start(
+    target: Target,
+    *topics: str,
+    begin: str,
+    partitions: tuple[int, ...],
+    group: str | None,
+    limit: int | None,
+    exit_at_end: bool,
+    template: str | None,
+    as_json: bool,
+    committed: bool,
+    quiet: bool,
+    until: str | None = None,
+    like_kcat: bool = False,
+    shows_nulls: bool = False,
+) -> None:
+    """Consume as the options say, to the end of the command. Raises click's exceptions.
+
+    With `like_kcat` the options had the names of kcat's, and JSON gets its fields.
+    """
+    from client.cli import failures
+    from client.cli.position import PositionError, parse_position
+    from client.cli.records import run_consume
+    from client.cli.records.record_format import FormatError, Render, compile_format, render_json, render_kcat_json
+    from cluster.host.clock import SystemClock
+
+    if as_json and template is not None:
+        raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f are two ways to print; choose one of them")
+    if group is not None and partitions:
+        raise click.UsageError("--group shares all partitions among its members: it does not take -p")
+    if group is not None and begin not in ("beginning", "earliest", "end", "latest"):
+        raise click.UsageError(f"a group begins where it stopped -> move it: blumfeld group seek {group} --to {begin}")
+    try:
+        render: Render
+        if as_json:
+            render = render_kcat_json if like_kcat else render_json
+        else:
+            template = "%s\\n" if template is None else template
+            render = compile_format(template, for_terminal=sys.stdout.isatty(), null=b"NULL" if shows_nulls else b"")
+        now_ms = SystemClock().wall_ms()
+        position = parse_position(begin, now_ms)
+        end = None if until is None else parse_position(until, now_ms)
+    except FormatError as error:
+        raise click.BadParameter(str(error), param_hint="-f") from None
+    except PositionError as error:
+        raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
+    wanted = run_consume.Wanted(
+        topics=topics,
+        position=position,
+        until=end,
+        partitions=tuple(dict.fromkeys(partitions)),
+        limit=limit,
+        exit_at_end=exit_at_end,
+        committed=committed,
+        group=group,
+    )
+    failures.run(run_consume.consume(target, wanted, render, quiet=quiet))

@@ -1,0 +1,171 @@
+"""How `consume` prints a record: a format in the style of kcat, or a line of JSON. Pure.
+
+    %t topic      %p partition   %o offset    %T timestamp in ms    %h headers as name=value,name=value
+    %k key        %K its length  %s value     %S its length         %% a percent sign
+    \\n \\t \\r \\0 \\\\ \\x7c (any byte)
+    %R the length of the value in 4 bytes, big-endian
+
+For a terminal, what would steer it is shown as text.
+"""
+
+import base64
+import json
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+from client.cli.terminal import printable_bytes
+from client.consumer.record_reader import ConsumerRecord
+from cluster.records.batch import TimestampType
+
+Render = Callable[[ConsumerRecord], bytes]
+
+_ESCAPES: Final = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
+_BYTE: Final = re.compile(r"\\x([0-9A-Fa-f]{2})")
+_LENGTH_OF_NULL: Final = -1
+_LATER_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+
+
+class FormatError(ValueError):
+    """A format that has no meaning; says where."""
+
+
+def _headers(record: ConsumerRecord) -> bytes:
+    return b",".join(name.encode() + b"=" + (b"NULL" if value is None else value) for name, value in record.headers)
+
+
+def _size(data: bytes | None) -> bytes:
+    return b"%d" % (_LENGTH_OF_NULL if data is None else len(data))
+
+
+_TOKENS: Final[dict[str, Render]] = {
+    "t": lambda record: record.topic.encode(),
+    "p": lambda record: b"%d" % record.partition,
+    "o": lambda record: b"%d" % record.offset,
+    "T": lambda record: b"%d" % record.timestamp,
+    "k": lambda record: record.key or b"",
+    "K": lambda record: _size(record.key),
+    "s": lambda record: record.value or b"",
+    "S": lambda record: _size(record.value),
+    "R": lambda record: (-1 if record.value is None else len(record.value)).to_bytes(4, "big", signed=True),
+    "h": _headers,
+    "%": lambda record: b"%",
+}
+
+
+def unescape(text: str) -> bytes:
+    """`text` with its escapes taken for what they mean. Raises FormatError."""
+    return _unescaped(text, 0, len(text))
+
+
+def _unescaped(text: str, position: int, end: int) -> bytes:
+    out = bytearray()
+    while position < end:
+        byte = _BYTE.match(text, position)
+        if byte is not None:
+            out.append(int(byte[1], 16))
+            position = byte.end()
+        elif text[position] == "\\":
+            follows = text[position + 1 : position + 2]
+            if follows not in _ESCAPES:
+                allowed = " ".join("\\" + each for each in (*_ESCAPES, "x7c"))
+                found = text[position : position + 2]
+                raise FormatError(f"{found!r} at position {position} means nothing; there are {allowed}")
+            out += _ESCAPES[follows]
+            position += 2
+        else:
+            out += text[position].encode("utf-8", "surrogateescape")
+            position += 1
+    return bytes(out)
+
+
+def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") -> Render:
+    """What prints a record as `text` says, with `null` for keys and values that are null or empty.
+
+    Raises FormatError.
+    """
+    tokens = dict(_TOKENS)
+    if null:
+        tokens |= {"k": lambda record: record.key or null, "s": lambda record: record.value or null}
+    pieces: list[bytes | Render] = []
+    position = 0
+    while position < len(text):
+        mark = text.find("%", position)
+        mark = len(text) if mark < 0 else mark
+        pieces.append(_unescaped(text, position, mark))
+        if mark < len(text):
+            follows = text[mark + 1 : mark + 2]
+            if follows not in tokens:
+                allowed = " ".join("%" + each for each in tokens)
+                raise FormatError(f"{'%' + follows!r} at position {mark} means nothing; there are {allowed}")
+            pieces.append(tokens[follows])
+        position = mark + 2
+    if for_terminal:
+        pieces = [piece if isinstance(piece, bytes) else _shown(piece) for piece in pieces]
+    merged = _merged(pieces)
+    return lambda record: b"".join(piece if isinstance(piece, bytes) else piece(record) for piece in merged)
+
+
+def _shown(render: Render) -> Render:
+    return lambda record: printable_bytes(render(record))
+
+
+def _merged(pieces: list[bytes | Render]) -> list[bytes | Render]:
+    """Text that stands together as one piece."""
+    merged: list[bytes | Render] = []
+    for piece in pieces:
+        if merged and isinstance(piece, bytes) and isinstance(merged[-1], bytes):
+            merged[-1] += piece
+        else:
+            merged.append(piece)
+    return merged
+
+
+def render_json(record: ConsumerRecord) -> bytes:
+    """One line. What is not UTF-8 stands under `..._base64` in place of its plain name."""
+    content: dict[str, Any] = {
+        "topic": record.topic,
+        "partition": record.partition,
+        "offset": record.offset,
+        "timestamp": record.timestamp,
+        **_text("key", record.key),
+        **_text("value", record.value),
+    }
+    if record.headers:
+        content["headers"] = [{"name": name, **_text("value", value)} for name, value in record.headers]
+    return _line(content)
+
+
+def _line(content: dict[str, Any], separators: tuple[str, str] = (", ", ": ")) -> bytes:
+    line = json.dumps(content, ensure_ascii=False, separators=separators)
+    # JSON itself asks only for the older control characters to be escaped.
+    return _LATER_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", line).encode() + b"\n"
+
+
+def render_kcat_json(record: ConsumerRecord) -> bytes:
+    """One line with the fields of kcat, and `timestamp` and `value` beside them, as they are called elsewhere here."""
+    key, value = (None if data is None else data.decode("utf-8", "replace") for data in (record.key, record.value))
+    content: dict[str, Any] = {
+        "topic": record.topic,
+        "partition": record.partition,
+        "offset": record.offset,
+        "tstype": "logappend" if record.timestamp_type is TimestampType.LOG_APPEND_TIME else "create",
+        "ts": record.timestamp,
+    }
+    if record.headers:
+        content["headers"] = [
+            each
+            for name, data in record.headers
+            for each in (name, None if data is None else data.decode("utf-8", "replace"))
+        ]
+    content |= {"key": key, "payload": value, "timestamp": record.timestamp, "value": value}
+    return _line(content, (",", ":"))
+
+
+def _text(name: str, data: bytes | None) -> dict[str, str | None]:
+    if data is None:
+        return {name: None}
+    try:
+        return {name: data.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": base64.b64encode(data).decode()}

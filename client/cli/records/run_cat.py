@@ -1,0 +1,87 @@
+"""What `cat -L` and `cat -Q` do: the text that kcat prints about a cluster and about offsets."""
+
+import json
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from client.admin.admin import Admin
+from client.admin.cluster import ClusterDescription
+from client.cli.options import Target
+from client.cli.output import joined
+from client.cli.terminal import say
+from client.network.metadata import TopicMetadata
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+
+
+async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        cluster = await admin.describe_cluster()
+        if topic is None:
+            topics = await admin.list_topics(internal=True)
+        else:
+            found = (await admin.describe_topics([topic]))[topic]
+            if isinstance(found, KafkaError):
+                raise found
+            topics = [found]
+    if as_json:
+        say(json.dumps(_content(target, topic, cluster, topics), separators=(",", ":")))
+        return
+    about = "all topics" if topic is None else topic
+    say("\n".join([f"Metadata for {about} (from {target.bootstrap_servers}):", *_lines(cluster, topics)]))
+
+
+async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
+    """Each question is a topic, a partition and a time in ms; -1 is the end, -2 the beginning."""
+    wanted = {TopicPartition(topic, number): time for topic, number, time in questions}
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = await admin.list_offsets(wanted)
+    for partition, result in found.items():
+        if isinstance(result, KafkaError):
+            raise result
+        say(f"{partition.topic} [{partition.partition}] offset {result.offset}")
+
+
+def _content(
+    target: Target, topic: str | None, cluster: ClusterDescription, topics: list[TopicMetadata]
+) -> dict[str, Any]:
+    asked = target.bootstrap_servers.split(",")[0]
+    node_id = next((broker.node_id for broker in cluster.brokers if str(broker.endpoint) == asked), -1)
+    return {
+        "originating_broker": {"id": node_id, "name": f"{asked}/{'bootstrap' if node_id < 0 else node_id}"},
+        "query": {"topic": topic or "*"},
+        "controllerid": cluster.controller_id,
+        "brokers": [{"id": broker.node_id, "name": str(broker.endpoint)} for broker in cluster.brokers],
+        "topics": [
+            {
+                "topic": each.name,
+                "partitions": [
+                    {
+                        "partition": partition.partition,
+                        "leader": partition.leader_id,
+                        "replicas": [{"id": node_id} for node_id in partition.replicas],
+                        "isrs": [{"id": node_id} for node_id in partition.isr],
+                    }
+                    for partition in each.partitions.values()
+                ],
+            }
+            for each in topics
+        ],
+    }
+
+
+def _lines(cluster: ClusterDescription, topics: list[TopicMetadata]) -> Iterable[str]:
+    yield f" {len(cluster.brokers)} brokers:"
+    for broker in cluster.brokers:
+        is_controller = " (controller)" if broker.node_id == cluster.controller_id else ""
+        yield f"  broker {broker.node_id} at {broker.endpoint}{is_controller}"
+    yield f" {len(topics)} topics:"
+    for topic in topics:
+        yield f'  topic "{topic.name}" with {len(topic.partitions)} partitions:'
+        for partition in topic.partitions.values():
+            yield (
+                f"    partition {partition.partition}, leader {partition.leader_id}, "
+                f"replicas: {joined(partition.replicas)}, isrs: {joined(partition.isr)}"
+            )

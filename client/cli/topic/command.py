@@ -1,0 +1,271 @@
+"""`blumfeld topic`: create, list, describe, alter, add-partitions, delete, delete-records, reassign."""
+
+import sys
+from typing import Final
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
+
+#: Topics that the cluster keeps for itself, and what they hold.
+_INTERNAL: Final = {
+    "__consumer_offsets": "the offsets of all groups",
+    "__transaction_state": "the states of all transactions",
+}
+_CONFIG: Final = click.option(
+    "--set",
+    "--config",
+    "configs",
+    multiple=True,
+    callback=parse_assignments,
+    metavar="KEY=VALUE",
+    help="Set a topic key; may be repeated.",
+)
+
+
+@click.group(context_settings=HELP_OPTIONS)
+def topic() -> None:
+    """Create, list, describe, alter and delete topics."""
+
+
+@topic.command()
+@click.argument("name")
+@click.option("-p", "--partitions", type=click.IntRange(min=1), metavar="N", default=3, show_default=True)
+@click.option(
+    "-r",
+    "--replication-factor",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Copies of every partition.  [default: 3, or the number of brokers if there are fewer]",
+)
+@_CONFIG
+@click.option("--if-not-exists", is_flag=True, help="Leave a topic of this name as it is, and call that a success.")
+@format_option("table", "wide", "json")
+@target_options
+def create(
+    name: str,
+    partitions: int,
+    replication_factor: int | None,
+    configs: tuple[tuple[str, str], ...],
+    if_not_exists: bool,
+    style: str,
+    target: Target,
+) -> None:
+    """Create a topic, and say what it promises.
+
+    From three copies on, min.insync.replicas=2 is set unless you set it: then acknowledged records survive the loss of
+    a disk.
+
+    \b
+      blumfeld topic create orders
+      blumfeld topic create orders -p 12 -r 3 --set retention.ms=86400000
+      blumfeld topic create ledger --set flush.messages=1      on disk before it counts
+      blumfeld topic create users --set cleanup.policy=compact
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    failures.run(run.create(target, name, partitions, replication_factor, dict(configs), if_not_exists, style))
+
+
+@topic.command("list")
+@click.option("--internal", is_flag=True, help="Also the topics that the cluster keeps for itself.")
+@format_option("table", "json", "kafka")
+@target_options
+def list_topics(internal: bool, style: str, target: Target) -> None:
+    """List topics. `--format kafka` prints names alone.
+
+    \b
+      blumfeld topic list
+      blumfeld topic list --format kafka | xargs blumfeld topic describe
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    failures.run(run.list_topics(target, internal, style))
+
+
+@topic.command()
+@click.argument("names", nargs=-1, metavar="[NAME]...")
+@format_option("table", "wide", "json", "kafka")
+@target_options
+def describe(names: tuple[str, ...], style: str, target: Target) -> None:
+    """Describe topics, all of them without a NAME: what they promise, who leads, who is in sync, what they hold.
+
+    \b
+      blumfeld topic describe orders
+      blumfeld topic describe orders --format kafka       as kafka-topics.sh prints it
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    failures.run(run.describe(target, names, style))
+
+
+@topic.command()
+@click.argument("name")
+@_CONFIG
+@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Go back to the cluster's default.")
+@target_options
+def alter(name: str, configs: tuple[tuple[str, str], ...], removals: tuple[str, ...], target: Target) -> None:
+    """Change the configuration of a topic, key by key.
+
+    \b
+      blumfeld topic alter orders --set retention.ms=3600000 --unset max.message.bytes
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    if not configs and not removals:
+        raise click.UsageError("nothing to change: give --set KEY=VALUE or --unset KEY")
+    failures.run(run.alter(target, name, dict(configs), removals))
+
+
+@topic.command("add-partitions")
+@click.argument("name")
+@click.option(
+    "-p",
+    "--partitions",
+    "--total",
+    "total",
+    type=click.IntRange(min=2),
+    metavar="N",
+    required=True,
+    help="How many there shall be then.",
+)
+@target_options
+def add_partitions(name: str, total: int, target: Target) -> None:
+    """Add partitions to a topic. They cannot be taken away again.
+
+    Records of a key may go to another partition afterwards than before.
+
+    \b
+      blumfeld topic add-partitions orders -p 12
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    failures.run(run.add_partitions(target, name, total))
+
+
+@topic.command()
+@click.argument("names", nargs=-1, required=True, metavar="NAME...")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before a topic of the cluster itself is deleted.")
+@target_options
+def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
+    """Delete topics with everything in them.
+
+    \b
+      blumfeld topic delete orders payments
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    own = [name for name in names if name in _INTERNAL]
+    if own and not yes:
+        loss = f"{own[0]} holds {_INTERNAL[own[0]]}: they would be lost"
+        if not sys.stdin.isatty():
+            raise click.UsageError(f"{loss}; say --yes if that is meant")
+        click.confirm(f"{loss}. Delete it?", abort=True)
+    failures.run(run.delete(target, names))
+
+
+_PARTITIONS: Final = click.option(
+    "-p",
+    "--partition",
+    "partitions",
+    type=click.IntRange(min=0),
+    multiple=True,
+    metavar="N",
+    help="Only this one; may be repeated.",
+)
+
+
+@topic.command("delete-records")
+@click.argument("name")
+@_PARTITIONS
+@click.option(
+    "--before",
+    metavar="WHERE",
+    required=True,
+    help="end for all there are, an offset, -N to keep the last N, 2026-03-01T12:00:00, @MILLISECONDS, 2h for what is "
+    "older than two hours.",
+)
+@target_options
+def delete_records(name: str, partitions: tuple[int, ...], before: str, target: Target) -> None:
+    """Delete the older records of a topic. The topic stays, and offsets go on.
+
+    \b
+      blumfeld topic delete-records orders --before end
+      blumfeld topic delete-records orders -p 0 --before 1000
+    """
+    from client.cli import failures
+    from client.cli.position import PositionError, parse_position
+    from client.cli.topic import run
+    from cluster.host.clock import SystemClock
+
+    try:
+        position = parse_position(before, SystemClock().wall_ms())
+    except PositionError as error:
+        raise click.BadParameter(str(error), param_hint="--before") from None
+    failures.run(run.delete_records(target, name, partitions, position))
+
+
+@topic.command()
+@click.argument("name", required=False)
+@_PARTITIONS
+@click.option(
+    "--to",
+    "replicas",
+    metavar="ID,ID,...",
+    help="The brokers that each get a replica; the first is the preferred leader.",
+)
+@click.option("--cancel", is_flag=True, help="Take back what is under way.")
+@target_options
+def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None, cancel: bool, target: Target) -> None:
+    """Move partitions to other brokers while they are in use. Without a NAME, list what is on its way.
+
+    Every partition gets one replica on each broker of --to, so a longer or shorter list changes the number of replicas.
+
+    \b
+      blumfeld topic reassign orders --to 2,3,4
+      blumfeld topic reassign
+      blumfeld topic reassign orders --cancel
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    if name is None:
+        if partitions or replicas or cancel:
+            raise click.UsageError("say which topic")
+        failures.run(run.reassignments(target))
+        return
+    if (replicas is None) == (not cancel):
+        raise click.UsageError("say where to, as in --to 1,2,3, or --cancel")
+    ids = None if replicas is None else [part.strip() for part in replicas.split(",")]
+    if ids is not None and not all(part.isascii() and part.isdigit() for part in ids):
+        raise click.BadParameter(f"{replicas!r} is no list of brokers: it takes 1,2,3", param_hint="--to")
+    wanted = None if ids is None else list(map(int, ids))
+    failures.run(run.reassign(target, name, partitions, wanted))
+
+
+@topic.command()
+@click.argument("name")
+@_PARTITIONS
+@click.option(
+    "--unclean", is_flag=True, help="Where nobody who has all acknowledged records is left, take who has most of them."
+)
+@target_options
+def elect(name: str, partitions: tuple[int, ...], unclean: bool, target: Target) -> None:
+    """Give partitions back to their preferred leaders, or a leader to those that have none.
+
+    An unclean election can lose acknowledged records: what only the missing replicas have is gone for good.
+
+    \b
+      blumfeld topic elect orders
+      blumfeld topic elect orders -p 0 --unclean
+    """
+    from client.cli import failures
+    from client.cli.topic import run
+
+    failures.run(run.elect(target, name, partitions, unclean=unclean))

@@ -1,0 +1,341 @@
+"""What the `topic` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from client.admin.admin import (
+    Admin,
+    AlterOperation,
+    ConfigChange,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    NewTopic,
+    ResourceType,
+)
+from client.admin.cluster import ElectionType
+from client.admin.quorum import QuorumDescription
+from client.cli.cluster.health import is_full, is_outage
+from client.cli.cluster.run import quorum_of
+from client.cli.failures import end_with
+from client.cli.offset_search import offsets_at
+from client.cli.options import Target
+from client.cli.output import as_json, count, joined, table
+from client.cli.position import Position
+from client.cli.terminal import say
+from client.cli.topic import view as topic_view
+from client.cli.topic.guarantee import Controllers
+from client.cli.topic.view import TopicView
+from client.errors import ClientError, failure
+from client.network.metadata import ClusterDescription, TopicMetadata
+from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+
+_REPLICATION_FACTOR: Final = 3
+_MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+#: For questions whose answers only add to what a command shows: it does not wait long for a node that is down.
+_ASIDE_TIMEOUT_MS: Final = 1500
+
+
+async def create(
+    target: Target,
+    name: str,
+    partitions: int,
+    replication_factor: int | None,
+    configs: dict[str, str],
+    if_not_exists: bool,
+    style: str,
+) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        cluster = await admin.describe_cluster()
+        copies = replication_factor or _default_replication_factor(cluster)
+        note = ""
+        if copies >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
+            # Kafka's default of 1 lets an acknowledged record live on the leader's disk alone.
+            configs = {**configs, _MIN_INSYNC_REPLICAS: "2"}
+            note = " (from rf)"
+        topic = NewTopic(name=name, partitions=partitions, replication_factor=copies, configs=configs)
+        try:
+            made = await admin.create_topic(topic)
+        except KafkaError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS or not if_not_exists:
+                raise _explained(error, configs) from None
+            say(f"{name} exists already and was left as it is", err=style == "json")
+            return
+        found = await admin.wait_for_topic(name)
+        entries = made.configs or tuple(ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items())
+        view = _view(found, entries, cluster, await quorum_of(admin, _ASIDE_TIMEOUT_MS))
+        view = replace(view, is_config_complete=bool(made.configs))
+        if style == "json":
+            say(as_json(topic_view.topic_json(view)))
+        else:
+            say(topic_view.created(view, wide=style == "wide", note=note))
+
+
+def _default_replication_factor(cluster: ClusterDescription) -> int:
+    """A broker that is down for the moment counts, if the others are enough to write with min.insync.replicas=2."""
+    running = len(cluster.brokers)
+    return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)
+
+
+async def list_topics(target: Target, internal: bool, style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        topics = await admin.list_topics(internal=internal)
+        troubles = await _broker_troubles(admin) if topics and style == "table" else {}
+    if style == "json":
+        say(topic_view.list_json(topics))
+    elif style == "kafka":
+        for topic in topics:
+            say(topic.name)
+    elif topics:
+        say(topic_view.listed(topics, troubles))
+    else:
+        say("no topics yet -> make one: blumfeld topic create orders", err=True)
+
+
+async def _broker_troubles(admin: Admin) -> dict[int, str]:
+    """Brokers that the metadata shows in service, but that do not answer or cannot write."""
+    troubles = {}
+    in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
+    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_ASIDE_TIMEOUT_MS)).items():
+        if not isinstance(dirs, KafkaError):
+            if any(map(is_full, dirs)):
+                troubles[node_id] = "disk full on"
+        elif dirs.code in (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT):
+            troubles[node_id] = "no answer from"
+    return troubles
+
+
+async def describe(target: Target, names: Sequence[str], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        quorum = await quorum_of(admin, _ASIDE_TIMEOUT_MS)
+        cluster = await admin.describe_cluster()
+        errors: list[KafkaError] = []
+        found: list[TopicMetadata] = []
+        if names:
+            for result in (await admin.describe_topics(names)).values():
+                if isinstance(result, KafkaError):
+                    errors.append(result)
+                else:
+                    found.append(result)
+        else:
+            found = await admin.list_topics()
+        views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in found]
+        if style != "kafka":
+            # Without a controller a dead leader is not replaced, so there is nothing to wait for.
+            views = await _with_offsets(admin, views, _ASIDE_TIMEOUT_MS if is_outage(quorum) else None)
+    if is_outage(quorum):
+        say("no active controller answers: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
+    if style == "json":
+        say(as_json([topic_view.topic_json(view) for view in views]))
+    elif style == "kafka":
+        for view in views:
+            say(topic_view.kafka_described(view))
+    else:
+        say("\n\n".join(topic_view.described(view, wide=style == "wide") for view in views), nl=bool(views))
+    if not views and not errors and style == "table":
+        say("no topics yet -> make one: blumfeld topic create orders", err=True)
+    end_with(errors)
+
+
+async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:
+    wanted = [ConfigChange(key, value) for key, value in changes.items()]
+    wanted += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        try:
+            await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), wanted)
+        except KafkaError as error:
+            raise _explained(error, [*changes, *removals]) from None
+    told = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
+    say(f"altered {name}  {' '.join(told)}")
+
+
+async def add_partitions(target: Target, name: str, total: int) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await admin.create_partitions(name, total)
+    say(f"{name} has {count(total, 'partition')} now; records of a key may go to another one than before")
+
+
+async def delete_records(target: Target, name: str, partitions: Sequence[int], position: Position) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        topic = await _find(admin, name, partitions)
+        led = [TopicPartition(name, number) for number in partitions or topic.partitions]
+        ends = {
+            each: _offset_of(found) for each, found in (await admin.list_offsets(dict.fromkeys(led, LATEST))).items()
+        }
+        before = await offsets_at(_Asked(admin), position, ends)
+        results = await admin.delete_records(before)
+    errors = []
+    for partition, result in results.items():
+        if isinstance(result, KafkaError):
+            errors.append(result)
+        else:
+            say(f"{partition.topic}/{partition.partition} begins at offset {result} now")
+    end_with(errors)
+
+
+class _Asked:
+    """An administrator who is asked for offsets like a consumer."""
+
+    def __init__(self, admin: Admin) -> None:
+        self._admin = admin
+
+    async def beginning_offsets(self, partitions: list[TopicPartition], /) -> dict[TopicPartition, int]:
+        found = await self._admin.list_offsets(dict.fromkeys(partitions, EARLIEST))
+        return {partition: _offset_of(each) for partition, each in found.items()}
+
+    async def offsets_for_times(
+        self, times: Mapping[TopicPartition, int], /
+    ) -> dict[TopicPartition, OffsetAndTimestamp | None]:
+        found = await self._admin.list_offsets(times)
+        return {
+            partition: None if _offset_of(each) < 0 or isinstance(each, KafkaError) else each
+            for partition, each in found.items()
+        }
+
+
+def _offset_of(found: OffsetAndTimestamp | KafkaError) -> int:
+    if isinstance(found, KafkaError):
+        raise found
+    return found.offset
+
+
+async def _find(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
+    """Raises KafkaError where there is no such topic or partition."""
+    topic = (await admin.describe_topics([name]))[name]
+    if isinstance(topic, KafkaError):
+        raise topic
+    for number in partitions:
+        if number not in topic.partitions:
+            raise failure(
+                ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+                f"{name}/{number}",
+                f"the topic has {count(len(topic.partitions), 'partition')}, numbered from 0",
+            )
+    return topic
+
+
+async def reassign(target: Target, name: str, partitions: Sequence[int], replicas: Sequence[int] | None) -> None:
+    """Move partitions to `replicas`; None takes back a move that is under way."""
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        topic = await _find(admin, name, partitions)
+        wanted = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
+        moving = await admin.list_partition_reassignments(wanted)
+        results = await admin.alter_partition_reassignments(wanted)
+    accepted = [partition for partition, error in results.items() if error is None]
+    for partition in accepted:
+        # While a partition moves, the metadata lists its old and its new replicas.
+        adding = moving[partition].adding if partition in moving else ()
+        before = len(set(topic.partitions[partition.partition].replicas) - set(adding))
+        say(f"{partition.topic}/{partition.partition} {topic_view.move(before, replicas)}")
+    if replicas and len(replicas) > 1 and len(accepted) > 1:
+        say(f"broker {replicas[0]} is the preferred leader of all {len(accepted)}; -p moves one at a time", err=True)
+    end_with([error for error in results.values() if error is not None])
+
+
+async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool) -> None:
+    """The preferred leaders, or with `unclean` any leader where there is none."""
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        topic = await _find(admin, name, partitions)
+        wanted = [TopicPartition(name, number) for number in partitions or topic.partitions]
+        results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, wanted)
+    errors = []
+    for partition, error in sorted(results.items()):
+        if error is None:
+            say(f"{partition.topic}/{partition.partition} has a new leader")
+        elif error.code is ErrorCode.ELECTION_NOT_NEEDED:
+            say(f"{partition.topic}/{partition.partition} needs no election")
+        else:
+            errors.append(error)
+    end_with(errors)
+
+
+async def reassignments(target: Target) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        moving = await admin.list_partition_reassignments()
+    if not moving:
+        say("no partition moves", err=True)
+        return
+    rows = [
+        (f"{each.topic}/{each.partition}", joined(move.replicas), joined(move.adding), joined(move.removing))
+        for each, move in sorted(moving.items())
+    ]
+    say(table(("PARTITION", "REPLICAS", "COMING", "LEAVING"), rows))
+
+
+async def delete(target: Target, names: Sequence[str]) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        results = await admin.delete_topics(list(dict.fromkeys(names)))
+    for name, error in results.items():
+        if error is None:
+            say(f"deleted {name}")
+    end_with([error for error in results.values() if error is not None])
+
+
+def _view(
+    topic: TopicMetadata,
+    configs: tuple[ConfigEntry, ...],
+    cluster: ClusterDescription,
+    quorum: QuorumDescription | KafkaError,
+) -> TopicView:
+    brokers = {broker.node_id: broker for broker in (*cluster.brokers, *cluster.fenced)}
+    controllers = None
+    if isinstance(quorum, QuorumDescription):
+        ids = tuple(voter.node_id for voter in quorum.voters)
+        controllers = Controllers(ids=ids, combined=len(brokers.keys() & ids))
+    return TopicView(topic=topic, configs=configs, brokers=brokers, starts={}, ends={}, controllers=controllers)
+
+
+async def _configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
+    resource = ConfigResource(ResourceType.TOPIC, name)
+    configs = (await admin.describe_configs([resource])).get(resource, ())
+    if isinstance(configs, KafkaError):
+        raise configs
+    return configs
+
+
+async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: int | None) -> list[TopicView]:
+    """The views with the first and the next offset of each partition whose leader answers."""
+    led = [
+        TopicPartition(view.topic.name, partition.partition)
+        for view in views
+        for partition in view.topic.partitions.values()
+        if partition.leader_id >= 0
+    ]
+
+    async def offsets(position: int) -> dict[str, dict[int, int]]:
+        by_topic: dict[str, dict[int, int]] = {view.topic.name: {} for view in views}
+        for partition, found in (await admin.list_offsets(dict.fromkeys(led, position), timeout_ms=timeout_ms)).items():
+            if not isinstance(found, KafkaError):
+                by_topic[partition.topic][partition.partition] = found.offset
+        return by_topic
+
+    starts, ends = await asyncio.gather(offsets(EARLIEST), offsets(LATEST))
+    return [replace(view, starts=starts[view.topic.name], ends=ends[view.topic.name]) for view in views]
+
+
+def _explained(error: KafkaError, keys: Collection[str]) -> Exception:
+    """`error`, with the key that was probably meant where one is unknown."""
+    if error.code is not ErrorCode.INVALID_CONFIG:
+        return error
+    from cluster.config.keys import TOPIC_KEYS
+    from cluster.config.values import did_you_mean
+
+    hints = [f"{key}{did_you_mean(key, TOPIC_KEYS)}" for key in keys if key not in TOPIC_KEYS]
+    told = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
+    if not hints or "did you mean" in told.message:
+        return told
+    return ClientError(error.code, told.message, subject=told.subject, advice=f"not known here: {', '.join(hints)}")

@@ -1,0 +1,119 @@
+"""`blumfeld transaction`: list, describe, abort, hanging."""
+
+from typing import Final
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, duration_ms, format_option, parse_duration, target_options
+
+_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Empty")
+
+
+@click.group(context_settings=HELP_OPTIONS)
+def transaction() -> None:
+    """List, describe and abort transactions; find those that hang.
+
+    A producer with a transactional id writes records to any partitions that count all together, when it commits, or
+    never. Until then whoever reads committed records waits: an open transaction that nobody ends holds up its topics.
+    """
+
+
+@transaction.command("list")
+@click.option("--state", "states", type=click.Choice(_STATES, case_sensitive=False), multiple=True, help="Only these.")
+@click.option("--open-for", metavar="DURATION", help="Only those that have been open for longer, as in 10m.")
+@click.option("--like", "pattern", metavar="REGEX", help="Only those whose whole id matches.")
+@format_option("table", "json", "kafka")
+@target_options
+def list_transactions(
+    states: tuple[str, ...], open_for: str | None, pattern: str | None, style: str, target: Target
+) -> None:
+    """List transactional ids, with the state of the latest transaction of each. `--format kafka` prints ids alone.
+
+    \b
+      blumfeld transaction list
+      blumfeld transaction list --open-for 1m             what readers may be waiting for
+      blumfeld transaction list --like 'billing-.*' --format json
+    """
+    from client.cli import failures
+    from client.cli.transaction import run
+
+    longer_ms = None if open_for is None else duration_ms(open_for)
+    if open_for is not None and longer_ms is None:
+        raise click.BadParameter(f"{open_for!r} is no duration: it takes 500ms, 2s, 10m, 1h", param_hint="--open-for")
+    failures.run(run.list_transactions(target, states, longer_ms, pattern, style))
+
+
+@transaction.command()
+@click.argument("names", nargs=-1, required=True, metavar="ID...")
+@format_option("table", "json")
+@target_options
+def describe(names: tuple[str, ...], style: str, target: Target) -> None:
+    """Describe transactions: what they do at this moment, for how long, and which partitions wait for their end.
+
+    \b
+      blumfeld transaction describe billing-1
+    """
+    from client.cli import failures
+    from client.cli.transaction import run
+
+    failures.run(run.describe(target, names, style))
+
+
+@transaction.command()
+@click.argument("names", nargs=-1, metavar="[ID...]")
+@click.option("-t", "--topic", metavar="TOPIC", help="Of a transaction that hangs: the topic,")
+@click.option("-p", "--partition", type=click.IntRange(min=0), metavar="N", help="the partition,")
+@click.option(
+    "--start-offset", type=click.IntRange(min=0), metavar="N", help="and the offset at which the transaction begins."
+)
+@target_options
+def abort(
+    names: tuple[str, ...], topic: str | None, partition: int | None, start_offset: int | None, target: Target
+) -> None:
+    """Abort open transactions: none of their records will ever be read as committed.
+
+    By id, that also ends the producer: it is told so, and can write no more. A new one may begin under the same id. A
+    transaction that hangs has nobody left who would end it; `blumfeld transaction hanging` says what to give here.
+
+    \b
+      blumfeld transaction abort billing-1
+      blumfeld transaction abort -t orders -p 0 --start-offset 4711
+    """
+    from client.cli import failures
+    from client.cli.transaction import run
+
+    given = [each is not None for each in (topic, partition, start_offset)]
+    if bool(names) == any(given) or any(given) != all(given):
+        raise click.UsageError("give ids, or else all three of -t, -p and --start-offset")
+    if topic is None or partition is None or start_offset is None:
+        failures.run(run.abort(target, names))
+    else:
+        failures.run(run.abort_hanging(target, topic, partition, start_offset))
+
+
+@transaction.command()
+@click.argument("topics", nargs=-1, metavar="[TOPIC...]")
+@click.option(
+    "--silent-for",
+    "silent_ms",
+    default="15m",
+    show_default=True,
+    callback=parse_duration,
+    metavar="DURATION",
+    help="Leave out transactions that were written to since: they may be about to end.",
+)
+@format_option("table", "json")
+@target_options
+def hanging(topics: tuple[str, ...], silent_ms: int, style: str, target: Target) -> None:
+    """Find transactions that hold up readers and that nobody will end. Ends with 10 when there are any.
+
+    Looks into the given topics, or into all.
+
+    \b
+      blumfeld transaction hanging
+      blumfeld transaction hanging orders --silent-for 1m
+    """
+    from client.cli import failures
+    from client.cli.transaction import run
+
+    failures.run(run.hanging(target, topics, silent_ms, style))

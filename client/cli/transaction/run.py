@@ -1,0 +1,95 @@
+"""What the `transaction` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+import sys
+from collections.abc import Sequence
+
+from client.admin.admin import Admin
+from client.admin.transactions import OPEN_STATES, TransactionDescription
+from client.cli.failures import EXIT_UNHEALTHY, end_with
+from client.cli.options import Target
+from client.cli.output import as_json
+from client.cli.terminal import say
+from client.cli.transaction import view
+from cluster.errors import KafkaError
+from cluster.host.clock import SystemClock
+from cluster.ids import TopicPartition
+from cluster.printable import one_line
+
+
+async def list_transactions(
+    target: Target, states: Sequence[str], open_ms: int | None, pattern: str | None, style: str
+) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
+    if style == "json":
+        say(view.list_json(found))
+    elif style == "kafka":
+        for each in found:
+            say(one_line(each.transactional_id))
+    elif found:
+        say(view.listed(found))
+    elif states or pattern is not None or open_ms is not None:
+        say("no such transactions", err=True)
+    else:
+        say("no transactions yet -> make one: echo hello | blumfeld produce orders --transactional-id first", err=True)
+
+
+async def describe(target: Target, names: Sequence[str], style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found, errors = await _described(admin, names)
+    if style == "json":
+        say(as_json([view.transaction_json(each) for each in found]))
+    else:
+        wall_ms = SystemClock().wall_ms()
+        say("\n\n".join(view.described(each, wall_ms) for each in found), nl=bool(found))
+    end_with(errors)
+
+
+async def abort(target: Target, names: Sequence[str]) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        # To fence an id that nobody knows would make it.
+        found, errors = await _described(admin, names)
+        open_ones = [each.transactional_id for each in found if each.state in OPEN_STATES]
+        fenced = await admin.fence_producers(open_ones)
+    for each in found:
+        result = fenced.get(each.transactional_id)
+        if isinstance(result, KafkaError):
+            errors.append(result)
+        elif result is None:
+            say(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
+        else:
+            # One that was being committed is committed.
+            ended = "committed, as it had been asked to be" if each.state == "PrepareCommit" else "aborted"
+            say(f"{one_line(each.transactional_id)} is {ended}; its producer can write no more")
+    end_with(errors)
+
+
+async def abort_hanging(target: Target, topic: str, partition: int, start_offset: int) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await admin.abort_transaction(TopicPartition(topic, partition), start_offset)
+    say(f"aborted in {topic}/{partition}")
+
+
+async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = await admin.find_hanging_transactions(topics or None, min_duration_ms=silent_ms)
+    wall_ms = SystemClock().wall_ms()
+    if style == "json":
+        say(view.hanging_json(found))
+    elif found:
+        say(view.hanging(found, wall_ms))
+    else:
+        say("none", err=True)
+    if found:
+        sys.exit(EXIT_UNHEALTHY)
+
+
+async def _described(admin: Admin, names: Sequence[str]) -> tuple[list[TransactionDescription], list[KafkaError]]:
+    results = (await admin.describe_transactions(names)).values()
+    found = [each for each in results if isinstance(each, TransactionDescription)]
+    return found, [each for each in results if isinstance(each, KafkaError)]

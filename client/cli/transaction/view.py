@@ -1,0 +1,114 @@
+"""What transactions look like: tables, sentences, JSON. Pure: everything returns text."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from client.admin.transactions import HangingTransaction, TransactionDescription, TransactionListing
+from client.cli.group.view import age
+from client.cli.output import as_json, table
+from client.group.protocol import by_topic
+from cluster.ids import TopicPartition
+from cluster.printable import one_line
+
+#: What the states of a transaction mean.
+_STATES: Final = {
+    "Empty": "its producer has begun none yet, or was replaced since",
+    "Ongoing": "it is open",
+    "PrepareCommit": "it is committed; its partitions are being told",
+    "PrepareAbort": "it is aborted; its partitions are being told",
+    "CompleteCommit": "the latest one was committed",
+    "CompleteAbort": "the latest one was aborted",
+    "PrepareEpochFence": "its producer is being replaced",
+    "Dead": "the id is about to be forgotten",
+}
+
+
+def listed(transactions: Sequence[TransactionListing]) -> str:
+    return table(
+        ("ID", "STATE", "PRODUCER", "COORDINATOR"),
+        [(each.transactional_id, each.state, str(each.producer_id), f"n{each.coordinator}") for each in transactions],
+    )
+
+
+def list_json(transactions: Sequence[TransactionListing]) -> str:
+    return as_json(
+        [
+            {
+                "transactional_id": each.transactional_id,
+                "state": each.state,
+                "producer_id": each.producer_id,
+                "coordinator": each.coordinator,
+            }
+            for each in transactions
+        ]
+    )
+
+
+def described(transaction: TransactionDescription, wall_ms: int) -> str:
+    lines = [
+        f"TRANSACTION {transaction.transactional_id}  state {transaction.state}  producer {transaction.producer_id} "
+        f"epoch {transaction.producer_epoch}  coordinator n{transaction.coordinator}",
+        f"  {_STATES.get(transaction.state, 'this state is not known here')}",
+    ]
+    if transaction.start_time is not None and transaction.state == "Ongoing":
+        open_ms = max(0, wall_ms - transaction.start_time)
+        left_ms = transaction.timeout_ms - open_ms
+        ending = f"in {age(left_ms)}" if left_ms > 0 else "now"
+        lines.append(f"  it began {age(open_ms)} ago, and is aborted {ending} if its producer does not end it")
+    if transaction.partitions:
+        lines.append(f"  readers of committed records wait for its end in {_partitions(transaction.partitions)}")
+    return "\n".join(map(one_line, lines))
+
+
+def transaction_json(transaction: TransactionDescription) -> dict[str, Any]:
+    return {
+        "transactional_id": transaction.transactional_id,
+        "state": transaction.state,
+        "producer_id": transaction.producer_id,
+        "producer_epoch": transaction.producer_epoch,
+        "coordinator": transaction.coordinator,
+        "timeout_ms": transaction.timeout_ms,
+        "start_time": transaction.start_time,
+        "partitions": dict(by_topic(transaction.partitions)),
+    }
+
+
+def hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
+    """With the commands that end them."""
+    rows = [
+        (
+            each.partition.topic,
+            str(each.partition.partition),
+            str(each.producer.transaction_start),
+            str(each.producer.producer_id),
+            age(max(0, wall_ms - each.producer.last_timestamp)),
+        )
+        for each in found
+    ]
+    commands = [
+        f"  blumfeld transaction abort -t {each.partition.topic} -p {each.partition.partition} "
+        f"--start-offset {each.producer.transaction_start}"
+        for each in found
+    ]
+    return "\n".join([table(("TOPIC", "P", "START-OFFSET", "PRODUCER", "SILENT"), rows), "end them:", *commands])
+
+
+def hanging_json(found: Sequence[HangingTransaction]) -> str:
+    return as_json(
+        [
+            {
+                "topic": each.partition.topic,
+                "partition": each.partition.partition,
+                "start_offset": each.producer.transaction_start,
+                "producer_id": each.producer.producer_id,
+                "producer_epoch": each.producer.producer_epoch,
+                "last_timestamp": each.producer.last_timestamp,
+            }
+            for each in found
+        ]
+    )
+
+
+def _partitions(partitions: Iterable[TopicPartition]) -> str:
+    """`orders/0,1 users/3`."""
+    return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions))

@@ -1,0 +1,97 @@
+"""What the `user` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+
+import shlex
+from collections.abc import Sequence
+
+from client.admin.admin import Admin
+from client.admin.users import NewScramCredential
+from client.cli.failures import end_with
+from client.cli.options import Target
+from client.cli.output import as_json, table
+from client.cli.terminal import say
+from cluster.errors import ErrorCode, KafkaError
+from cluster.printable import one_line
+from cluster.security.acls import AclFilter
+from cluster.security.principals import user
+from cluster.security.scram import ScramMechanism
+
+
+async def create(target: Target, name: str, password: str, mechanisms: Sequence[str], iterations: int) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        before = (await admin.describe_user_scram_credentials([name]))[name]
+        if isinstance(before, KafkaError) and before.code is not ErrorCode.RESOURCE_NOT_FOUND:
+            raise before
+        # A cluster takes one password of a user at a time.
+        for mechanism in mechanisms:
+            new = NewScramCredential(
+                user=name,
+                password=password,
+                mechanism=ScramMechanism[mechanism.upper().replace("-", "_")],
+                iterations=iterations,
+            )
+            error = (await admin.alter_user_scram_credentials([new]))[name]
+            if error is not None:
+                raise error
+    done = "created user" if isinstance(before, KafkaError) else "changed the password of"
+    say(f"{done} {one_line(name)}, who logs in by {' or '.join(mechanisms)}")
+
+
+async def list_users(target: Target, style: str) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        found = {
+            name: infos
+            for name, infos in (await admin.describe_user_scram_credentials()).items()
+            if not isinstance(infos, KafkaError)
+        }
+    if style == "json":
+        content = [
+            {
+                "user": name,
+                "credentials": [
+                    {"mechanism": info.mechanism.sasl_name, "iterations": info.iterations} for info in infos
+                ],
+            }
+            for name, infos in sorted(found.items())
+        ]
+        say(as_json(content))
+    elif style == "kafka":
+        for name in sorted(found):
+            say(one_line(name))
+    elif found:
+        rows = [(name, ", ".join(info.mechanism.sasl_name for info in infos)) for name, infos in sorted(found.items())]
+        say(table(("USER", "LOGS IN BY"), rows))
+    else:
+        say("no users yet -> make one: blumfeld user create alice", err=True)
+
+
+async def delete(target: Target, names: Sequence[str]) -> None:
+    errors = []
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        for name, infos in (await admin.describe_user_scram_credentials(names)).items():
+            if isinstance(infos, KafkaError):
+                errors.append(infos)
+                continue
+            for info in infos:
+                result = (await admin.alter_user_scram_credentials(deleted=[(name, info.mechanism)]))[name]
+                if result is not None:
+                    errors.append(result)
+                    break
+            else:
+                say(f"deleted user {one_line(name)}")
+                await _tell_what_is_left(admin, name)
+    end_with(errors)
+
+
+async def _tell_what_is_left(admin: Admin, name: str) -> None:
+    """Whoever gets the name next would get the rights with it."""
+    try:
+        left = await admin.describe_acls(AclFilter(principal=user(name)))
+    except KafkaError:
+        # There is no authorizer, or somebody else has to look.
+        return
+    if left:
+        command = f"blumfeld acl remove --principal {shlex.quote(one_line(name))}"
+        say(f"  its rights stay, for whoever has this name next -> {command}", err=True)

@@ -1,0 +1,5 @@
+"""The consumer."""
+
+from cluster.moved_modules import former_attributes
+
+__getattr__ = former_attributes(__name__)

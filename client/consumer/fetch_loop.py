@@ -1,0 +1,215 @@
+"""The fetcher at work: one fetch under way to each broker, on connections of their own, and positions looked up.
+
+Owns the task that reads ahead of the user. Decides nothing: `fetcher` does. Sends what it asks for, looks up offsets
+where a position is unknown, and calls back when there is something to take.
+
+Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (hints at the new leader).
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
+from functools import partial
+from typing import Any
+
+from client.config import ConsumerConfig
+from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
+from client.errors import as_absence, failure
+from client.network.client import Channel, Cluster
+from client.network.metadata import Leader
+from client.offsets import BY_DURATION, OffsetAndMetadata, list_offsets
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition, Uuid
+from cluster.wire.messages.fetch import FetchResponse
+
+#: What a group committed of some partitions; those without a commit are left out.
+Committed = Callable[[Collection[TopicPartition]], Awaitable[Mapping[TopicPartition, OffsetAndMetadata]]]
+
+
+class FetchLoop:
+    """Of one consumer. `on_arrival` is called when there may be something to take or to be told."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        config: ConsumerConfig,
+        fetcher: Fetcher,
+        isolation_level: int,
+        committed: Committed | None,
+        on_arrival: Callable[[], None],
+    ) -> None:
+        self._cluster = cluster
+        self._config = config
+        self._clock = cluster.clock
+        self._fetcher = fetcher
+        self._isolation_level = isolation_level
+        self._committed = committed
+        self._on_arrival = on_arrival
+        self._busy: set[int] = set()
+        self._preparing: dict[int, asyncio.Task[None]] = {}
+        self._not_before_ms: dict[int, int] = {}
+        self._resolving: set[asyncio.Task[None]] = set()
+        self._wake = asyncio.Event()
+        self._runner: asyncio.Task[None] | None = None
+        #: A programmer error in a task of ours: for whoever polls.
+        self.crash: BaseException | None = None
+        cluster.subscribe(self.wake)
+
+    def start(self) -> None:
+        """Idempotent; from here on the loop reads whatever is assigned."""
+        if self._runner is None:
+            self._cluster.keep_fresh()
+            self._runner = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
+            self._runner.add_done_callback(self._on_done)
+
+    def wake(self) -> None:
+        """Something changed: the assignment, a position, the room to read ahead."""
+        self._wake.set()
+
+    async def stop(self) -> None:
+        """Idempotent."""
+        tasks: list[asyncio.Task[Any]] = [*self._preparing.values(), *self._resolving]
+        if self._runner is not None:
+            tasks.append(self._runner)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _run(self) -> None:
+        while True:
+            self._wake.clear()
+            now_ms = self._clock.now_ms()
+            starts = self._fetcher.starts_due(now_ms)
+            if starts:
+                self._resolve(self._look_up_committed(starts))
+            resets = self._fetcher.resets_due(now_ms)
+            if resets:
+                self._resolve(self._look_up_offsets(resets))
+            self._fetch_ready(now_ms)
+            event_ms = self._fetcher.next_event_ms(now_ms)
+            try:
+                async with asyncio.timeout(None if event_ms is None else max(0, event_ms - now_ms) / 1000):
+                    await self._wake.wait()
+            except TimeoutError:
+                pass
+
+    def _on_done(self, task: "asyncio.Task[None]") -> None:
+        self._resolving.discard(task)
+        if not task.cancelled() and task.exception() is not None:
+            self.crash = task.exception()
+            self._on_arrival()
+
+    # Fetches.
+
+    def _fetch_ready(self, now_ms: int) -> None:
+        metadata = self._cluster.metadata
+        by_node: dict[int, dict[TopicPartition, tuple[Leader, Uuid]]] = {}
+        for wanted, replica in self._fetcher.fetchable(now_ms):
+            leader = metadata.leader(wanted)
+            if leader is None:
+                self._cluster.request_refresh()
+                continue
+            node_id = replica if replica in metadata.brokers and replica is not None else leader.node_id
+            by_node.setdefault(node_id, {})[wanted] = (leader, metadata.topics[wanted.topic].topic_id)
+        for node_id, partitions in by_node.items():
+            if node_id not in self._busy:
+                self._fetch_from(node_id, partitions, now_ms)
+
+    def _fetch_from(self, node_id: int, partitions: dict[TopicPartition, tuple[Leader, Uuid]], now_ms: int) -> None:
+        connection = self._cluster.ready_connection(node_id, Channel.FETCH)
+        if connection is None:
+            self._prepare(node_id, now_ms)
+            return
+        fetch = self._fetcher.fetch(partitions)
+        try:
+            answer = connection.start(
+                fetch.request,
+                timeout_ms=self._config.request_timeout_ms + self._config.fetch_max_wait_ms,
+                version_max=fetch.version_max,
+            )
+        except KafkaError as error:
+            self._look_up(self._fetcher.on_failure(fetch, error, now_ms), None)
+            self._on_arrival()
+            return
+        self._busy.add(node_id)
+        answer.add_done_callback(partial(self._on_answer, node_id, fetch))
+
+    def _on_answer(self, node_id: int, fetch: Fetch, answer: "asyncio.Future[FetchResponse]") -> None:
+        self._busy.discard(node_id)
+        self._wake.set()
+        self._on_arrival()
+        if answer.cancelled():
+            return
+        now_ms = self._clock.now_ms()
+        error = answer.exception()
+        if error is not None:
+            assert isinstance(error, KafkaError), error
+            self._look_up(self._fetcher.on_failure(fetch, error, now_ms), None)
+            return
+        response = answer.result()
+        self._look_up(self._fetcher.on_response(fetch, response, now_ms), response)
+
+    def _look_up(self, stale: list[StaleLeader], response: FetchResponse | None) -> None:
+        """Believe a hint at the new leader (KIP-951), or ask."""
+        for each in stale:
+            hint = each.answer.current_leader if each.answer is not None else None
+            endpoints = response.node_endpoints if response is not None else ()
+            if not self._cluster.metadata.apply_hint(each.partition, hint, endpoints):
+                self._cluster.request_refresh()
+
+    def _prepare(self, node_id: int, now_ms: int) -> None:
+        if node_id in self._preparing or now_ms < self._not_before_ms.get(node_id, 0):
+            return
+        task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"consumer to broker {node_id}")
+        task.add_done_callback(self._on_done)
+        self._preparing[node_id] = task
+
+    async def _connect(self, node_id: int) -> None:
+        try:
+            await self._cluster.connection(node_id, Channel.FETCH)
+        except KafkaError:
+            # Another broker may lead by now. Until then the user hears nothing, as of any other pause.
+            self._cluster.request_refresh()
+            delay_ms = self._cluster.backoff().next_ms()
+            self._not_before_ms[node_id] = self._clock.now_ms() + round(delay_ms)
+            self._clock.call_later_ms(delay_ms + 1, self.wake)
+        finally:
+            self._preparing.pop(node_id, None)
+            self._wake.set()
+
+    # Positions.
+
+    def _resolve(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work, name="consumer offsets")
+        self._resolving.add(task)
+        task.add_done_callback(self._on_done)
+
+    async def _look_up_committed(self, partitions: set[TopicPartition]) -> None:
+        found: Mapping[TopicPartition, OffsetAndMetadata] = {}
+        error: KafkaError | None = None
+        try:
+            assert self._committed is not None, "only groups have committed offsets"
+            found = await self._committed(partitions)
+        except KafkaError as failed:
+            error = failed
+        for partition in partitions:
+            if error is None:
+                self._fetcher.on_start(partition, found.get(partition))
+            else:
+                self._fetcher.on_start_failed(partition, as_absence(error), self._clock.now_ms())
+        self.wake()
+        self._on_arrival()
+
+    async def _look_up_offsets(self, resets: dict[TopicPartition, int]) -> None:
+        deadline = self._cluster.deadline(self._config.request_timeout_ms)
+        since_ms = max(0, self._clock.wall_ms() - self._config.reset_ago_ms)
+        wanted = {partition: since_ms if target == BY_DURATION else target for partition, target in resets.items()}
+        found = await list_offsets(self._cluster, wanted, self._isolation_level, deadline)
+        unanswered = failure(ErrorCode.OFFSET_NOT_AVAILABLE)
+        for partition, target in resets.items():
+            result = found.get(partition, unanswered)
+            if isinstance(result, KafkaError):
+                self._fetcher.on_offset_failed(partition, target, as_absence(result), self._clock.now_ms())
+            else:
+                self._fetcher.on_offset(partition, target, result.offset)
+        self.wake()
+        self._on_arrival()

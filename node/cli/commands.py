@@ -1,0 +1,307 @@
+"""The commands that run nodes: `serve`, `up`, `down` and `node ...`."""
+
+import os
+import shutil
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: others can see it."
+FOLDER = click.Path(path_type=Path)
+
+
+@contextmanager
+def _telling(what: str) -> Iterator[None]:
+    """Turn the errors of configuration and of local clusters into a sentence and exit code 1."""
+    from cluster.config.values import ConfigError
+    from node.local.cluster import ClusterError
+    from node.runtime.node_lock import NodeRunning
+
+    try:
+        yield
+    except BrokenPipeError:
+        # Whoever reads what is printed has gone; click knows what to do.
+        raise
+    except (ClusterError, ConfigError, NodeRunning) as error:
+        raise click.ClickException(f"{what}: {error}") from None
+    except OSError as error:
+        from client.cli.failures import describe_os_error
+
+        raise click.ClickException(f"{what}: {describe_os_error(error)}") from None
+
+
+def _settings_options(command: F) -> F:
+    """What says how a node is configured: a file, variables, assignments."""
+    for option in (
+        click.option(
+            "--no-environment",
+            "alone",
+            is_flag=True,
+            help="Take no notice of KAFKA_* variables, which otherwise count more than the file and less than --set.",
+        ),
+        click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
+        click.option("-c", "--config", "option", type=FOLDER, metavar="FILE", help="The same as FILE."),
+        click.argument("file", type=FOLDER, required=False),
+    ):
+        command = option(command)
+    return command
+
+
+def _one_file(file: Path | None, option: Path | None) -> Path | None:
+    if file is not None and option is not None:
+        raise click.UsageError(f"{file} and -c {option} are two files; a node has one")
+    return file or option
+
+
+@click.command()
+@_settings_options
+def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], alone: bool) -> None:
+    """Run one node in the foreground, until SIGTERM or Ctrl-C.
+
+    FILE is its server.properties. Without one, the node is a cluster of its own on 127.0.0.1:9092, with its data in
+    ./blumfeld-data. Variables such as KAFKA_NODE_ID (or KAFKA_CFG_NODE_ID) set the key node.id.
+
+    \b
+      blumfeld serve server.properties
+      blumfeld serve server.properties --set broker.rack=b
+    """
+    from node.runtime.serving import serve_node
+
+    with _telling("this node cannot start"):
+        sys.exit(serve_node(_one_file(file, option), assignments, {} if alone else os.environ))
+
+
+@click.command()
+@click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+@click.pass_context
+def completion(ctx: click.Context, shell: str) -> None:
+    """Print what lets a shell complete commands and options.
+
+    \b
+      blumfeld completion bash > ~/.local/share/bash-completion/completions/blumfeld
+      blumfeld completion zsh > "${fpath[1]}/_blumfeld"
+      blumfeld completion fish > ~/.config/fish/completions/blumfeld.fish
+    """
+    from click.shell_completion import get_completion_class
+
+    found = get_completion_class(shell)
+    assert found is not None, f"click knows {shell}"
+    click.echo(found(ctx.find_root().command, {}, "blumfeld", "_BLUMFELD_COMPLETE").source())
+
+
+@click.group()
+def config() -> None:
+    """Check the configuration of a node, and look up its keys."""
+
+
+@config.command()
+@_settings_options
+def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], alone: bool) -> None:
+    """Say whether a node can run with FILE, and as what, without starting it.
+
+    \b
+      blumfeld config check server.properties
+    """
+    from node.cli.config_check import check_settings
+    from node.runtime.serving import read_settings
+
+    with _telling("this node cannot start"):
+        settings = read_settings(_one_file(file, option), assignments, {} if alone else os.environ)
+        errors, lines = check_settings(settings)
+    for line in (*errors, *lines):
+        click.echo(line, err=bool(errors))
+    sys.exit(1 if errors else 0)
+
+
+@config.command()
+@click.argument("words", nargs=-1, metavar="[WORD]...")
+def keys(words: tuple[str, ...]) -> None:
+    """List the keys of server.properties with their defaults: all, or those that all WORDs occur in."""
+    from cluster.config.keys import BROKER_KEYS
+
+    for name, key in sorted(BROKER_KEYS.items()):
+        if all(word.lower() in f"{name} {key.doc}".lower() for word in words):
+            click.echo(f"{name}={'' if key.default is None else key.default}\n    {key.doc}")
+
+
+@click.command()
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Nodes of a new cluster.  [default: 3]")
+@click.option("--dir", "folder", type=FOLDER, help="Where it lives; without it a temporary folder.")
+@click.option(
+    "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
+)
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.option(
+    "--tls", is_flag=True, help="Nodes prove themselves to each other, by certificates made for this cluster."
+)
+@click.option(
+    "--secure",
+    is_flag=True,
+    help="That, and clients log in over TLS: a user is made, with configurations to start from.",
+)
+@click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
+def up(
+    nodes: int | None,
+    folder: Path | None,
+    port: int | None,
+    assignments: tuple[str, ...],
+    tls: bool,
+    secure: bool,
+    detach: bool,
+) -> None:
+    """Start a cluster on this machine; Ctrl-C stops it.
+
+    Every node is a controller and a broker. On a folder that holds a cluster already, that cluster is started again
+    with all of its data.
+
+    \b
+      blumfeld up                        three nodes on 127.0.0.1:19092-19094, gone afterwards
+      blumfeld up --dir lab --detach     three nodes that stay, until: blumfeld down --dir lab
+      blumfeld up -n 1 --set num.partitions=6
+      blumfeld up --secure               one to try TLS, users and access control lists with
+    """
+    from node.local.up import bring_up
+
+    with _telling("the cluster cannot start"):
+        sys.exit(bring_up(nodes, folder, port, assignments, tls=tls, detach=detach, logins=secure))
+
+
+class _NoCluster(click.ClickException):
+    """Told apart from failures of the command, as `timeout` and `docker run` do."""
+
+    exit_code = 125
+
+
+@click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Nodes of the cluster.")
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> None:
+    """Run COMMAND with a cluster of its own, which is gone afterwards.
+
+    COMMAND finds it in KAFKA_BOOTSTRAP_SERVERS, and in BOOTSTRAP_SERVERS. Signals reach it, and its exit code becomes
+    the exit code; 127 means that there is no such command, 125 that the cluster cannot start.
+
+    \b
+      blumfeld run -- npm test
+      blumfeld run -n 1 --set num.partitions=6 -- go test ./...
+    """
+    from cluster.config.properties import parse_assignments
+    from node.cli.run_with_cluster import run_with_cluster
+
+    if shutil.which(command[0]) is None:
+        click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
+        sys.exit(127)
+    try:
+        with _telling("the cluster cannot start"):
+            sys.exit(run_with_cluster(command, nodes, parse_assignments(assignments)))
+    except click.ClickException as error:
+        raise _NoCluster(error.message) from None
+
+
+@click.command()
+@click.option(
+    "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
+)
+def demo(port: int | None) -> None:
+    """Show a failover: three nodes, a load, the leader killed with kill -9, and an account of what was lost."""
+    from node.cli.demo import DemoFailed, run_demo
+
+    with _telling("the demo failed"):
+        try:
+            sys.exit(run_demo(port))
+        except (DemoFailed, TimeoutError) as error:
+            raise click.ClickException(f"the demo failed: {error or 'the cluster took too long'}") from None
+
+
+@click.command()
+@click.option("--dir", "folder", type=FOLDER, required=True, help="The cluster's folder.")
+def down(folder: Path) -> None:
+    """Stop every node of a local cluster and keep its data."""
+    from node.local.cluster import load, stop_all
+
+    with _telling("the cluster cannot be stopped"):
+        cluster = load(folder)
+        running = [node.node_id for node in cluster.nodes if node.pid is not None]
+        killed = stop_all(cluster)
+        cluster.save()
+    for node_id in running:
+        click.echo(f"node {node_id} " + ("did not stop in time and was killed" if node_id in killed else "stopped"))
+    if not running:
+        click.echo("no node was running")
+
+
+@click.group()
+def node() -> None:
+    """Kill, stop, start, pause and resume nodes of a local cluster, and watch what the others do."""
+
+
+_NODE_ID = click.argument("node_id", metavar="N", type=int)
+_DIR = click.option("--dir", "folder", type=FOLDER, required=True, help="The cluster's folder.")
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def kill(node_id: int, folder: Path) -> None:
+    """Kill node N with SIGKILL, all of its processes: what a crash does."""
+    _signal(node_id, folder, signal.SIGKILL, "killed", wait=True)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def stop(node_id: int, folder: Path) -> None:
+    """Stop node N the orderly way: its leaderships move first."""
+    _signal(node_id, folder, signal.SIGTERM, "stopped", wait=True)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def pause(node_id: int, folder: Path) -> None:
+    """Freeze node N with SIGSTOP: it keeps its connections and answers nothing."""
+    _signal(node_id, folder, signal.SIGSTOP, "paused", wait=False)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def resume(node_id: int, folder: Path) -> None:
+    """Let a paused node N go on."""
+    _signal(node_id, folder, signal.SIGCONT, "resumed", wait=False)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def start(node_id: int, folder: Path) -> None:
+    """Start node N again, with the data that it had."""
+    from node.local.cluster import load
+    from node.local.up import start_nodes
+
+    with _telling(f"node {node_id} cannot start"):
+        cluster = load(folder)
+        seconds = start_nodes(cluster, [cluster.node(node_id)])
+        cluster.save()
+    click.echo(f"node {node_id} started in {seconds:.2f} s")
+
+
+def _signal(node_id: int, folder: Path, number: signal.Signals, done: str, *, wait: bool) -> None:
+    from node.local.cluster import ClusterError, load, signal_node, wait_until_down
+
+    with _telling(f"node {node_id} was not {done}"):
+        cluster = load(folder)
+        found = cluster.node(node_id)
+        signal_node(found, number, whole_group=number is not signal.SIGTERM)
+        if wait and not wait_until_down(found, 30.0):
+            raise ClusterError(f"its processes still run after 30 s; see {found.log_file}")
+        cluster.save()
+    click.echo(f"node {node_id} {done}")

@@ -1,0 +1,56 @@
+"""What `config check` finds out about the settings of a node, without starting it."""
+
+from collections.abc import Iterator
+
+from cluster.config.keys import BROKER_KEYS
+from cluster.config.node import NodeConfig, node_config
+from cluster.config.ports import describe_ports
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from node.runtime.serving import Settings
+
+
+def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
+    """(errors, the rest of what there is to say), a sentence each. All bad values are told, not only the first one."""
+    errors = [f"error: {settings.wrong_file}"] if settings.wrong_file else []
+    for name, text in settings.values.items():
+        try:
+            if name in BROKER_KEYS:
+                BROKER_KEYS[name].parse(text)
+        except ConfigError as error:
+            errors.append(f"error: {error}")
+    if errors:
+        return errors, []
+    try:
+        config = node_config(BrokerProperties.of(settings.values))
+        _check_certificates(config)
+    except (ConfigError, OSError, ValueError) as error:
+        return [f"error: {error}"], []
+    return [], [
+        *_description(config),
+        *(f"warning: {text}" for text in (*settings.warnings, *config.properties.warnings)),
+    ]
+
+
+def _check_certificates(config: NodeConfig) -> None:
+    for link in (config.controller_link, config.broker_link):
+        if link.tls is not None:
+            # Imports a library that most nodes do not need.
+            from cluster.net.node_tls import NodeTls
+
+            NodeTls(link, config.node_id)
+    secured = [listener for listener in config.listeners if listener.tls is not None]
+    if secured:
+        from cluster.net.tls_port import TlsPorts
+
+        ports = TlsPorts()
+        for listener in secured:
+            ports(listener)
+
+
+def _description(config: NodeConfig) -> Iterator[str]:
+    roles = [role for role, is_it in (("controller", config.is_controller), ("broker", config.is_broker)) if is_it]
+    yield f"ok: node {config.node_id}, {' and '.join(roles)}, with its data in {config.log_dir}"
+    yield from describe_ports(config)
+    voters = ", ".join(f"{node_id} at {endpoint}" for node_id, endpoint in sorted(config.voters.items()))
+    yield f"controllers: {voters}"

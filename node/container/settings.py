@@ -1,0 +1,84 @@
+"""What the node of a container runs with: variables, a mounted file and volumes, as the images of Kafka take them.
+
+Looks at what is there; what is made of it is decided in `cluster.config.container`.
+"""
+
+import os
+import socket
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from cluster.config.container import (
+    CREATE_TOPICS,
+    MOUNTED_FILES,
+    OWN_FILE,
+    SHIPPED,
+    VOLUMES,
+    WantedTopic,
+    additions,
+    config_file,
+    wanted_topics,
+)
+from cluster.config.image_security import is_taken, wanted_files
+from cluster.config.node import NodeConfig
+from cluster.config.properties import parse_properties
+from cluster.ids import Endpoint
+from cluster.value_class import value_class
+from node.runtime.settings import Settings, read_settings
+
+_ANY: Final = ("", "0.0.0.0", "::")
+
+
+@value_class(frozen=True, slots=True)
+class ContainerSettings:
+    """What a container's node runs with, and the topics that are to be there."""
+
+    node: Settings
+    topics: tuple[WantedTopic, ...]
+
+
+def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
+    """`root` is where the container's files begin. Raises ConfigError."""
+    topics = wanted_topics(environment.get(CREATE_TOPICS, ""))
+    environment = {name: value for name, value in environment.items() if name != CREATE_TOPICS}
+    name = config_file([name for name in (*MOUNTED_FILES, OWN_FILE) if _at(root, name).is_file()])
+    file = None if name is None else _at(root, name)
+    if name == OWN_FILE and file is not None and parse_properties(file.read_bytes(), name) == SHIPPED:
+        file = None
+    settings = read_settings(file, (), {name: environment[name] for name in environment if not is_taken(name)})
+    added = additions(
+        environment,
+        settings.values,
+        hostname=socket.gethostname(),
+        volumes=[name for name in VOLUMES if os.path.ismount(_at(root, name))],
+        files={name: _at(root, name).read_bytes() for name in wanted_files(environment) if _at(root, name).is_file()},
+    )
+    origins = [f"of this container: {key}={value}" for key, value in added.values.items()]
+    if added.secrets:
+        origins.append(f"of the users and certificates of this container: {', '.join(added.secrets)}")
+    node = replace(
+        settings,
+        values={**settings.values, **added.values, **added.secrets},
+        origins=(*settings.origins, *origins),
+        warnings=(*settings.warnings, *added.notes),
+    )
+    return ContainerSettings(node, topics)
+
+
+def _at(root: Path, name: str) -> Path:
+    return root / name.removeprefix("/")
+
+
+def open_listener(config: NodeConfig) -> Endpoint | None:
+    """Where this container itself can ask its broker without a login; None when clients have to log in everywhere."""
+    for listener in config.listeners:
+        if listener.advertised.security_protocol == "PLAINTEXT":
+            return near(listener.bind)
+    return None
+
+
+def near(bind: Endpoint) -> Endpoint:
+    """Where the container itself reaches a listener."""
+    return Endpoint("127.0.0.1", bind.port) if bind.host in _ANY else bind

@@ -1,0 +1,1 @@
+"""A cluster on this machine, as `blumfeld up` makes it."""

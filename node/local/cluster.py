@@ -1,0 +1,280 @@
+"""A cluster of nodes on this machine, below one folder: its files, its ports, and what one can do to a node.
+
+DIR/cluster.json            cluster_id, bootstrap_servers, nodes
+DIR/node-N/server.properties, node.log, data/, and node.pem (key and certificate) beside DIR/ca.pem with --tls
+and --secure, which has more files: see `secure_clients`
+"""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.config.node import NodeConfig, node_config
+from cluster.config.properties import BrokerProperties, parse_properties, render_properties
+from cluster.config.text import decode_text
+from cluster.value_class import value_class
+from node.runtime import node_lock
+from node.runtime.paths import PATH_KEYS, absolute, relative
+
+CLUSTER_FILE = "cluster.json"
+HOST = "127.0.0.1"
+#: Client port of the first node of a cluster that names none.
+DEFAULT_PORT = 19092
+#: A controller listens this far above its node's client port.
+CONTROLLER_PORT_OFFSET = 100
+NODES_MAX = 99
+#: How long the system may take to end a process that was killed.
+_KILL_S = 30.0
+
+
+class ClusterError(Exception):
+    """What the user asked for cannot be done; the text says what, why and what to do."""
+
+
+@value_class(frozen=True, slots=True)
+class LocalNode:
+    """One node of a local cluster."""
+
+    node_id: int
+    port: int
+    folder: Path
+
+    @property
+    def properties_file(self) -> Path:
+        return self.folder / "server.properties"
+
+    @property
+    def log_file(self) -> Path:
+        return self.folder / "node.log"
+
+    @property
+    def cut_file(self) -> Path:
+        """While it exists, a node that was started for a test reaches no other, and none reaches it."""
+        return self.folder / "cut-off"
+
+    @property
+    def pid(self) -> int | None:
+        """Process group of the running node, None when it does not run."""
+        return node_lock.owner(self.folder / "data")
+
+    def config(self) -> NodeConfig:
+        return node_config(BrokerProperties.of(self.settings()))
+
+    def settings(self) -> dict[str, str]:
+        """What server.properties says, with absolute paths."""
+        values = parse_properties(self.properties_file.read_bytes(), str(self.properties_file))
+        return absolute(values, self.properties_file)
+
+
+@value_class(frozen=True, slots=True)
+class LocalCluster:
+    folder: Path
+    cluster_id: str
+    nodes: tuple[LocalNode, ...]
+
+    @property
+    def bootstrap_servers(self) -> str:
+        return ",".join(f"{HOST}:{node.port}" for node in self.nodes)
+
+    def node(self, node_id: int) -> LocalNode:
+        for node in self.nodes:
+            if node.node_id == node_id:
+                return node
+        raise ClusterError(f"there is no node {node_id} in {self.folder}; it has nodes 1 to {len(self.nodes)}")
+
+    def save(self) -> None:
+        """Write cluster.json with the pids of this moment."""
+        content = {
+            "cluster_id": self.cluster_id,
+            "bootstrap_servers": self.bootstrap_servers,
+            "nodes": [
+                {
+                    "id": node.node_id,
+                    "pid": node.pid,
+                    "host": HOST,
+                    "port": node.port,
+                    "dir": node.folder.name,
+                }
+                for node in self.nodes
+            ],
+        }
+        temporary = self.folder / f".{CLUSTER_FILE}.{os.getpid()}"
+        temporary.write_text(json.dumps(content, indent=2) + "\n")
+        temporary.replace(self.folder / CLUSTER_FILE)
+
+
+def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mapping[str, str]) -> LocalCluster:
+    """Lay out the files of a new cluster. Raises ClusterError when `settings` or the ports cannot be."""
+    if not 1 <= nodes <= NODES_MAX or port + CONTROLLER_PORT_OFFSET + nodes > 65535:
+        raise ClusterError(f"a cluster has 1 to {NODES_MAX} nodes, on ports up to 65535")
+    cluster = LocalCluster(
+        folder,
+        cluster_id,
+        tuple(LocalNode(i, port + i - 1, folder / f"node-{i}") for i in range(1, nodes + 1)),
+    )
+    for node in cluster.nodes:
+        (node.folder / "data").mkdir(parents=True, exist_ok=True)
+        values = _base_properties(cluster, node)
+        if "listeners" in settings:
+            # What is advertised here belongs to the listeners that the settings replace.
+            del values["advertised.listeners"]
+        _write_properties(node, values | dict(settings))
+    cluster.save()
+    return cluster
+
+
+def load(folder: Path) -> LocalCluster:
+    """The cluster that `folder` holds. Raises ClusterError when there is none."""
+    path = folder / CLUSTER_FILE
+    try:
+        content = json.loads(decode_text(path.read_bytes(), str(path)))
+        folder = folder.absolute()
+        nodes = tuple(LocalNode(node["id"], node["port"], folder / f"node-{node['id']}") for node in content["nodes"])
+        for node, told in zip(nodes, content["nodes"], strict=True):
+            _forget_place(node, Path(told["dir"]))
+        return LocalCluster(folder, content["cluster_id"], nodes)
+    except FileNotFoundError:
+        raise ClusterError(f"{folder} holds no cluster; make one with: blumfeld up --dir {folder}") from None
+    except (ValueError, KeyError, TypeError) as error:
+        raise ClusterError(f"{path} is not what `blumfeld up` writes: {error!r}") from None
+
+
+def reconfigure(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
+    """Set keys in every node's server.properties."""
+    for node in cluster.nodes:
+        reconfigure_node(node, settings)
+
+
+def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
+    """Set keys in its server.properties. Raises ConfigError when a value cannot be used."""
+    _write_properties(node, node.settings() | dict(settings))
+
+
+def secure(cluster: LocalCluster) -> None:
+    """Let the nodes prove themselves to each other. Certificates that are there already stay."""
+    key_stores = {node.node_id: node.folder / "node.pem" for node in cluster.nodes}
+    trust_store = cluster.folder / "ca.pem"
+    if not (trust_store.exists() and all(file.exists() for file in key_stores.values())):
+        # Making certificates takes a library that nothing else here needs.
+        from node.local.certificate_authority import make_certificates
+
+        make_certificates(trust_store, key_stores, HOST)
+    for node in cluster.nodes:
+        settings = {
+            "security.inter.broker.protocol": "SSL",
+            "ssl.keystore.location": str(key_stores[node.node_id]),
+            "ssl.truststore.location": str(trust_store),
+        }
+        reconfigure_node(node, settings)
+
+
+def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
+    voters = ",".join(f"{n.node_id}@{HOST}:{n.port + CONTROLLER_PORT_OFFSET}" for n in cluster.nodes)
+    replicas = min(3, len(cluster.nodes))
+    return {
+        "node.id": str(node.node_id),
+        "process.roles": "controller,broker",
+        "blumfeld.cluster.id": cluster.cluster_id,
+        "listeners": f"PLAINTEXT://{HOST}:{node.port},CONTROLLER://{HOST}:{node.port + CONTROLLER_PORT_OFFSET}",
+        "advertised.listeners": f"PLAINTEXT://{HOST}:{node.port}",
+        "controller.quorum.voters": voters,
+        "log.dir": str(node.folder / "data"),
+        "default.replication.factor": str(replicas),
+        "min.insync.replicas": "2" if replicas == 3 else "1",
+    }
+
+
+def _write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
+    """Raises ConfigError when a value cannot be used."""
+    node_config(BrokerProperties.of(values))
+    # The folder of a cluster can be moved and copied, so no file in it says where it is.
+    told = relative(values, node.properties_file, node.folder.parent)
+    node.properties_file.write_text(render_properties(told))
+
+
+def _forget_place(node: LocalNode, folder: Path) -> None:
+    """Earlier releases wrote absolute paths: `folder` is where this node was. Its settings follow it here."""
+    if not folder.is_absolute():
+        return
+    values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))
+    moved = {
+        key: str(node.folder.parent / Path(values[key]).relative_to(folder.parent))
+        for key in PATH_KEYS
+        if Path(values.get(key, "")).is_relative_to(folder.parent)
+    }
+    _write_properties(node, values | moved)
+
+
+# What one can do to a node.
+
+
+def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
+    """Start a node as a process of its own that outlives this one; returns before it is ready.
+
+    Raises ClusterError when it runs already.
+    """
+    if node.pid is not None:
+        raise ClusterError(f"node {node.node_id} runs already (pid {node.pid})")
+    blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
+    with node.log_file.open("ab") as output:
+        return subprocess.Popen(
+            [*blumfeld, "serve", "--no-environment", "-c", str(node.properties_file)],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
+
+
+def signal_node(node: LocalNode, number: signal.Signals, *, whole_group: bool) -> None:
+    """Raises ClusterError when the node does not run."""
+    pid = node.pid
+    if pid is None:
+        raise ClusterError(f"node {node.node_id} does not run; start it with: blumfeld node start {node.node_id}")
+    if whole_group:
+        os.killpg(pid, number)
+    else:
+        os.kill(pid, number)
+
+
+def wait_until_down(node: LocalNode, timeout_s: float) -> bool:
+    """Whether every process of the node ended in time."""
+    deadline = time.monotonic() + timeout_s
+    while node.pid is not None:
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(0.01)
+    return True
+
+
+def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
+    """Ask every running node to stop, together, and wait; returns the ids of those that had to be killed."""
+    running = [node for node in cluster.nodes if node.pid is not None]
+    for node in running:
+        with suppress(ClusterError, ProcessLookupError):
+            # A paused node cannot stop.
+            signal_node(node, signal.SIGCONT, whole_group=True)
+            signal_node(node, signal.SIGTERM, whole_group=False)
+    deadline = time.monotonic() + timeout_s
+    slow = [node for node in running if not wait_until_down(node, max(0.1, deadline - time.monotonic()))]
+    _kill(slow, _KILL_S)
+    return [node.node_id for node in slow]
+
+
+def kill_all(cluster: LocalCluster, timeout_s: float = _KILL_S) -> None:
+    """End every running node at once: nothing of the cluster is needed any more."""
+    _kill(cluster.nodes, timeout_s)
+
+
+def _kill(nodes: Sequence[LocalNode], timeout_s: float) -> None:
+    for node in nodes:
+        with suppress(ClusterError, ProcessLookupError):
+            signal_node(node, signal.SIGKILL, whole_group=True)
+    for node in nodes:
+        wait_until_down(node, timeout_s)

@@ -1,0 +1,1 @@
+"""One node: its configuration, its processes, and their supervisor."""

@@ -1,0 +1,195 @@
+"""How a role proves itself to other nodes, and which callers it accepts as nodes: its `NodeSecurity`.
+
+The link's protocol decides what a caller must show:
+
+    SSL               a certificate. If this node's own one is named node-N, the caller's must name the caller.
+    SASL_*            a login
+    PLAINTEXT         to a controller nothing; to a broker its key, if clients could not do everything there anyway
+
+A principal from a login, or from a certificate without node names, must be entitled as in Kafka: it is this node's own,
+or it has ClusterAction, or there is no authorizer. A broker's key is derived from its registration. Only nodes that may
+read the controllers' metadata know it, and it changes with every start. Controllers often lack the credentials of the
+inter-broker listener, so the key is always enough for their one request to brokers, the liveness probe.
+"""
+
+import asyncio
+import hashlib
+import hmac
+import socket
+from collections.abc import Callable, Coroutine, Iterator
+from typing import TYPE_CHECKING, Any
+
+from broker.security.authorizer import CLUSTER, Authorizer, access_rules
+from cluster.config.node import NodeConfig
+from cluster.config.node_links import NodeLink, cluster_wide_link
+from cluster.ids import Endpoint
+from cluster.metadata.features import NODE_KEY_KNOWN_FROM
+from cluster.metadata.image import BrokerImage, MetadataImage
+from cluster.metadata.messages import PROBE
+from cluster.net.identity import proves
+from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
+from cluster.net.port import Connect, NodeServer, Port
+from cluster.seams import Stream
+from cluster.security.acls import AclOperation
+
+if TYPE_CHECKING:
+    from cluster.net.node_tls import NodeTls
+    from node.runtime.node_login import NodeSasl
+
+
+class _Link:
+    """A `NodeLink` with its certificates and credentials loaded. Few nodes need these libraries."""
+
+    def __init__(self, settings: NodeLink, config: NodeConfig) -> None:
+        self.protocol = settings.protocol
+        self.tls: NodeTls | None = None
+        self.sasl: NodeSasl | None = None
+        if settings.tls is not None:
+            from cluster.net import node_tls
+
+            self.tls = node_tls.NodeTls(settings, config.node_id)
+        if settings.login is not None:
+            from node.runtime import node_login
+
+            self.sasl = node_login.NodeSasl(settings.login, config.properties)
+
+    def credentials(self, key: str | None) -> Credentials:
+        return Credentials(
+            tls=None if self.tls is None else self.tls.client_context,
+            log_in=None if self.sasl is None else self.sasl.log_in,
+            key=key,
+        )
+
+
+class NodeAuth:
+    """For the role "broker" or "controller". Raises ConfigError and CertificateRefused.
+
+    Set `image` to the source of the role's metadata before it serves.
+    """
+
+    def __init__(self, config: NodeConfig, role: str) -> None:
+        self.image: Callable[[], MetadataImage] = MetadataImage
+        self._config = config
+        self._is_broker = role == "broker"
+        self._rules = access_rules(config.properties)
+        self._to_controllers = _Link(config.controller_link, config)
+        to_brokers = config.broker_link if self._is_broker else cluster_wide_link(config.properties) or NodeLink()
+        self._to_brokers = self._to_controllers if to_brokers == config.controller_link else _Link(to_brokers, config)
+        self._served = self._to_brokers if self._is_broker else self._to_controllers
+
+    def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
+        """What runs as long as the role does, with a name for each."""
+        for link in dict.fromkeys((self._to_controllers, self._to_brokers)):
+            if link.tls is not None:
+                yield "certificate-expiry", link.tls.watch_expiry()
+
+    def credentials(self, peer: Endpoint) -> Credentials | None:
+        if peer in self._config.voters.values():
+            return None if self._to_controllers.protocol == "PLAINTEXT" else self._to_controllers.credentials(None)
+        there = (broker for broker in self.image().brokers.values() if broker.node_endpoint == peer)
+        broker = max(there, key=lambda broker: broker.broker_epoch, default=None)
+        return self._to_brokers.credentials(None if broker is None else node_key(broker))
+
+    def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
+        return _Caller(self, self._served, host, tls)
+
+    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+        accept = NoSecurity().accept_tls if self._served.tls is None else self._served.tls.accept
+        return await accept(connection, connect, complain)
+
+    def port(self, nodes: NodeServer) -> Port:
+        name = "blumfeld.node.port" if self._is_broker else "the controller's listener"
+        return Port(name, nodes) if self._served.tls is None else self._served.tls.port(name, nodes)
+
+    # What `_Caller` asks.
+
+    def scram_source(self) -> MetadataImage:
+        """The metadata against which SCRAM logins are checked.
+
+        A controller uses none: its own may be outdated until the very connections that it checks are made.
+        """
+        return self.image() if self._is_broker else MetadataImage()
+
+    def is_own_key(self, key: str | None) -> bool:
+        own = self.image().brokers.get(self._config.node_id) if self._is_broker else None
+        return own is not None and key is not None and hmac.compare_digest(key.encode(), node_key(own).encode())
+
+    def is_entitled(self, principal: str, host: str) -> bool:
+        """Whether Kafka would let `principal` send inter-broker requests."""
+        if self._rules is None:
+            return True
+        image = self.image()
+        # Without metadata there are no ACLs yet, which must not read as "allow everyone".
+        rules = self._rules if image.cluster_id else self._rules._replace(open_by_default=False)
+        subject = Authorizer(image.acls, rules).subject(principal, host)
+        return subject.may(AclOperation.CLUSTER_ACTION, CLUSTER)
+
+    def needs_no_key(self, name: str, method: str) -> bool:
+        """Whether a plaintext caller is accepted without a key.
+
+        Brokers of earlier releases send none. Each is accepted for as long as it is in service, and probes are while
+        any is: that broker's own port is no better protected.
+        """
+        if not self._is_broker or not self._config.requires_node_key:
+            return True
+        return any(
+            not broker.fenced
+            and broker.feature_level_max < NODE_KEY_KNOWN_FROM
+            and (method == PROBE or name == f"broker-{broker.broker_id}")
+            for broker in self.image().brokers.values()
+        )
+
+
+class _Caller:
+    """See `Caller`."""
+
+    def __init__(self, auth: NodeAuth, link: _Link, host: str, tls: asyncio.BaseTransport | None) -> None:
+        self._auth = auth
+        self._link = link
+        self._host = host
+        #: The DNS names of a certificate that must name its node.
+        self._node_names: list[str] | None = None
+        #: Why the connection itself proves nothing; None once it does.
+        self._lack: str | None = f"this node expects {link.protocol} from other nodes"
+        self._lacks_tls = link.tls is not None and tls is None
+        if link.tls is not None and tls is not None and link.sasl is None:
+            principal, names = link.tls.peer(tls)
+            if link.tls.names_nodes:
+                self._node_names = names
+            elif principal is None:
+                self._lack = "no rule of ssl.principal.mapping.rules fits the name in its certificate"
+            else:
+                self._on_proven(principal, link.tls.principal)
+
+    def refusal(self, name: str, method: str, key: str | None) -> str | None:
+        auth = self._auth
+        if self._lack is None or (method == PROBE and auth.is_own_key(key)):
+            return None
+        if self._node_names is not None:
+            if proves(self._node_names, name):
+                return None
+            return f"the certificate of {', '.join(self._node_names) or 'nobody'} is not {name}'s"
+        if self._link.protocol != "PLAINTEXT":
+            return self._lack
+        if auth.is_own_key(key) or auth.needs_no_key(name, method):
+            return None
+        return "it does not show this broker's key, which the nodes of the cluster get from the controllers"
+
+    async def serve_login(self, stream: Stream) -> None:
+        sasl = self._link.sasl
+        if sasl is None or self._lacks_tls:
+            raise LoginFailed(f"this node expects {self._link.protocol} from other nodes")
+        await sasl.serve_login(
+            stream, self._host, self._auth.scram_source(), lambda principal: self._on_proven(principal, sasl.principal)
+        )
+
+    def _on_proven(self, principal: str, own_principal: str | None) -> None:
+        if principal == own_principal or self._auth.is_entitled(principal, self._host):
+            self._lack = None
+        else:
+            self._lack = f"{principal} may not act as a node: add it to super.users, or allow it ClusterAction"
+
+
+def node_key(broker: BrokerImage) -> str:
+    """What callers show to `broker`. The incarnation id alone would not do: a probe's response contains it."""
+    return hashlib.sha256(broker.incarnation_id + (broker.directory_id or b"")).hexdigest()

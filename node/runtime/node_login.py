@@ -1,0 +1,130 @@
+"""SASL logins between nodes, with the mechanisms that clients and brokers use for theirs.
+
+A login is the first stream of a connection, and holds for the whole connection. The caller sends the name of its
+mechanism and then its tokens, one message each. The server responds to each token, or ends the stream with an error.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Callable
+
+from broker.security import plain, scram
+from broker.security.login import Challenge, Exchange, Proven, Refused
+from broker.security.login_backoff import Patience
+from client.security import mechanisms
+from cluster.config.node_links import NodeLogin
+from cluster.config.properties import BrokerProperties
+from cluster.config.sasl import PLAIN
+from cluster.host.clock import SystemClock
+from cluster.metadata.image import MetadataImage
+from cluster.net.node_security import LoginFailed
+from cluster.seams import Stream
+from cluster.security.first_users import first_users
+from cluster.security.principals import user
+from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, credential, salted_password
+
+_SALT_SIZE = 16
+
+
+class NodeSasl:
+    """Both sides of the logins on one link."""
+
+    def __init__(self, login: NodeLogin, properties: BrokerProperties) -> None:
+        self.principal = user(login.username)
+        self._login = login
+        self._clock = SystemClock()
+        self._failure_ms = properties.integer("connection.failed.authentication.delay.ms")
+        self._backoff = Patience(self._failure_ms)
+        self._scram = None if login.mechanism == PLAIN else _Scram(login, properties)
+
+    async def log_in(self, stream: Stream) -> None:
+        """Log in to another node. Raises LoginFailed and StreamBroken."""
+        login = self._login
+        exchange: mechanisms.Exchange = (
+            mechanisms.PlainExchange(login.username, login.password) if self._scram is None else self._scram.client()
+        )
+        await stream.send(login.mechanism.encode())
+        token: bytes | None = exchange.first
+        while token is not None:
+            await stream.send(token)
+            try:
+                token = exchange.reply(await stream.recv())
+            except mechanisms.ExchangeFailed as error:
+                raise LoginFailed(str(error)) from None
+
+    async def serve_login(
+        self, stream: Stream, host: str, image: MetadataImage, on_proven: Callable[[str], None]
+    ) -> None:
+        """Check the login of a caller at `host`; `on_proven` receives its principal before the caller hears of it.
+
+        Raises StreamBroken, and LoginFailed with the text for the caller; its cause has the text for the log.
+        """
+        login = self._login
+        if await stream.recv() != login.mechanism.encode():
+            raise LoginFailed(f"this node expects the mechanism {login.mechanism} from other nodes")
+        users = {**login.users, login.username: login.password}
+        exchange: Exchange = plain.PlainExchange(users) if self._scram is None else self._scram.server(image)
+        while True:
+            token = await stream.recv()
+            await asyncio.sleep(self._backoff.wait_ms(host, self._clock.now_ms()) / 1000)
+            step = exchange.on_token(token, self._clock.wall_ms())
+            if isinstance(step, Refused):
+                self._backoff.on_failure(host, self._clock.now_ms())
+                await asyncio.sleep(self._failure_ms / 1000)
+                raise LoginFailed(step.told) from LoginFailed(step.reason)
+            if isinstance(step, Proven):
+                on_proven(user(step.name))
+                await stream.send(step.data)
+                return
+            assert isinstance(step, Challenge), "only tokens can leave a login undecided"
+            await stream.send(step.data)
+
+
+class _Scram:
+    """Makes the SCRAM exchanges of one link."""
+
+    def __init__(self, login: NodeLogin, properties: BrokerProperties) -> None:
+        self._login = login
+        self._mechanism = mechanism = next(each for each in ScramMechanism if each.sasl_name == login.mechanism)
+        self._passwords = mechanisms.SaltedPasswords(mechanism, login.password)
+        self._decoy_key = secrets.token_bytes(_SALT_SIZE)
+        first = first_users(properties.string("blumfeld.first.users") or "", lambda: secrets.token_bytes(_SALT_SIZE))
+        salt = secrets.token_bytes(_SALT_SIZE)
+        salted = salted_password(mechanism, login.password, salt, ITERATIONS_MIN)
+        #: The users that this node's configuration names. They can log in before there is any metadata.
+        self._configured = {
+            **{each.name: each.credential for each in first if each.mechanism is mechanism},
+            login.username: credential(mechanism, salted, salt, ITERATIONS_MIN),
+        }
+
+    def client(self) -> mechanisms.ScramExchange:
+        return mechanisms.ScramExchange(self._mechanism, self._login.username, self._passwords, _nonce())
+
+    def server(self, image: MetadataImage) -> scram.ScramExchange:
+        users = self._configured if not image.cluster_id else self._own_user()
+        return scram.ScramExchange(self._mechanism, _KnownUsers(image, users, self._decoy_key), _nonce)
+
+    def _own_user(self) -> dict[str, ScramCredential]:
+        return {self._login.username: self._configured[self._login.username]}
+
+
+class _KnownUsers:
+    """`scram.Credentials`: the users in the metadata, then those in `configured`."""
+
+    def __init__(self, image: MetadataImage, configured: dict[str, ScramCredential], decoy_key: bytes) -> None:
+        self._image = image
+        self._configured = configured
+        self._decoy_key = decoy_key
+
+    def scram_credential(self, user: str, mechanism: ScramMechanism) -> ScramCredential | None:
+        return self._image.scram_credentials.get((user, mechanism)) or self._configured.get(user)
+
+    def decoy_key(self) -> bytes:
+        return self._decoy_key
+
+    def usual_form(self, mechanism: ScramMechanism) -> scram.CredentialForm:
+        return scram.CredentialForm()
+
+
+def _nonce() -> str:
+    return secrets.token_urlsafe(24)

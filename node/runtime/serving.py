@@ -1,0 +1,133 @@
+"""Runs one node: reads its configuration, takes its folder, imports everything once, and forks its roles."""
+
+import errno
+import gc
+import importlib
+import logging
+import os
+import socket
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from client import VERSION
+from cluster.config.node import NodeConfig, node_config
+from cluster.config.ports import describe_ports
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from cluster.host.disk import HostDisk
+from cluster.ids import Endpoint
+from cluster.seams import Net
+from node.runtime import node_lock
+from node.runtime.build import describe_build
+from node.runtime.logs import set_up_logging
+from node.runtime.processes import prepare_to_fork
+from node.runtime.settings import Settings as Settings
+from node.runtime.settings import read_settings as read_settings
+
+log = logging.getLogger(__name__)
+
+#: What to do when a port cannot be had. For all other reasons the address is wrong.
+_PORT_CURES: Final = {
+    errno.EADDRINUSE: "stop what listens there, or choose another port",
+    errno.EACCES: "choose a port above 1023",
+}
+
+
+def serve_node(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> int:
+    """Run the node until it is told to stop; returns its exit code. Raises ConfigError, NodeRunning and OSError."""
+    return serve_settings(read_settings(file, assignments, environment))
+
+
+def serve_settings(settings: Settings) -> int:
+    """Like `serve_node`, with what was read."""
+    config = node_config(BrokerProperties.of(settings.values))
+    set_up_logging(f"node-{config.node_id}")
+    for origin in settings.origins:
+        log.info("settings %s", origin)
+    for warning in settings.warnings:
+        log.warning("%s", warning)
+    load_roles()
+    prepare_to_fork()
+    return run_node(config)
+
+
+def load_roles() -> None:
+    """Import what the children will need, so that they share it."""
+    # Imports leave little garbage, and looking for it takes a sixth of their time. What is frozen is not looked at.
+    gc.disable()
+    try:
+        importlib.import_module(f"{__package__}.roles")
+    finally:
+        gc.freeze()
+        gc.enable()
+    # Python loads it when an address is looked up for the first time, and that takes as long as half a broker's start.
+    importlib.import_module("encodings.idna")
+
+
+def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) -> int:
+    """Be the parent process of one node; the roles must have been loaded. Raises ConfigError, NodeRunning, OSError.
+
+    `through` may change the network between this node and others, for a test.
+    """
+    from node.runtime.roles import run_broker, run_controller
+    from node.runtime.supervisor import Supervisor
+
+    log.info("blumfeld %s, %s", VERSION, describe_build())
+    for line in describe_ports(config):
+        log.info("%s", line)
+    for warning in config.properties.warnings:
+        log.warning("%s", warning)
+    lock = _take_folder(config)
+    try:
+        check_ports(config)
+        controller, broker = partial(run_controller, through=through), partial(run_broker, through=through)
+        return Supervisor(config, controller, broker).run()
+    finally:
+        os.close(lock)
+
+
+def _take_folder(config: NodeConfig) -> int:
+    """Own the log directory; returns the lock. Raises ConfigError and NodeRunning.
+
+    Whose it is must be known before any role starts: a controller with the journal of another cluster would vote.
+    """
+    from broker.log.log_dir import WrongDirectory, check_owner
+
+    try:
+        os.makedirs(config.log_dir, exist_ok=True)
+        lock = node_lock.take(Path(config.log_dir))
+        try:
+            check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
+        except BaseException:
+            os.close(lock)
+            raise
+    except WrongDirectory as error:
+        raise ConfigError(f"log.dir={config.log_dir}: {error}") from None
+    except OSError as error:
+        raise ConfigError(f"log.dir={config.log_dir} cannot be used: {error.strerror}") from None
+    return lock
+
+
+def check_ports(config: NodeConfig) -> None:
+    """Raises OSError that names the first port that is taken, before anything is started."""
+    wanted = [(listener.advertised.name, listener.bind) for listener in config.listeners]
+    if config.controller_bind is not None:
+        wanted.append(("CONTROLLER", config.controller_bind))
+    if config.node_bind is not None:
+        wanted.append(("blumfeld.node.port", config.node_bind))
+    for name, endpoint in wanted:
+        check_port(name, endpoint)
+
+
+def check_port(name: str, endpoint: Endpoint) -> None:
+    """Raises OSError when listener `name` cannot have `endpoint`."""
+    family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
+    with socket.socket(family, socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((endpoint.host, endpoint.port))
+        except OSError as error:
+            cure = _PORT_CURES.get(error.errno or 0, "choose an address of this machine; without one it is all of them")
+            raise OSError(error.errno, f"listener {name} cannot have {endpoint}: {error.strerror}; {cure}") from None

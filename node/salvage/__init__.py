@@ -1,0 +1,1 @@
+"""`blumfeld salvage`: recovering data after disks were lost."""

@@ -1,0 +1,74 @@
+"""Writing the records of logs that were set aside into the topics of a living cluster."""
+
+from collections.abc import Collection
+
+from client.admin.admin import Admin
+from client.cli.failures import CommandFailed, describe, exit_code_of
+from client.cli.options import Target
+from client.cli.terminal import say
+from client.offsets import EARLIEST, LATEST
+from client.producer.producer import Producer
+from cluster.errors import KafkaError
+from cluster.seams import Disk
+from node.salvage.recovery import SalvageError, StoredLog, records_of, stored_logs
+
+
+async def write_back(target: Target, disk: Disk, topics: Collection[str]) -> None:
+    """Every log that was set aside, partition by partition; `topics` chooses some. Raises CommandFailed."""
+    logs = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
+    if not logs:
+        raise CommandFailed("no logs were set aside here" + (" of these topics" if topics else ""))
+    async with Admin(target.config()) as admin, Producer(target.config()) as producer:
+        for log in logs:
+            if log.partition.topic.startswith("__"):
+                say(f"{log.partition}: left out, it belongs to the cluster itself")
+            elif await _is_empty(admin, log, logs):
+                await _write_one(producer, disk, log)
+            else:
+                say(f"{log.partition}: left out, it has records already")
+
+
+async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool:
+    """Whether nothing was ever written to the partition."""
+    topic = log.partition.topic
+    found = (await admin.describe_topics([topic]))[topic]
+    if isinstance(found, KafkaError) or log.partition.partition >= len(found.partitions):
+        needed = 1 + max(other.partition.partition for other in logs if other.partition.topic == topic)
+        raise CommandFailed(
+            f"{log.partition} has nowhere to go: the cluster has no topic {topic} with {needed} partitions -> make it: "
+            f"blumfeld topic create {topic} -p {needed}"
+        )
+    for end in (EARLIEST, LATEST):
+        answer = (await admin.list_offsets({log.partition: end}))[log.partition]
+        if isinstance(answer, KafkaError):
+            raise CommandFailed(describe(answer), exit_code_of(answer))
+        if answer.offset > 0:
+            return False
+    return True
+
+
+async def _write_one(producer: Producer, disk: Disk, log: StoredLog) -> None:
+    topic, number = log.partition
+    count, damage = 0, ""
+    try:
+        for batch in records_of(disk, log):
+            for record in batch:
+                timestamp_ms = record.timestamp if record.timestamp >= 0 else None
+                await producer.send(
+                    topic,
+                    record.value,
+                    key=record.key,
+                    partition=number,
+                    timestamp_ms=timestamp_ms,
+                    headers=record.headers,
+                )
+            count += len(batch)
+            if producer.counters.first_error is not None:
+                break
+    except SalvageError as error:
+        damage = f"; {error}"
+    await producer.flush()
+    failure = producer.counters.first_error
+    if failure is not None:
+        raise CommandFailed(f"{log.partition}: {describe(failure)}", exit_code_of(failure))
+    say(f"{log.partition}: {count:,} records are back; {log.folder} can be removed{damage}")

@@ -1,0 +1,155 @@
+"""What can be done with the data of a node when disks were lost: look at it, go back to it, or begin anew beside it.
+
+Everything here happens while the node is stopped, and nothing is ever deleted.
+"""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from broker.log import names
+from broker.log.log_dir import check_owner
+from broker.log.recovery import load_topic_id
+from broker.log.scan import LogCorrupt, scan_batches
+from client.consumer.record_reader import ConsumerRecord, read_records
+from cluster.errors import KafkaError
+from cluster.host.disk import HostDisk
+from cluster.ids import ZERO_UUID, TopicPartition
+from cluster.seams import Disk
+from cluster.storage import read_file
+from cluster.value_class import value_class
+from controller.raft.barrier import StorageCorrupt
+from controller.raft.copy import copy_voter, founding_on, voter_on
+from node.runtime import node_lock
+from node.runtime.roles import CONTROLLER_FOLDER
+
+_CHECKPOINTS: Final = (
+    names.RECOVERY_POINT_CHECKPOINT,
+    names.HIGH_WATERMARK_CHECKPOINT,
+    names.LOG_START_CHECKPOINT,
+    names.CLEANER_CHECKPOINT,
+    names.CLEAN_SHUTDOWN,
+)
+
+
+class SalvageError(Exception):
+    """It cannot be done; the text says why and what to do."""
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class StoredLog:
+    """The log of one partition in a data directory."""
+
+    partition: TopicPartition
+    folder: str
+    size_bytes: int
+    #: Whether it was set aside, as the metadata does not know it.
+    is_stray: bool
+
+
+@contextmanager
+def stopped_node(data: Path) -> Iterator[HostDisk]:
+    """The data directory of a node, which cannot start meanwhile. Raises NodeRunning."""
+    lock = node_lock.take(data)
+    try:
+        yield HostDisk(str(data))
+    finally:
+        os.close(lock)
+
+
+def stored_logs(disk: Disk) -> list[StoredLog]:
+    """Every log in a data directory, by partition; those that were set aside come last."""
+    logs = []
+    for name in disk.listdir(""):
+        partition, stray = names.parse_partition_folder(name), names.parse_stray_folder(name)
+        if (partition is not None or stray is not None) and disk.is_dir(name):
+            size_bytes = sum(disk.file_size(f"{name}/{file}") for file in _segments(disk, name))
+            found = stray[0] if partition is None and stray is not None else partition
+            assert found is not None
+            logs.append(StoredLog(partition=found, folder=name, size_bytes=size_bytes, is_stray=partition is None))
+    return sorted(logs, key=lambda log: (log.is_stray, log.partition, log.folder))
+
+
+def describe(disk: Disk) -> Iterator[str]:
+    """Whose data it is, and what is there, in lines."""
+    owner = read_file(disk, names.META_PROPERTIES, 4096)
+    yield from () if owner is None else owner.decode(errors="replace").splitlines()
+    voter = voter_on(_metadata(disk))
+    yield "metadata   " + (
+        "none" if voter is None else f"of controller {voter.node_id}, one of {', '.join(map(str, voter.voters))}"
+    )
+    for log in stored_logs(disk):
+        kind = "set aside" if log.is_stray else "log"
+        yield f"{kind:10} {log.partition}  {log.size_bytes:,} bytes  {log.folder}"
+
+
+def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
+    """Let node `node_id` remember what the node of `source` does. What it has of another founding is set aside."""
+    if voter_on(_metadata(source)) is None:
+        raise SalvageError("the first directory holds no metadata to copy")
+    owner = check_owner(target, cluster_id=None, node_id=node_id)
+    if owner is not None and (owner.founding_id or ZERO_UUID) != founding_on(_metadata(source)):
+        begin_anew(target)
+    _set_metadata_aside(target)
+    target.mkdir(CONTROLLER_FOLDER)
+    try:
+        copy_voter(_metadata(source), _metadata(target), node_id)
+    except StorageCorrupt as error:
+        raise SalvageError(str(error)) from None
+
+
+def begin_anew(disk: Disk) -> list[str]:
+    """Make the directory that of a node that never was in a cluster; returns the new names of what it held."""
+    renamed = _set_metadata_aside(disk)
+    for log in stored_logs(disk):
+        if not log.is_stray:
+            target = names.stray_folder(log.partition, load_topic_id(disk, log.folder))
+            if disk.exists(target):
+                raise SalvageError(f"{target} exists already: move it out of this directory")
+            disk.rename(log.folder, target)
+            renamed.append(target)
+    for name in (*_CHECKPOINTS, names.META_PROPERTIES):
+        if disk.exists(name):
+            disk.unlink(name)
+    disk.fsync_dir("")
+    return renamed
+
+
+def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
+    """The records of a log, a batch at a time, up to where it is damaged: there it raises SalvageError."""
+    end_offset = 0
+    for name in _segments(disk, log.folder):
+        file = disk.open(f"{log.folder}/{name}")
+        try:
+            for position, header in scan_batches(
+                file, 0, file.size(), expected_offset=end_offset, dense=False, verify=True
+            ):
+                if not header.is_control:
+                    yield read_records(log.partition, file.pread(header.size, position), header, 0)
+                end_offset = header.next_offset
+        except (LogCorrupt, KafkaError) as error:
+            raise SalvageError(f"{log.folder}/{name} is damaged behind offset {end_offset - 1}: {error}") from None
+        finally:
+            file.close()
+
+
+def _segments(disk: Disk, folder: str) -> list[str]:
+    return sorted(name for name in disk.listdir(folder) if name.endswith(names.LOG_SUFFIX))
+
+
+def _metadata(disk: Disk) -> HostDisk:
+    assert isinstance(disk, HostDisk)
+    return HostDisk(os.path.join(disk.root, CONTROLLER_FOLDER))
+
+
+def _set_metadata_aside(disk: Disk) -> list[str]:
+    if not disk.exists(CONTROLLER_FOLDER):
+        return []
+    number = 1
+    while disk.exists(target := f"{CONTROLLER_FOLDER}.{number}-stray"):
+        number += 1
+    disk.rename(CONTROLLER_FOLDER, target)
+    disk.fsync_dir("")
+    return [target]

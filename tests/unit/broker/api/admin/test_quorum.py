@@ -1,0 +1,71 @@
+"""DescribeQuorum (KIP-595, KIP-836, KIP-853)."""
+
+from pathlib import Path
+
+import pytest
+
+from cluster.errors import ErrorCode
+from cluster.metadata.messages import StatusResponse, VoterStatus
+from cluster.wire.messages.quorum import DescribeQuorumRequest, QuorumPartition, QuorumTopic, ReplicaState
+from tests.unit.broker.api.rig import CLUSTER_ID, Broker
+from tests.unit.broker.network.wire_rig import on_loop
+
+STATUS = StatusResponse(
+    node_id=2,
+    active=True,
+    leader_id=2,
+    term=7,
+    applied_index=41,
+    metadata_offset=40,
+    cluster_id=CLUSTER_ID,
+    voters=(
+        VoterStatus(voter_id=1, log_end_offset=-1, heard_ms=-1, caught_up_ms=-1),
+        VoterStatus(voter_id=2, log_end_offset=43, heard_ms=1000, caught_up_ms=1000),
+    ),
+)
+
+
+def question(topic: str = "__cluster_metadata", *partitions: int) -> DescribeQuorumRequest:
+    return DescribeQuorumRequest(
+        topics=[
+            QuorumTopic(
+                topic_name=topic, partitions=[QuorumPartition(partition_index=number) for number in partitions or (0,)]
+            )
+        ]
+    )
+
+
+@on_loop
+async def test_the_quorum_is_described_as_its_leader_sees_it(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.controller.status = STATUS
+    response = await broker.await_answer(question(), 2)
+    (partition,) = response.topics[0].partitions
+    assert (response.error_code, partition.error_code) == (ErrorCode.NONE, ErrorCode.NONE)
+    assert (partition.leader_id, partition.leader_epoch, partition.high_watermark) == (2, 7, 42)
+    assert partition.current_voters == [
+        ReplicaState(replica_id=1, log_end_offset=-1, last_fetch_timestamp=-1, last_caught_up_timestamp=-1),
+        ReplicaState(replica_id=2, log_end_offset=43, last_fetch_timestamp=1000, last_caught_up_timestamp=1000),
+    ]
+    assert list(partition.observers) == []
+    assert [(node.node_id, node.listeners[0].host, node.listeners[0].port) for node in response.nodes] == [
+        (1, "controller-1", 9093),
+        (2, "controller-2", 9093),
+    ]
+
+
+@pytest.mark.parametrize(("topic", "partitions"), [("orders", (0,)), ("__cluster_metadata", (0, 1))])
+@on_loop
+async def test_there_is_one_log_to_ask_about(tmp_path: Path, topic: str, partitions: tuple[int, ...]) -> None:
+    response = await Broker(tmp_path).await_answer(question(topic, *partitions), 2)
+    assert response.error_code == ErrorCode.NONE
+    assert [part.error_code for part in response.topics[0].partitions] == [
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for _ in partitions
+    ]
+
+
+@on_loop
+async def test_without_an_active_controller_the_whole_answer_is_an_error(tmp_path: Path) -> None:
+    response = await Broker(tmp_path).await_answer(question(), 2)
+    assert (response.error_code, list(response.topics)) == (ErrorCode.REQUEST_TIMED_OUT, [])
+    assert "active" in response.error_message

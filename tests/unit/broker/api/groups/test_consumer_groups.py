@@ -1,0 +1,184 @@
+"""ConsumerGroupHeartbeat, ConsumerGroupDescribe: what is refused without asking a group, and who is asked (KIP-848)."""
+
+from typing import Any
+
+import pytest
+
+from broker.api.discovery.api_versions import ApiVersionsApi
+from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.operations import GROUP_OPERATIONS
+from broker.coordinator.effects import Effects, Waiter
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.requests.registry import ApiTable
+from broker.requests.responses import RequestContext
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.codec import decode_message
+from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from cluster.wire.messages.consumer_groups import (
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+    TopicPartitions,
+)
+from tests.unit.broker.coordinator.groups.consumer_rig import GROUP, Rig, topic_id
+
+#: The first heartbeat of a member.
+JOIN: dict[str, Any] = {
+    "group_id": GROUP,
+    "member_id": "m1",
+    "member_epoch": 0,
+    "rebalance_timeout_ms": 1000,
+    "subscribed_topic_names": ["a"],
+    "topic_partitions": [],
+}
+
+
+class OneShard:
+    """A coordinator of one partition, which writes nothing down; `refusal` is what it says to everybody."""
+
+    partitions = (0,)
+
+    def __init__(self) -> None:
+        self.rig = Rig({"a": 2})
+        self.refusal: ErrorCode | None = None
+
+    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None:
+        if self.refusal is not None:
+            waiter.refuse(self.refusal)
+            return
+        try:
+            effects = event(self.rig.shard, self.rig.now)
+        except KafkaError as error:
+            waiter.refuse(error.code)
+            return
+        assert isinstance(effects, Effects)
+        for reply in effects.replies:
+            reply.waiter.answer(reply.response)
+
+    def ask(self, key: str, question: GroupQuestion, waiter: Waiter) -> None:
+        self.submit(key, lambda shard, now: question(shard), waiter)
+
+    def ask_partition(self, partition: int, question: GroupQuestion, waiter: Waiter) -> None:
+        self.ask("", question, waiter)
+
+
+@pytest.fixture
+def groups() -> OneShard:
+    return OneShard()
+
+
+@pytest.fixture
+def api(groups: OneShard) -> ConsumerGroupsApi:
+    return ConsumerGroupsApi(groups=groups, assignors=("uniform", "range"))
+
+
+def beat(api: ConsumerGroupsApi, version: int = 1, **fields: Any) -> ConsumerGroupHeartbeatResponse:
+    context = RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5")
+    answer = api.heartbeat(ConsumerGroupHeartbeatRequest(**{**JOIN, **fields}), context)
+    assert isinstance(answer, ConsumerGroupHeartbeatResponse)
+    return answer
+
+
+def describe(
+    api: ConsumerGroupsApi, *group_ids: str, operations: bool = False, history: bool = False
+) -> ConsumerGroupDescribeResponse:
+    request = ConsumerGroupDescribeRequest(
+        group_ids=group_ids, include_authorized_operations=operations, include_history=history
+    )
+    answer = api.describe(request, RequestContext(1, "client", "PLAINTEXT", "127.0.0.1:5"))
+    assert isinstance(answer, ConsumerGroupDescribeResponse)
+    return answer
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"group_id": ""}, "GroupId can't be empty."),
+        ({"group_id": " "}, "GroupId can't be empty."),
+        ({"instance_id": ""}, "InstanceId can't be empty."),
+        ({"rack_id": ""}, "RackId can't be empty."),
+        ({"member_id": ""}, "MemberId can't be empty."),
+        ({"member_id": "", "member_epoch": 3}, "MemberId can't be empty."),
+        ({"rebalance_timeout_ms": -1}, "RebalanceTimeoutMs must be provided in first request."),
+        ({"topic_partitions": None}, "TopicPartitions must be empty when (re-)joining."),
+        (
+            {"topic_partitions": [TopicPartitions(topic_id=topic_id("a"), partitions=[1])]},
+            "TopicPartitions must be empty when (re-)joining.",
+        ),
+        (
+            {"subscribed_topic_names": None},
+            "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+        ),
+        ({"member_epoch": -2}, "InstanceId can't be null."),
+        ({"member_epoch": -3}, "MemberEpoch is invalid."),
+        ({"member_id": "m" * 9000}, "A name has at most 8192 bytes."),
+    ],
+)
+def test_a_request_that_makes_no_sense_is_refused_in_kafkas_words(
+    api: ConsumerGroupsApi, groups: OneShard, fields: dict[str, Any], message: str
+) -> None:
+    response = beat(api, **fields)
+    assert (response.error_code, response.error_message) == (ErrorCode.INVALID_REQUEST, message)
+    assert groups.rig.shard.group_count == 0
+
+
+def test_only_assignors_that_there_are_may_be_asked_for(api: ConsumerGroupsApi) -> None:
+    response = beat(api, server_assignor="sticky")
+    assert response.error_code == ErrorCode.UNSUPPORTED_ASSIGNOR
+    assert response.error_message == "ServerAssignor sticky is not supported. Supported assignors: uniform, range."
+    assert beat(api, server_assignor="range").error_code == 0
+
+
+def test_a_member_of_version_0_is_given_an_id(api: ConsumerGroupsApi) -> None:
+    """KIP-1082: later ones bring their own."""
+    response = beat(api, version=0, member_id="")
+    assert response.error_code == 0
+    assert len(response.member_id or "") == 22
+
+
+def test_a_group_tells_why_it_refuses(api: ConsumerGroupsApi) -> None:
+    beat(api)
+    response = beat(api, member_id="m2", member_epoch=7)
+    assert response.error_code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert response.error_message == "Member m2 is not a member of group g."
+
+
+def test_a_broker_that_does_not_coordinate_the_group_says_so(api: ConsumerGroupsApi, groups: OneShard) -> None:
+    groups.refusal = ErrorCode.NOT_COORDINATOR
+    assert beat(api).error_code == ErrorCode.NOT_COORDINATOR
+    assert [group.error_code for group in describe(api, GROUP).groups] == [ErrorCode.NOT_COORDINATOR]
+
+
+def test_groups_are_described_one_by_one(api: ConsumerGroupsApi) -> None:
+    beat(api)
+    found, missing, nameless = describe(api, GROUP, "other", "", operations=True).groups
+    assert (found.error_code, found.group_state, found.assignor_name) == (0, "Stable", "uniform")
+    assert found.authorized_operations == GROUP_OPERATIONS
+    assert [member.member_id for member in found.members] == ["m1"]
+    assert (missing.error_code, missing.error_message) == (ErrorCode.GROUP_ID_NOT_FOUND, "Group other not found.")
+    assert nameless.error_code == ErrorCode.INVALID_GROUP_ID
+
+
+@pytest.mark.parametrize(("version", "supported"), [(3, []), (4, [("group.version", 0, 1)])])
+def test_the_feature_by_which_clients_believe_in_it_is_told(
+    api: ConsumerGroupsApi, version: int, supported: list[tuple[str, int, int]]
+) -> None:
+    """KIP-584; a lowest level of 0 is told from version 4 on."""
+    versions = ApiVersionsApi(ApiTable([api]).advertised)
+    request = ApiVersionsRequest(client_software_name="test", client_software_version="1")
+    encoded = versions.api_versions(request, RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5"))
+    response = decode_message(ApiVersionsResponse, version, encoded.body)
+    features = [(feature.name, feature.min_version, feature.max_version) for feature in response.supported_features]
+    assert features == [("metadata.version", 21, 21), *supported]
+    finalized = [(feature.name, feature.max_version_level) for feature in response.finalized_features]
+    assert finalized == [("metadata.version", 21), ("group.version", 1)]
+    assert {(key.api_key, key.min_version, key.max_version) for key in response.api_keys} >= {(68, 0, 1), (69, 0, 1)}
+
+
+def test_who_asks_is_told_why_a_group_rebalanced(api: ConsumerGroupsApi) -> None:
+    beat(api)
+    beat(api, member_epoch=-1)
+    (told,) = describe(api, GROUP, history=True).groups
+    assert [each.text for each in told.history] == ["member m1 joined", "member m1 left"]
+    assert describe(api, GROUP).groups[0].history == ()

@@ -1,0 +1,126 @@
+"""A broker with an authorizer, a coordinator of groups, and users."""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from broker.api.assembly import build_apis
+from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.guards.forms import changed
+from broker.api.guards.gate import gate_of
+from broker.api.transactions.handler import TransactionsApi
+from broker.api.transactions.init_producer_id import ProducerIdsApi
+from broker.metadata.producer_ids import ProducerIds
+from broker.quotas.client_quotas import Allowances
+from broker.replication.topic_configs import TopicConfigs
+from broker.requests.responses import RequestContext, settled
+from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode
+from cluster.metadata.image import MetadataImage
+from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
+from cluster.security.principals import user
+from cluster.topic_names import TRANSACTION_STATE
+from cluster.wire.schema import Request
+from tests.unit.broker.api.rig import BROKER_ID, Nobody, cluster_image, partition_image
+from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig
+
+AUTHORIZER = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:admin",
+}
+HOST = "10.0.0.9"
+
+
+def entry(
+    who: str,
+    operation: AclOperation,
+    kind: AclResourceType,
+    name: str,
+    *,
+    pattern_type: PatternType = PatternType.LITERAL,
+    permission: Permission = Permission.ALLOW,
+    host: str = "*",
+) -> Acl:
+    return Acl(
+        resource_type=kind,
+        resource_name=name,
+        pattern_type=pattern_type,
+        principal=user(who),
+        host=host,
+        operation=operation,
+        permission=permission,
+    )
+
+
+class GuardedBroker(Rig):
+    """`topics` have a partition each. Controllers, and coordinators of transactions, refuse whatever they are asked."""
+
+    def __init__(self, folder: Path, topics: Iterable[str], settings: Mapping[str, str] = AUTHORIZER) -> None:
+        folder.mkdir(exist_ok=True)
+        super().__init__(folder, replicas=(1,))
+        names = (OFFSETS, TRANSACTION_STATE, *topics)
+        self.topics = {name: [partition_image(replicas=(1,))] for name in names}
+        self.controller.image = cluster_image(self.topics)
+        for name in topics:
+            self.replicas.add(name, 0)
+        #: What a test wrote down for the next command comes first.
+        self.controller.on_command = lambda command: (
+            self.controller.script or self.controller.refuse(ErrorCode.NOT_CONTROLLER)
+        )
+        properties = BrokerProperties.of(settings)
+        self.gate = gate = gate_of(properties, self.clock)
+        self.context.may_know = None if gate is None else gate.may_know
+        producer_ids = ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
+        self.table = build_apis(
+            broker_id=BROKER_ID,
+            replicas=self.replicas,
+            controller=self.controller,
+            properties=properties,
+            topic_configs=TopicConfigs(properties, BROKER_ID),
+            log_dir="/data",
+            disk=self.replicas.disk,
+            clock=self.clock,
+            spawner=self.spawner,
+            unsent_bytes=lambda: 0,
+            enlistment=self.enlistment,
+            allowances=Allowances(),
+            gate=gate,
+            more=(
+                *self.handlers,
+                ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
+                ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
+                TransactionsApi(
+                    transactions=Nobody(), images=self.controller, clock=self.clock, create_offsets_topic=self._create
+                ),
+            ),
+        )
+
+    def show(self, image: MetadataImage) -> None:
+        if self.gate is not None:
+            self.gate.follow(image)
+        super().show(image)
+
+    def allow(self, *acls: Acl) -> None:
+        """From now on there are these entries and no others."""
+        self.show(replace(self.controller.image, acls=frozenset(acls)))
+
+    def end_of(self, topic: str) -> int:
+        """Records that were written to a topic."""
+        return self.replicas.partition(topic, 0).log.log_end_offset
+
+    def call_as(self, who: str, request: Request[Any], version: int) -> Any:
+        """What a user's request gives back at once."""
+        context = RequestContext(version, "test", "PLAINTEXT", f"{HOST}:5000", principal=user(who), host=HOST)
+        return self.table[request.api.key].handle(request, context)
+
+    async def answer(self, who: str, request: Request[Any], version: int) -> Any:
+        """What a user hears, whenever the answer comes and in whatever form."""
+        answer = self.call_as(who, request, version)
+        asyncio.get_running_loop().call_soon(self._refuse_transactions)
+        return await settled(changed(answer, lambda response: None, request, version))
+
+    def _refuse_transactions(self) -> None:
+        while self.enlistment.questions:
+            self.enlistment.answer(ErrorCode.INVALID_TXN_STATE)

@@ -1,0 +1,420 @@
+"""Requests of every API, and which users are refused: what Apache Kafka answers, stated once for all tests.
+
+`tests/unit/broker/api/guards/test_guards.py` asks a broker without a network; `tests/interop/test_same_rights.py` asks
+Apache Kafka.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from cluster.errors import ErrorCode
+from cluster.ids import Uuid
+from cluster.metadata.records import ResourceType
+from cluster.records.record import NewRecord, build_batch
+from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType
+from cluster.wire.messages import cluster_admin, consumer_groups
+from cluster.wire.messages.acls import (
+    AclCreation,
+    CreateAclsRequest,
+    DeleteAclsFilter,
+    DeleteAclsRequest,
+    DescribeAclsRequest,
+)
+from cluster.wire.messages.api_versions import ApiVersionsRequest
+from cluster.wire.messages.configs import (
+    AlterConfigsRequest,
+    AlterConfigsResource,
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResource,
+    ListConfigResourcesRequest,
+)
+from cluster.wire.messages.delegation_tokens import (
+    CreateDelegationTokenRequest,
+    DescribeDelegationTokenRequest,
+    ExpireDelegationTokenRequest,
+    RenewDelegationTokenRequest,
+)
+from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.groups import (
+    DeleteGroupsRequest,
+    DescribeGroupsRequest,
+    FindCoordinatorRequest,
+    HeartbeatRequest,
+    JoinGroupRequest,
+    JoinGroupRequestProtocol,
+    LeaveGroupRequest,
+    ListGroupsRequest,
+    MemberIdentity,
+    SyncGroupRequest,
+)
+from cluster.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+    OffsetForLeaderEpochRequest,
+    OffsetForLeaderPartition,
+    OffsetForLeaderTopic,
+)
+from cluster.wire.messages.log_dirs import (
+    AlterReplicaLogDir,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirTopic,
+    DescribeLogDirsRequest,
+)
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.offsets import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteRequestPartition,
+    OffsetDeleteRequestTopic,
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic,
+    OffsetFetchRequestTopics,
+)
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.quorum import DescribeQuorumRequest, QuorumPartition, QuorumTopic
+from cluster.wire.messages.quotas import (
+    AlterClientQuotasRequest,
+    AlterQuotaEntry,
+    DescribeClientQuotasRequest,
+    QuotaEntity,
+)
+from cluster.wire.messages.scram import (
+    AlterUserScramCredentialsRequest,
+    DescribeUserScramCredentialsRequest,
+    ScramCredentialDeletion,
+)
+from cluster.wire.messages.topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
+from cluster.wire.messages.topics import (
+    CreatableTopic,
+    CreatePartitionsRequest,
+    CreatePartitionsTopic,
+    CreateTopicsRequest,
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+    DeleteTopicsRequest,
+    DeleteTopicState,
+)
+from cluster.wire.messages.transactions import (
+    AddOffsetsToTxnRequest,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+    DescribeProducersRequest,
+    DescribeProducersTopic,
+    DescribeTransactionsRequest,
+    EndTxnRequest,
+    InitProducerIdRequest,
+    ListTransactionsRequest,
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitRequestTopic,
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
+from cluster.wire.schema import Request
+
+TOPIC: Final = "orders"
+#: Nobody but the administrator may do anything with it.
+SECRET: Final = "secret"
+GROUP: Final = "billing"
+TRANSACTION: Final = "copier"
+
+NOTHING, READ, WRITE, ALL = "nothing", "read", "write", "all"
+#: What each user has.
+RIGHTS: Final[Mapping[str, Sequence[tuple[AclOperation, AclResourceType, str]]]] = {
+    NOTHING: (),
+    READ: (
+        (AclOperation.READ, AclResourceType.TOPIC, TOPIC),
+        (AclOperation.READ, AclResourceType.GROUP, GROUP),
+    ),
+    WRITE: (
+        (AclOperation.WRITE, AclResourceType.TOPIC, TOPIC),
+        (AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, TRANSACTION),
+    ),
+    ALL: tuple(
+        (AclOperation.ALL, kind, CLUSTER_NAME if kind is AclResourceType.CLUSTER else "*")
+        for kind in AclResourceType
+        if kind is not AclResourceType.ANY
+    ),
+}
+
+_TOPIC = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+_GROUP = ErrorCode.GROUP_AUTHORIZATION_FAILED
+_CLUSTER = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+_TRANSACTION = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+REFUSALS: Final = frozenset((_TOPIC, _GROUP, _CLUSTER, _TRANSACTION))
+
+#: Which users are refused, and with which error.
+Refused = Mapping[str, ErrorCode]
+NOBODY: Final[Refused] = {}
+BUT_ADMINISTRATORS: Final[Refused] = dict.fromkeys((NOTHING, READ, WRITE), _CLUSTER)
+
+
+def but(*users: str, code: ErrorCode) -> Refused:
+    """All are refused with `code` but `users` and those who may do everything."""
+    return dict.fromkeys({NOTHING, READ, WRITE} - set(users), code)
+
+
+class Question(NamedTuple):
+    request: Request[Any]
+    version: int
+    refused: Refused
+
+
+def questions(topic_id: Uuid) -> Iterator[Question]:
+    """Of every API, about the topic with this id and what else is named above. Made anew for each who asks them."""
+    yield Question(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, NOBODY)
+    for tokens in (
+        CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1),
+        RenewDelegationTokenRequest(),
+        ExpireDelegationTokenRequest(),
+        DescribeDelegationTokenRequest(),
+    ):
+        yield Question(tokens, 2, NOBODY)
+    yield from _records(topic_id)
+    yield from _what_there_is(topic_id)
+    yield from _groups(topic_id)
+    yield from _transactions()
+    yield from _topics_and_configurations()
+    yield from _the_cluster()
+
+
+def _records(topic_id: Uuid) -> Iterator[Question]:
+    for named, version in (({"name": TOPIC}, 11), ({"topic_id": topic_id}, 13)):
+        yield Question(_produce(named), version, but(WRITE, code=_TOPIC))
+    yield Question(_produce({"name": TOPIC}, TRANSACTION), 11, but(WRITE, code=_TRANSACTION))
+    yield Question(_produce({"name": TOPIC}, None), 11, dict.fromkeys(RIGHTS, _TRANSACTION))
+    fetched = FetchPartition(partition=0, partition_max_bytes=1000)
+    for named, version in (({"topic": TOPIC}, 12), ({"topic_id": topic_id}, 16)):
+        topics = [FetchTopic(partitions=[fetched], **named)]
+        yield Question(FetchRequest(topics=topics), version, but(READ, code=_TOPIC))
+    # Who says to be a replica.
+    topics = [FetchTopic(partitions=[fetched], topic=TOPIC)]
+    yield Question(FetchRequest(replica_id=1, topics=topics), 12, but(code=_TOPIC))
+    yield Question(
+        ListOffsetsRequest(
+            replica_id=-1,
+            topics=[ListOffsetsTopic(name=TOPIC, partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])],
+        ),
+        9,
+        but(READ, WRITE, code=_TOPIC),
+    )
+    epoch = OffsetForLeaderPartition(partition=0, leader_epoch=0)
+    yield Question(
+        OffsetForLeaderEpochRequest(topics=[OffsetForLeaderTopic(topic=TOPIC, partitions=[epoch])]),
+        4,
+        but(READ, WRITE, code=_TOPIC),
+    )
+    deleted = DeleteRecordsPartition(partition_index=0, offset=0)
+    yield Question(
+        DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=TOPIC, partitions=[deleted])], timeout_ms=1000),
+        2,
+        but(code=_TOPIC),
+    )
+    yield Question(
+        DescribeProducersRequest(topics=[DescribeProducersTopic(name=TOPIC, partition_indexes=[0])]),
+        0,
+        but(READ, code=_TOPIC),
+    )
+
+
+def _produce(named: Mapping[str, Any], transactional_id: str | None = "") -> ProduceRequest:
+    """In a transaction, unless the id is ""."""
+    settings: dict[str, Any] = {}
+    if transactional_id != "":
+        settings = {"transactional": True, "producer_id": 5, "producer_epoch": 0, "base_sequence": 0}
+    records = build_batch([NewRecord(None, b"value", 1_700_000_000_000)], **settings)
+    return ProduceRequest(
+        transactional_id=transactional_id or None,
+        acks=1,
+        timeout_ms=1000,
+        topic_data=[TopicProduceData(partition_data=[PartitionProduceData(index=0, records=records)], **named)],
+    )
+
+
+def _what_there_is(topic_id: Uuid) -> Iterator[Question]:
+    for version, named in (
+        (0, MetadataRequestTopic(name=TOPIC)),
+        (9, MetadataRequestTopic(name=TOPIC)),
+        (12, MetadataRequestTopic(name=None, topic_id=topic_id)),
+    ):
+        request = MetadataRequest(topics=[named], allow_auto_topic_creation=False)
+        yield Question(request, version, but(READ, WRITE, code=_TOPIC))
+    for version in (0, 12):
+        yield Question(MetadataRequest(topics=None if version else []), version, NOBODY)
+    topics = [TopicRequest(name=TOPIC)]
+    yield Question(DescribeTopicPartitionsRequest(topics=topics), 0, but(READ, WRITE, code=_TOPIC))
+    yield Question(DescribeTopicPartitionsRequest(topics=[]), 0, NOBODY)
+    yield Question(cluster_admin.DescribeClusterRequest(), 1, NOBODY)
+    for version in (3, 4):
+        of_group = FindCoordinatorRequest(key=GROUP, coordinator_keys=[GROUP], key_type=0)
+        of_transaction = FindCoordinatorRequest(key=TRANSACTION, coordinator_keys=[TRANSACTION], key_type=1)
+        yield Question(of_group, version, but(READ, code=_GROUP))
+        yield Question(of_transaction, version, but(WRITE, code=_TRANSACTION))
+
+
+def _groups(topic_id: Uuid) -> Iterator[Question]:
+    members = but(READ, code=_GROUP)
+    protocols = [JoinGroupRequestProtocol(name="range", metadata=b"")]
+    for version in (5, 9):
+        request = JoinGroupRequest(
+            group_id=GROUP, session_timeout_ms=10_000, protocol_type="consumer", protocols=protocols
+        )
+        yield Question(request, version, members)
+    named = {"protocol_type": "consumer", "protocol_name": "range"}
+    yield Question(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m", **named), 5, members)
+    # It lacks its protocol, which is said first.
+    yield Question(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m"), 5, NOBODY)
+    yield Question(HeartbeatRequest(group_id=GROUP, generation_id=1, member_id="m"), 4, members)
+    for version in (2, 5):
+        yield Question(
+            LeaveGroupRequest(group_id=GROUP, member_id="m", members=[MemberIdentity(member_id="m")]), version, members
+        )
+    for topic, refused in ((TOPIC, members), (SECRET, {**members, READ: _TOPIC})):
+        request = consumer_groups.ConsumerGroupHeartbeatRequest(
+            group_id=GROUP, member_id="m", member_epoch=5, subscribed_topic_names=[topic]
+        )
+        yield Question(request, 1, refused)
+    yield Question(DescribeGroupsRequest(groups=[GROUP]), 5, members)
+    yield Question(consumer_groups.ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1, members)
+    yield Question(ListGroupsRequest(), 4, NOBODY)
+    yield Question(DeleteGroupsRequest(groups_names=["nobody"]), 2, but(code=_GROUP))
+    yield from _committed_offsets(topic_id, members)
+
+
+def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[Question]:
+    committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
+    for version, named, refused in (
+        (8, {"name": TOPIC}, members),
+        (10, {"topic_id": topic_id}, members),
+        (8, {"name": SECRET}, {**members, READ: _TOPIC}),
+    ):
+        topics = [OffsetCommitRequestTopic(partitions=[committed], **named)]
+        yield Question(OffsetCommitRequest(group_id=GROUP, topics=topics), version, refused)
+    for topic, refused in ((TOPIC, members), (SECRET, {**members, READ: _TOPIC})):
+        fetched = OffsetFetchRequestTopic(name=topic, partition_indexes=[0])
+        for version in (1, 7):
+            yield Question(OffsetFetchRequest(group_id=GROUP, topics=[fetched]), version, refused)
+        group = OffsetFetchRequestGroup(
+            group_id=GROUP, topics=[OffsetFetchRequestTopics(name=topic, partition_indexes=[0])]
+        )
+        yield Question(OffsetFetchRequest(groups=[group]), 8, refused)
+    yield Question(OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=GROUP, topics=None)]), 8, members)
+    deleted = OffsetDeleteRequestTopic(name=TOPIC, partitions=[OffsetDeleteRequestPartition(partition_index=0)])
+    yield Question(OffsetDeleteRequest(group_id=GROUP, topics=[deleted]), 0, but(code=_GROUP))
+
+
+def _transactions() -> Iterator[Question]:
+    writers = but(WRITE, code=_TRANSACTION)
+    # Both lack the group.
+    with_group = {**writers, WRITE: _GROUP}
+    producer = {"producer_id": 5, "producer_epoch": 0}
+    yield Question(
+        InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000), 4, but(WRITE, code=_CLUSTER)
+    )
+    yield Question(InitProducerIdRequest(transactional_id=TRANSACTION, transaction_timeout_ms=1000), 4, writers)
+    for topic, refused in ((TOPIC, writers), (SECRET, {**writers, WRITE: _TOPIC})):
+        request = AddPartitionsToTxnRequest(
+            v3_and_below_transactional_id=TRANSACTION,
+            v3_and_below_producer_id=5,
+            v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[0])],
+        )
+        yield Question(request, 3, refused)
+    joined = [AddPartitionsToTxnTopic(name=TOPIC, partitions=[0])]
+    of_brokers = AddPartitionsToTxnTransaction(transactional_id=TRANSACTION, topics=joined, **producer)
+    yield Question(AddPartitionsToTxnRequest(transactions=[of_brokers]), 5, BUT_ADMINISTRATORS)
+    yield Question(AddOffsetsToTxnRequest(transactional_id=TRANSACTION, group_id=GROUP, **producer), 3, with_group)
+    committed = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=1)
+    topics = [TxnOffsetCommitRequestTopic(name=TOPIC, partitions=[committed])]
+    yield Question(
+        TxnOffsetCommitRequest(transactional_id=TRANSACTION, group_id=GROUP, topics=topics, **producer), 4, with_group
+    )
+    yield Question(EndTxnRequest(transactional_id=TRANSACTION, committed=False, **producer), 4, writers)
+    marked = WritableTxnMarker(topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])], **producer)
+    yield Question(WriteTxnMarkersRequest(markers=[marked]), 1, BUT_ADMINISTRATORS)
+    yield Question(DescribeTransactionsRequest(transactional_ids=[TRANSACTION]), 0, writers)
+    yield Question(ListTransactionsRequest(), 1, NOBODY)
+
+
+def _topics_and_configurations() -> Iterator[Question]:
+    topics = but(code=_TOPIC)
+    created = CreatableTopic(name="new", num_partitions=1, replication_factor=1)
+    yield Question(CreateTopicsRequest(topics=[created], validate_only=True), 7, topics)
+    yield Question(
+        CreatePartitionsRequest(
+            topics=[CreatePartitionsTopic(name=TOPIC, count=9)], timeout_ms=1000, validate_only=True
+        ),
+        3,
+        topics,
+    )
+    for version in (5, 6):
+        request = DeleteTopicsRequest(
+            topic_names=["unknown"], topics=[DeleteTopicState(name="unknown")], timeout_ms=1000
+        )
+        yield Question(request, version, topics)
+    for kind, name, refused in (
+        (ResourceType.TOPIC, TOPIC, topics),
+        (ResourceType.GROUP, GROUP, but(code=_GROUP)),
+        (ResourceType.BROKER, "1", BUT_ADMINISTRATORS),
+        (ResourceType.CLIENT_METRICS, "metrics", BUT_ADMINISTRATORS),
+    ):
+        resource = {"resource_type": kind, "resource_name": name}
+        yield Question(DescribeConfigsRequest(resources=[DescribeConfigsResource(**resource)]), 4, refused)
+        replaced = AlterConfigsRequest(resources=[AlterConfigsResource(**resource)], validate_only=True)
+        yield Question(replaced, 2, refused)
+        altered = IncrementalAlterConfigsResource(**resource)
+        yield Question(IncrementalAlterConfigsRequest(resources=[altered], validate_only=True), 1, refused)
+    yield Question(ListConfigResourcesRequest(), 1, BUT_ADMINISTRATORS)
+
+
+def _the_cluster() -> Iterator[Question]:
+    partitions = [cluster_admin.TopicPartitions(topic=TOPIC, partitions=[0])]
+    moved = [
+        cluster_admin.ReassignableTopic(name=TOPIC, partitions=[cluster_admin.ReassignablePartition(replicas=None)])
+    ]
+    directory = AlterReplicaLogDir(path="/elsewhere", topics=[AlterReplicaLogDirTopic(name=TOPIC, partitions=[0])])
+    metadata = QuorumTopic(topic_name="__cluster_metadata", partitions=[QuorumPartition(partition_index=0)])
+    nothing = {
+        "resource_type_filter": AclResourceType.TOPIC,
+        "resource_name_filter": "nothing",
+        "operation": AclOperation.ALL,
+        "permission_type": 3,
+    }
+    # Refused also if it was let pass.
+    senseless = AclCreation(
+        resource_type=AclResourceType.CLUSTER,
+        resource_name="wrong",
+        principal="User:x",
+        host="*",
+        operation=AclOperation.ALL,
+        permission_type=3,
+    )
+    quota = AlterQuotaEntry(entity=[QuotaEntity(entity_type="user", entity_name="x")])
+    requests: tuple[tuple[Request[Any], int], ...] = (
+        (cluster_admin.ElectLeadersRequest(topic_partitions=partitions, timeout_ms=1000), 2),
+        (cluster_admin.AlterPartitionReassignmentsRequest(topics=moved), 0),
+        (cluster_admin.ListPartitionReassignmentsRequest(topics=None), 0),
+        (AlterReplicaLogDirsRequest(dirs=[directory]), 2),
+        (DescribeLogDirsRequest(topics=None), 4),
+        (DescribeQuorumRequest(topics=[metadata]), 1),
+        (UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature="x", max_version_level=1)]), 1),
+        (cluster_admin.UnregisterBrokerRequest(broker_id=77), 0),
+        (DescribeAclsRequest(**nothing), 3),
+        (CreateAclsRequest(creations=[senseless]), 3),
+        (DeleteAclsRequest(filters=[DeleteAclsFilter(**nothing)]), 3),
+        (DescribeUserScramCredentialsRequest(users=[]), 0),
+        (AlterUserScramCredentialsRequest(deletions=[ScramCredentialDeletion(name="x", mechanism=1)]), 0),
+        (DescribeClientQuotasRequest(), 1),
+        (AlterClientQuotasRequest(entries=[quota], validate_only=True), 1),
+    )
+    for request, version in requests:
+        yield Question(request, version, BUT_ADMINISTRATORS)

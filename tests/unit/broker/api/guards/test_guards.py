@@ -1,0 +1,432 @@
+"""What users may do: every API, asked by those who have nothing, the right to read, to write, and all rights."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from broker.api.guards import metadata
+from broker.api.guards.table import GUARDS
+from broker.api.operations import GROUP_OPERATIONS, NOT_ASKED
+from broker.requests.responses import CloseConnection, RequestContext, settled
+from broker.security.authorizer import bits_of
+from cluster.errors import ErrorCode
+from cluster.ids import Uuid
+from cluster.metadata.results import CreatedTopic, TopicsCreated
+from cluster.records.record import NewRecord, build_batch
+from cluster.security.acls import CLUSTER_NAME, Acl, AclOperation, AclResourceType, PatternType, Permission
+from cluster.security.principals import node, user
+from cluster.wire.messages.cluster_admin import DescribeClusterRequest
+from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
+from cluster.wire.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponseTopic,
+)
+from cluster.wire.messages.offsets import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic,
+    OffsetFetchRequestTopics,
+)
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
+from cluster.wire.messages.topic_partitions import Cursor, DescribeTopicPartitionsRequest, TopicRequest
+from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest, DeleteTopicState
+from cluster.wire.messages.transactions import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
+from cluster.wire.schema import Struct
+from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
+from tests.unit.broker.api.guards.requests import GROUP, NOTHING, REFUSALS, RIGHTS, SECRET, TOPIC, questions
+from tests.unit.broker.api.rig import Awaited, topic_id, turn
+from tests.unit.broker.network.wire_rig import on_loop
+
+
+def codes(answer: Any) -> Iterator[ErrorCode]:
+    """Every error in an answer, however deep."""
+    if isinstance(answer, Struct):
+        for name in answer.rows:
+            value = getattr(answer, name)
+            if name.endswith("error_code"):
+                yield ErrorCode(value)
+            else:
+                yield from codes(value)
+    elif isinstance(answer, list | tuple):
+        for item in answer:
+            yield from codes(item)
+
+
+def test_there_is_a_question_for_every_api() -> None:
+    # Those two are answered before there is anybody with rights.
+    assert {question.request.api for question in questions(topic_id(TOPIC))} == GUARDS.keys() - {
+        SASL_HANDSHAKE,
+        SASL_AUTHENTICATE,
+    }
+
+
+@pytest.mark.parametrize("who", RIGHTS)
+@on_loop
+async def test_every_api_refuses_those_whom_apache_kafka_refuses(tmp_path: Path, who: str) -> None:
+    broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
+    await broker.start()
+    broker.allow(*(entry(name, *right) for name, rights in RIGHTS.items() for right in rights))
+    wrong = []
+    for question in questions(topic_id(TOPIC)):
+        answer = await broker.answer(who, question.request, question.version)
+        expected = {question.refused[who]} if who in question.refused else set()
+        if REFUSALS.intersection(codes(answer)) != expected:
+            wrong.append(f"{question.request} v{question.version}: {answer}")
+    assert not wrong, "\n".join(wrong)
+
+
+async def guarded(folder: Path, *acls: Acl, topics: Sequence[str] = (TOPIC, SECRET)) -> GuardedBroker:
+    broker = GuardedBroker(folder, topics)
+    await broker.start()
+    broker.allow(*acls)
+    return broker
+
+
+def names_of(items: Iterable[Any]) -> list[str]:
+    return [item.name for item in items]
+
+
+@on_loop
+async def test_nobody_learns_from_an_error_what_exists(tmp_path: Path) -> None:
+    """Who may do nothing hears the same of topics and groups whether they are there or not."""
+    full, empty = await guarded(tmp_path / "full"), await guarded(tmp_path / "empty", topics=())
+    await commit_offsets(full, GROUP, TOPIC)
+    # Ids are no secrets: nobody can guess them.
+    nobodys = Uuid(b"\7" * 16)
+    for one, other in zip(questions(nobodys), questions(nobodys), strict=True):
+        heard = await full.answer(NOTHING, one.request, one.version)
+        assert heard == await empty.answer(NOTHING, other.request, other.version)
+
+
+@on_loop
+async def test_a_list_of_all_topics_has_those_that_the_client_may_know_of(tmp_path: Path) -> None:
+    read = entry("alice", AclOperation.READ, AclResourceType.TOPIC, TOPIC)
+    broker = await guarded(tmp_path, read)
+    for version in (0, 1, 12):
+        for who, expected in (("alice", [TOPIC]), ("bob", [])):
+            everything = MetadataRequest(topics=None if version else [])
+            answer = await broker.answer(who, everything, version)
+            assert (names_of(answer.topics), len(answer.brokers)) == (expected, 3)
+            assert set(codes(answer)) <= {ErrorCode.NONE}
+    page = await broker.answer("alice", DescribeTopicPartitionsRequest(), 0)
+    assert names_of(page.topics) == [TOPIC]
+    whole = await broker.answer("admin", MetadataRequest(topics=None), 12)
+    assert {TOPIC, SECRET} < set(names_of(whole.topics))
+
+
+@on_loop
+async def test_a_list_of_all_topics_that_waits_hides_those_made_meanwhile(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path)
+    known = list(broker.controller.image.topic_ids)
+    broker.allow(*(entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in known))
+
+    async def answer_later(request: MetadataRequest, context: RequestContext) -> MetadataResponse:
+        image = broker.controller.image
+        broker.show(replace(image, topic_ids={**image.topic_ids, "new": topic_id("new")}))
+        return MetadataResponse(topics=[MetadataResponseTopic(name=name) for name in (*known, "new")])
+
+    context = RequestContext(12, "test", "PLAINTEXT", "here", principal=user("alice"))
+    answer = await settled(metadata.topics(broker.gate, answer_later, MetadataRequest(topics=None), context))
+    assert sorted(names_of(answer.topics)) == sorted(known)
+
+
+@on_loop
+async def test_pages_of_topics_go_on_behind_one_that_is_hidden_by_now(tmp_path: Path) -> None:
+    """KIP-966. Without names a page may begin anywhere."""
+    may_know = [entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in ("a", "c")]
+    broker = await guarded(tmp_path, *may_know, topics=("a", "b", "c"))
+
+    async def page(*names: str, cursor: str) -> Any:
+        begin = Cursor(topic_name=cursor, partition_index=0)
+        request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name=name) for name in names], cursor=begin)
+        return await broker.answer("alice", request, 0)
+
+    for names, cursor, expected in (((), "b", ["c"]), ((), "d", []), (("a", "b", "c"), "b", ["c", "b"])):
+        answer = await page(*names, cursor=cursor)
+        assert names_of(answer.topics) == expected
+        assert answer.next_cursor is None
+    # What is no cursor is none for anybody.
+    assert set(codes(await page("a", "c", cursor="b"))) == {ErrorCode.INVALID_REQUEST}
+
+
+@on_loop
+async def test_clients_are_told_what_they_may_do(tmp_path: Path) -> None:
+    """KIP-430."""
+    topic, group, cluster = AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.CLUSTER
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.WRITE, topic, TOPIC),
+        entry("alice", AclOperation.ALL, group, GROUP),
+        entry("alice", AclOperation.DELETE, group, GROUP, permission=Permission.DENY),
+        entry("bob", AclOperation.ALTER, cluster, CLUSTER_NAME),
+    )
+    by_name = MetadataRequestTopic(name=TOPIC)
+    everything = {"include_topic_authorized_operations": True, "include_cluster_authorized_operations": True}
+    answer = await broker.answer("alice", MetadataRequest(topics=[by_name], **everything), 9)
+    expected = bits_of((AclOperation.WRITE, AclOperation.DESCRIBE))
+    assert (answer.topics[0].topic_authorized_operations, answer.cluster_authorized_operations) == (expected, 0)
+    page = await broker.answer("alice", DescribeTopicPartitionsRequest(), 0)
+    assert page.topics[0].topic_authorized_operations == expected
+    refused = await broker.answer("bob", MetadataRequest(topics=[by_name], **everything), 9)
+    may_alter = bits_of((AclOperation.ALTER, AclOperation.DESCRIBE))
+    assert (refused.topics[0].topic_authorized_operations, refused.cluster_authorized_operations) == (
+        NOT_ASKED,
+        may_alter,
+    )
+    cluster_request = DescribeClusterRequest(include_cluster_authorized_operations=True)
+    assert (await broker.answer("bob", cluster_request, 1)).cluster_authorized_operations == may_alter
+    await commit_offsets(broker, GROUP, TOPIC)
+    described = await broker.answer(
+        "alice", DescribeGroupsRequest(groups=[GROUP], include_authorized_operations=True), 5
+    )
+    assert described.groups[0].authorized_operations == GROUP_OPERATIONS & ~(1 << AclOperation.DELETE)
+
+
+def records() -> bytearray:
+    return build_batch([NewRecord(None, b"value", 1_700_000_000_000)])
+
+
+def produce(*topics: str, acks: int = 1) -> ProduceRequest:
+    return ProduceRequest(
+        acks=acks,
+        timeout_ms=1000,
+        topic_data=[
+            TopicProduceData(name=name, partition_data=[PartitionProduceData(index=0, records=records())])
+            for name in topics
+        ],
+    )
+
+
+@on_loop
+async def test_what_may_be_written_is_written_beside_what_may_not(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path, entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC))
+    answer = await broker.answer("alice", produce(SECRET, TOPIC), 11)
+    outcome = {item.name: item.partition_responses[0].error_code for item in answer.responses}
+    assert outcome == {TOPIC: ErrorCode.NONE, SECRET: ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+    assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [1, 0]
+    # Without an answer the end of the connection tells it.
+    for topics in ((SECRET, TOPIC), (SECRET,)):
+        with pytest.raises(CloseConnection, match="may not write"):
+            broker.call_as("alice", produce(*topics, acks=0), 11)
+    assert broker.call_as("alice", produce(TOPIC, acks=0), 11) is None
+    assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [3, 0]
+
+
+@on_loop
+async def test_who_waits_for_records_hears_of_what_it_may_not_read_with_them(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path, entry("alice", AclOperation.READ, AclResourceType.TOPIC, TOPIC))
+    wanted = FetchPartition(partition=0, partition_max_bytes=1000)
+
+    def fetch() -> Any:
+        topics = [FetchTopic(topic=name, partitions=[wanted]) for name in (SECRET, TOPIC)]
+        return broker.call_as("alice", FetchRequest(max_wait_ms=500, min_bytes=1, topics=topics), 12)
+
+    # Who goes away waits no more.
+    fetch().abandon()
+    assert not broker.replicas.partition(TOPIC, 0).watchers
+    waiting = Awaited(fetch())
+    assert not waiting.responses
+    await broker.answer("admin", produce(TOPIC), 11)
+    await turn()
+    found = {item.topic: item.partitions[0] for item in waiting.response.responses}
+    assert found[SECRET].error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert found[TOPIC].error_code == ErrorCode.NONE
+    assert found[TOPIC].records
+
+
+@on_loop
+async def test_only_what_may_be_created_is_created_by_asking(tmp_path: Path) -> None:
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.CREATE, AclResourceType.TOPIC, "new-1"),
+        entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "new", pattern_type=PatternType.PREFIXED),
+    )
+    # The id of a topic that is asked for by its name does not count.
+    topics = [MetadataRequestTopic(name=name, topic_id=topic_id(SECRET)) for name in ("new-1", "new-2", SECRET)]
+    answer = await broker.answer("alice", MetadataRequest(topics=topics), 12)
+    assert {item.name: item.error_code for item in answer.topics} == {
+        "new-1": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        "new-2": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+        SECRET: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    }
+    (command,) = broker.controller.commands
+    assert names_of(command.topics) == ["new-1"]
+
+
+@on_loop
+async def test_a_new_topic_does_not_tell_the_defaults_to_who_may_not_know_them(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path, entry("alice", AclOperation.CREATE, AclResourceType.TOPIC, "new"))
+    created = CreatedTopic(name="new", topic_id=topic_id("new"), partitions=3, replication_factor=1)
+    for who, partitions, code in (
+        ("alice", -1, ErrorCode.TOPIC_AUTHORIZATION_FAILED),
+        ("admin", 3, ErrorCode.NONE),
+    ):
+        broker.controller.script.append(TopicsCreated(topics=(created,)))
+        request = CreateTopicsRequest(topics=[CreatableTopic(name="new", num_partitions=-1, replication_factor=-1)])
+        (answer,) = (await broker.answer(who, request, 7)).topics
+        assert (answer.error_code, answer.num_partitions, answer.topic_config_error_code) == (0, partitions, code)
+        assert bool(answer.configs) is (who == "admin")
+
+
+@on_loop
+async def test_topics_are_deleted_by_who_may_and_by_name_or_id(tmp_path: Path) -> None:
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.DELETE, AclResourceType.TOPIC, TOPIC),
+        entry("alice", AclOperation.READ, AclResourceType.TOPIC, "read", pattern_type=PatternType.PREFIXED),
+        topics=(TOPIC, SECRET, "read"),
+    )
+    refused, unknown = ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    decided = ErrorCode.NOT_CONTROLLER
+    for state, expected in (
+        ({"name": TOPIC}, (TOPIC, decided)),
+        ({"name": SECRET}, (SECRET, refused)),
+        ({"name": "absent"}, ("absent", refused)),
+        ({"name": "read"}, ("read", refused)),
+        # Who may know of it may know that it is not there.
+        ({"name": "read-2"}, ("read-2", unknown)),
+        ({"name": None, "topic_id": topic_id(TOPIC)}, (None, decided)),
+        ({"name": None, "topic_id": topic_id("read")}, ("read", refused)),
+        # The name that belongs to an id is not told.
+        ({"name": None, "topic_id": topic_id(SECRET)}, (None, refused)),
+    ):
+        request = DeleteTopicsRequest(topics=[DeleteTopicState(**state)])
+        (answer,) = (await broker.answer("alice", request, 6)).responses
+        assert (answer.name, answer.error_code) == expected, state
+    twice = DeleteTopicsRequest(topics=[DeleteTopicState(name=SECRET)] * 2)
+    assert set(codes(await broker.answer("alice", twice, 6))) == {ErrorCode.INVALID_REQUEST}
+
+
+@on_loop
+async def test_partitions_that_cannot_join_a_transaction_are_named_beside_those_that_may_not(tmp_path: Path) -> None:
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "copier"),
+        *(entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, name) for name in (TOPIC, "absent")),
+    )
+    topics = [AddPartitionsToTxnTopic(name=name, partitions=[0, 7]) for name in (TOPIC, "absent", SECRET)]
+    request = AddPartitionsToTxnRequest(v3_and_below_transactional_id="copier", v3_and_below_topics=topics)
+    unknown, refused = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    expected = [ErrorCode.OPERATION_NOT_ATTEMPTED, unknown, unknown, unknown, refused, refused]
+    assert list(filter(None, codes(await broker.answer("alice", request, 3)))) == expected
+
+
+@on_loop
+async def test_a_group_that_is_named_twice_is_refused_once(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path)
+    answer = await broker.answer("alice", DeleteGroupsRequest(groups_names=[GROUP, GROUP]), 2)
+    assert list(codes(answer)) == [ErrorCode.GROUP_AUTHORIZATION_FAILED]
+
+
+@on_loop
+async def test_rights_count_from_the_moment_that_the_metadata_has_them(tmp_path: Path) -> None:
+    broker = await guarded(tmp_path)
+    right = entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC)
+    for entries, expected in (((), False), ((right,), True), ((), False)):
+        broker.allow(*entries)
+        answer = await broker.answer("alice", produce(TOPIC), 11)
+        assert (ErrorCode.TOPIC_AUTHORIZATION_FAILED not in codes(answer)) is expected
+
+
+@on_loop
+async def test_brokers_need_no_entries(tmp_path: Path) -> None:
+    """Coordinators ask leaders to write markers; no client can be given a name like theirs."""
+    broker = await guarded(tmp_path)
+    context = RequestContext(1, "broker-2", "", "broker-2", principal=node("broker-2"))
+    marker = WritableTxnMarker(
+        producer_id=1, producer_epoch=0, topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])]
+    )
+    request = WriteTxnMarkersRequest(markers=[marker])
+    answer = await settled(broker.table[request.api.key].handle(request, context))
+    assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED not in codes(answer)
+
+
+def test_without_an_authorizer_nothing_stands_before_a_handler(tmp_path: Path) -> None:
+    broker = GuardedBroker(tmp_path, (TOPIC,), settings={})
+    assert not any(isinstance(route.handle, partial) for route in broker.table.values())
+
+
+async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
+    committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
+    named = [OffsetCommitRequestTopic(name=name, partitions=[committed]) for name in topics]
+    answer = await broker.answer("admin", OffsetCommitRequest(group_id=group, topics=named), 8)
+    assert set(codes(answer)) == {ErrorCode.NONE}
+
+
+@on_loop
+async def test_a_list_of_groups_has_those_that_the_client_may_know_of(tmp_path: Path) -> None:
+    """KIP-231. Who may describe the cluster sees all."""
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.READ, AclResourceType.GROUP, GROUP),
+        entry("bob", AclOperation.DESCRIBE, AclResourceType.CLUSTER, CLUSTER_NAME),
+    )
+    for group in (GROUP, "other"):
+        await commit_offsets(broker, group, TOPIC)
+    for who, expected in (("alice", {GROUP}), ("bob", {GROUP, "other"}), ("carol", set())):
+        answer = await broker.answer(who, ListGroupsRequest(), 4)
+        assert {item.group_id for item in answer.groups} == expected
+        assert answer.error_code == ErrorCode.NONE
+
+
+@on_loop
+async def test_offsets_of_topics_that_are_hidden_are_hidden_too(tmp_path: Path) -> None:
+    broker = await guarded(
+        tmp_path,
+        entry("alice", AclOperation.READ, AclResourceType.GROUP, GROUP),
+        entry("alice", AclOperation.READ, AclResourceType.TOPIC, TOPIC),
+    )
+    await commit_offsets(broker, GROUP, TOPIC, SECRET)
+    refused = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    for names, expected in (
+        (None, {TOPIC: (1, 0)}),
+        ((TOPIC, SECRET, "absent"), {TOPIC: (1, 0), SECRET: (-1, refused), "absent": (-1, refused)}),
+    ):
+        topics = [OffsetFetchRequestTopics(name=name, partition_indexes=[0]) for name in names or ()]
+        group = OffsetFetchRequestGroup(group_id=GROUP, topics=None if names is None else topics)
+        (answer,) = (await broker.answer("alice", OffsetFetchRequest(groups=[group]), 8)).groups
+        told = {item.name: item.partitions[0] for item in answer.topics}
+        assert {name: (item.committed_offset, item.error_code) for name, item in told.items()} == expected
+        older = [OffsetFetchRequestTopic(name=name, partition_indexes=[0]) for name in names or ()]
+        request = OffsetFetchRequest(group_id=GROUP, topics=None if names is None else older)
+        answer = await broker.answer("alice", request, 7)
+        told = {item.name: item.partitions[0] for item in answer.topics}
+        assert {name: (item.committed_offset, item.error_code) for name, item in told.items()} == expected
+
+
+@on_loop
+async def test_a_consumer_group_is_described_to_who_may_know_what_it_reads(tmp_path: Path) -> None:
+    broker = await guarded(
+        tmp_path,
+        *(entry(who, AclOperation.DESCRIBE, AclResourceType.GROUP, GROUP) for who in ("alice", "bob")),
+        entry("bob", AclOperation.DESCRIBE, AclResourceType.TOPIC, TOPIC),
+    )
+    joins = ConsumerGroupHeartbeatRequest(
+        group_id=GROUP,
+        member_id="m",
+        rebalance_timeout_ms=1000,
+        subscribed_topic_names=[TOPIC],
+        topic_partitions=[],
+    )
+    assert (await broker.answer("admin", joins, 1)).error_code == ErrorCode.NONE
+    for who, members, code in (("alice", 0, ErrorCode.TOPIC_AUTHORIZATION_FAILED), ("bob", 1, ErrorCode.NONE)):
+        (described,) = (await broker.answer(who, ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1)).groups
+        assert (described.group_id, len(described.members), described.error_code) == (GROUP, members, code)

@@ -1,0 +1,210 @@
+"""Batches of transactions: when their coordinator is asked, who waits meanwhile, and what producers hear (KIP-890)."""
+
+from pathlib import Path
+
+import pytest
+
+from broker.api.produce import verification_queue
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer
+from broker.requests.responses import CloseConnection
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.wire.messages.produce import (
+    PartitionProduceData,
+    PartitionProduceResponse,
+    ProduceRequest,
+    TopicProduceData,
+)
+from tests.unit.broker.api.rig import WALL_MS, Awaited, Broker, batch, cluster_image, partition_image, topic_id
+from tests.unit.broker.log.logs import read_values
+
+PRODUCER = TransactionalProducer("payments", 5, 0)
+
+
+def request(sequence: int, *, epoch: int = 0, partition: int = 0, acks: int = -1, name: str | None = "payments"):
+    records = batch(
+        f"{epoch}.{sequence}", producer_id=5, producer_epoch=epoch, base_sequence=sequence, transactional=True
+    )
+    data = PartitionProduceData(index=partition, records=memoryview(records))
+    return ProduceRequest(
+        transactional_id=name,
+        acks=acks,
+        timeout_ms=1000,
+        topic_data=[TopicProduceData(name="t", topic_id=topic_id("t"), partition_data=[data])],
+    )
+
+
+def only(response) -> PartitionProduceResponse:
+    return response.responses[0].partition_responses[0]
+
+
+def codes(*answers: Awaited) -> list[ErrorCode]:
+    return [ErrorCode(only(answer.response).error_code) for answer in answers]
+
+
+def mark(broker: Broker, epoch: int = 0) -> None:
+    marker = build_end_txn_marker(
+        EndTxnMarker(ControlType.COMMIT, 1), producer_id=5, producer_epoch=epoch, timestamp=WALL_MS
+    )
+    broker.replicas.append_as_coordinator(broker.replicas.partition("t", 0), marker, WALL_MS)
+
+
+@pytest.fixture
+def broker(tmp_path: Path) -> Broker:
+    """It leads two partitions without followers."""
+    broker = Broker(tmp_path, cluster_image({"t": [partition_image(replicas=(1,)), partition_image(replicas=(1,))]}))
+    for number in (0, 1):
+        broker.replicas.add("t", number)
+    return broker
+
+
+@pytest.mark.parametrize(("version", "join"), [(11, False), (12, True), (13, True)])
+def test_the_coordinator_is_asked_once_in_a_transaction_and_partition(broker: Broker, version: int, join: bool) -> None:
+    first = broker.ask_later(request(0), version)
+    assert not first.responses
+    question = broker.enlistment.answer()
+    assert (question.producer, question.partition, question.join) == (PRODUCER, TopicPartition("t", 0), join)
+    assert codes(first) == [ErrorCode.NONE]
+    answer = only(broker.ask(request(1), version))
+    assert (answer.error_code, answer.base_offset) == (0, 1)
+    assert not broker.enlistment.questions
+
+
+def test_what_follows_waits_in_order_and_nobody_else_does(broker: Broker) -> None:
+    waiting = [broker.ask_later(request(sequence), 12) for sequence in range(3)]
+    other = ProduceRequest(
+        acks=-1,
+        timeout_ms=1000,
+        topic_data=[
+            TopicProduceData(
+                name="t", partition_data=[PartitionProduceData(index=0, records=memoryview(batch("other")))]
+            )
+        ],
+    )
+    assert only(broker.ask(other, 12)).base_offset == 0
+    elsewhere = broker.ask_later(request(0, partition=1), 12)
+    assert len(broker.enlistment.questions) == 2
+    broker.enlistment.questions.reverse()
+    broker.enlistment.answer()
+    assert codes(elsewhere) == [ErrorCode.NONE]
+    assert not any(each.responses for each in waiting)
+    broker.enlistment.answer()
+    assert [only(each.response).base_offset for each in waiting] == [1, 2, 3]
+    assert read_values(broker.replicas.partition("t", 0).log) == [b"other", b"0.0", b"0.1", b"0.2"]
+
+
+def test_a_batch_outlives_the_buffer_that_it_came_in(broker: Broker) -> None:
+    asked = request(0)
+    waiting = broker.ask_later(asked, 12)
+    records = asked.topic_data[0].partition_data[0].records
+    records[:] = bytes(len(records))
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.NONE]
+
+
+@pytest.mark.parametrize(
+    ("said", "version", "told"),
+    [
+        (ErrorCode.TRANSACTION_ABORTABLE, 10, ErrorCode.INVALID_TXN_STATE),
+        (ErrorCode.TRANSACTION_ABORTABLE, 11, ErrorCode.TRANSACTION_ABORTABLE),
+        (ErrorCode.PRODUCER_FENCED, 12, ErrorCode.INVALID_PRODUCER_EPOCH),
+        (ErrorCode.INVALID_PRODUCER_ID_MAPPING, 12, ErrorCode.INVALID_PRODUCER_ID_MAPPING),
+        (ErrorCode.COORDINATOR_NOT_AVAILABLE, 12, ErrorCode.NOT_ENOUGH_REPLICAS),
+        (ErrorCode.NOT_COORDINATOR, 12, ErrorCode.NOT_ENOUGH_REPLICAS),
+        (ErrorCode.CONCURRENT_TRANSACTIONS, 11, ErrorCode.NOT_ENOUGH_REPLICAS),
+    ],
+)
+def test_producers_hear_errors_that_they_know(broker: Broker, said: ErrorCode, version: int, told: ErrorCode) -> None:
+    waiting = [broker.ask_later(request(sequence), version) for sequence in (0, 1)]
+    broker.enlistment.answer(said)
+    assert codes(*waiting) == [told, told]
+    assert not broker.enlistment.questions
+    assert broker.replicas.partition("t", 0).log.log_end_offset == 0
+
+
+def test_nothing_takes_the_place_of_a_batch_that_came_while_the_transaction_before_ended(broker: Broker) -> None:
+    waiting = broker.ask_later(request(0), 12)
+    broker.enlistment.answer(ErrorCode.CONCURRENT_TRANSACTIONS)
+    assert codes(waiting) == [ErrorCode.CONCURRENT_TRANSACTIONS]
+    assert only(broker.ask(request(1), 12)).error_code == ErrorCode.CONCURRENT_TRANSACTIONS
+    again = [broker.ask_later(request(sequence), 12) for sequence in (0, 1)]
+    broker.enlistment.answer()
+    assert codes(*again) == [ErrorCode.NONE] * 2
+
+
+def test_an_answer_that_a_marker_has_overtaken_does_not_count(broker: Broker) -> None:
+    """Or the batch would begin a transaction that nobody ends."""
+    waiting = broker.ask_later(request(0), 11)
+    mark(broker)
+    broker.enlistment.answer()
+    assert not waiting.responses
+    broker.enlistment.answer(ErrorCode.TRANSACTION_ABORTABLE)
+    assert codes(waiting) == [ErrorCode.TRANSACTION_ABORTABLE]
+    assert not broker.replicas.partition("t", 0).log.producers.is_in_transaction(5, 0)
+
+
+def test_each_epoch_in_the_line_has_its_own_question(broker: Broker) -> None:
+    old, new = broker.ask_later(request(0), 12), broker.ask_later(request(0, epoch=1), 12)
+    broker.enlistment.answer(ErrorCode.PRODUCER_FENCED)
+    assert codes(old) == [ErrorCode.INVALID_PRODUCER_EPOCH]
+    assert not new.responses
+    assert broker.enlistment.answer().producer.producer_epoch == 1
+    assert codes(new) == [ErrorCode.NONE]
+
+
+def test_a_fenced_producer_is_told_without_asking(broker: Broker) -> None:
+    mark(broker, epoch=3)
+    assert only(broker.ask(request(0, epoch=2), 12)).error_code == ErrorCode.INVALID_PRODUCER_EPOCH
+
+
+def test_a_transaction_of_version_2_begins_with_sequence_0(broker: Broker) -> None:
+    """What comes before is under way to here, or lost with another leader."""
+    waiting = broker.ask_later(request(1), 12)
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
+    waiting = broker.ask_later(request(1), 11)
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.NONE]
+
+
+def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> None:
+    waiting = broker.ask_later(request(0), 12)
+    broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
+    broker.enlistment.answer()
+    answer = only(waiting.response)
+    assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+@pytest.mark.parametrize(
+    ("asked", "code"),
+    [
+        (request(0, name=None), ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+        (request(0, partition=7), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    ],
+)
+def test_what_cannot_be_is_refused_without_asking(broker: Broker, asked: ProduceRequest, code: ErrorCode) -> None:
+    assert only(broker.ask(asked, 12)).error_code == code
+
+
+def test_records_of_a_transaction_must_be_acknowledged(broker: Broker) -> None:
+    with pytest.raises(CloseConnection, match="INVALID_REQUIRED_ACKS"):
+        broker.call(request(0, acks=0), 12)
+    assert not broker.enlistment.questions
+
+
+def test_a_batch_larger_than_the_bound_may_wait_alone(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(verification_queue, "WAITING_BYTES_MAX", 10)
+    waiting = broker.ask_later(request(0), 12)
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.NONE]
+
+
+def test_memory_is_bounded(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(verification_queue, "WAITING_BYTES_MAX", 1000)
+    waiting = broker.ask_later(request(0), 12)
+    for _ in range(2):
+        assert only(broker.ask(request(1), 12)).error_code == ErrorCode.NOT_ENOUGH_REPLICAS
+    broker.enlistment.answer()
+    assert codes(waiting) == [ErrorCode.NONE]
+    assert only(broker.ask(request(1), 12)).error_code == ErrorCode.NONE

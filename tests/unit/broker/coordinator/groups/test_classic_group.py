@@ -1,0 +1,530 @@
+"""What happens in a classic group, told as stories."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from broker.coordinator.effects import Caller
+from broker.coordinator.groups.classic.group import ClassicGroup
+from broker.coordinator.groups.classic.lifecycle import NEW_MEMBER_JOIN_TIMEOUT_MS
+from broker.coordinator.groups.classic.members import Member, Members, Supported
+from broker.coordinator.groups.rebalance_history import LOADED
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.codec import decode_versioned, encode_versioned
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
+from cluster.wire.messages.groups import LeaveGroupRequest, MemberIdentity
+from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue, decode_group_key
+from cluster.wire.schema import Request
+from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, Box, ShardTalk, context
+from tests.unit.broker.coordinator.groups.classic_table import (
+    INSTANCE,
+    REBALANCE_TIMEOUT_MS,
+    SESSION_TIMEOUT_MS,
+    Scene,
+    code_of,
+    commit,
+    completing,
+    generation_of,
+    heartbeat,
+    join,
+    joined,
+    leave,
+    preparing,
+    stable,
+    state_of,
+    sync,
+)
+
+GROUP = "group"
+
+
+def history(talk: ShardTalk) -> list[str]:
+    """Why the group rebalanced, in words."""
+    group: Any = talk.shard._groups[GROUP]
+    assert isinstance(group, ClassicGroup)
+    return [happening.text for happening in group.history]
+
+
+def group_values(talk: ShardTalk) -> list[GroupMetadataValue]:
+    """The group as the log has it, over time."""
+    return [
+        decode_versioned(GroupMetadataValue, value)
+        for key, value in talk.records
+        if value is not None and isinstance(decode_group_key(key), GroupMetadataKey)
+    ]
+
+
+def beat(talk: ShardTalk, scene: Scene, *members: str) -> None:
+    for member_id in members:
+        assert code_of(talk.send(heartbeat(GROUP, member_id, scene.generation), 4).answer()) == ErrorCode.NONE
+
+
+# Ids and sessions.
+
+
+def test_an_id_that_nobody_came_back_with_is_forgotten_after_a_session() -> None:
+    """KIP-394."""
+    talk = ShardTalk()
+    member_id = talk.send(join(GROUP), 4).answer().member_id
+    talk.pass_time(SESSION_TIMEOUT_MS + 1)
+    assert code_of(talk.send(join(GROUP, member_id), 4).answer()) == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_a_rebalance_waits_for_those_who_were_given_an_id() -> None:
+    """KIP-394: they are as good as members while members join."""
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    expected = talk.send(join(GROUP), 9).answer().member_id
+    for member_id, instance_id in ((scene.follower, None), (scene.static, INSTANCE)):
+        assert talk.send(join(GROUP, member_id, instance_id=instance_id), 9).waits()
+    newest = talk.send(join(GROUP, expected), 9)
+    assert generation_of(newest).generation_id == scene.generation + 1
+
+
+def test_a_rebalance_goes_on_without_an_id_that_is_not_used_in_time() -> None:
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    talk.send(join(GROUP), 9)
+    waiting = talk.send(join(GROUP, scene.follower), 9)
+    talk.send(join(GROUP, scene.static, instance_id=INSTANCE), 9)
+    assert waiting.waits()
+    talk.pass_time(SESSION_TIMEOUT_MS)
+    assert generation_of(waiting).generation_id == scene.generation + 1
+
+
+def test_a_member_id_is_the_clients_or_the_instances_name_and_something_unique() -> None:
+    talk = ShardTalk()
+    first, second = (talk.send(join(GROUP), 9).answer().member_id for _ in range(2))
+    assert first.startswith("client-")
+    assert len(first) == len("client-") + 36
+    assert first != second
+    static = generation_of(talk.send(join(GROUP, instance_id=INSTANCE), 9)).member_id
+    assert static.startswith(f"{INSTANCE}-")
+
+
+def test_a_member_that_does_not_heartbeat_is_left_out_and_told_of_in_words() -> None:
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    talk.pass_time(SESSION_TIMEOUT_MS // 2)
+    beat(talk, scene, scene.leader, scene.static)
+    talk.pass_time(SESSION_TIMEOUT_MS // 2 + 1)
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    assert history(talk)[-1] == f"member {scene.follower} did not heartbeat for 20 s"
+    assert code_of(talk.send(heartbeat(GROUP, scene.follower, scene.generation), 4).answer()) == (
+        ErrorCode.UNKNOWN_MEMBER_ID
+    )
+
+
+@pytest.mark.parametrize(("request_of", "version"), [(commit, 8), (sync, 5)])
+def test_whatever_a_member_says_is_a_sign_of_life(request_of: Callable[..., Request[Any]], version: int) -> None:
+    """Who comes for an assignment that is there may have waited for the answer to its join for most of the session."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    beat(talk, scene, scene.leader, scene.static)
+    answer = talk.send(request_of(GROUP, scene.follower, scene.generation), version).answer()
+    assert code_of(answer) == ErrorCode.NONE
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    assert state_of(talk, GROUP) == "Stable"
+
+
+def test_who_waits_for_a_generation_need_not_heartbeat() -> None:
+    """KIP-62: the session of a member that waits for the others does not end."""
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    for member_id in (scene.follower, scene.static):
+        code = code_of(talk.send(heartbeat(GROUP, member_id, scene.generation), 4).answer())
+        assert code == ErrorCode.REBALANCE_IN_PROGRESS
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    assert scene.leader in {member.member_id for member in talk.shard._groups[GROUP].describe().members}
+
+
+def test_the_first_join_of_a_member_is_given_up_after_five_minutes() -> None:
+    """Nothing tells whether its client is still there: it hears UNKNOWN_MEMBER_ID and may come anew."""
+    talk = ShardTalk()
+    leader, _ = joined(talk, GROUP, rebalance_timeout_ms=2 * NEW_MEMBER_JOIN_TIMEOUT_MS)
+    talk.send(sync(GROUP, leader, 1), 5)
+    newcomer, pending = joined(talk, GROUP)
+    for _ in range(NEW_MEMBER_JOIN_TIMEOUT_MS // 10_000):
+        talk.send(heartbeat(GROUP, leader, 1), 4)
+        talk.pass_time(10_000)
+    assert code_of(pending.answer()) == ErrorCode.UNKNOWN_MEMBER_ID
+    assert history(talk)[-1] == f"member {newcomer} waited for 300 s for the others to join"
+
+
+# Rebalances.
+
+
+def test_the_first_rebalance_waits_for_others_and_longer_while_they_come() -> None:
+    """KIP-134: each wait in which somebody joined is followed by another one, up to the rebalance timeout."""
+    talk = ShardTalk(context(initial_rebalance_delay_ms=3000))
+    first = talk.send(join(GROUP, rebalance_timeout_ms=10_000), 3)
+    talk.pass_time(2900)
+    second = talk.send(join(GROUP, rebalance_timeout_ms=10_000), 3)
+    talk.pass_time(200)
+    assert first.waits()
+    talk.pass_time(2900)
+    assert generation_of(first).generation_id == generation_of(second).generation_id == 1
+
+
+def test_an_initial_rebalance_ends_with_the_rebalance_timeout() -> None:
+    talk = ShardTalk(context(initial_rebalance_delay_ms=3000))
+    waiting = [talk.send(join(GROUP, rebalance_timeout_ms=10_000), 3)]
+    for _ in range(9):
+        talk.pass_time(1000)
+        waiting.append(talk.send(join(GROUP, rebalance_timeout_ms=10_000), 3))
+    assert waiting[0].waits()
+    talk.pass_time(1000)
+    assert {generation_of(pending).generation_id for pending in waiting} == {1}
+
+
+def test_who_does_not_join_again_in_time_is_left_out_unless_static() -> None:
+    """KIP-345: a static member keeps its place for its session, whatever the others do."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    waiting = talk.send(join(GROUP, scene.leader), 9)
+    for _ in range(3):
+        talk.pass_time(REBALANCE_TIMEOUT_MS // 3 - 1)
+        for member_id in (scene.follower, scene.static):
+            talk.send(heartbeat(GROUP, member_id, scene.generation), 4)
+    talk.pass_time(4)
+    members = [member.member_id for member in generation_of(waiting).members]
+    assert sorted(members) == sorted((scene.leader, scene.static))
+    assert history(talk)[-1] == f"member {scene.follower} did not join again within 40 s"
+
+
+def test_a_generation_needs_somebody_who_is_there() -> None:
+    """A group of absent static members waits for one of them, or for the end of their sessions."""
+    talk = ShardTalk()
+    member_id = generation_of(talk.send(join(GROUP, instance_id=INSTANCE, rebalance_timeout_ms=5000), 9)).member_id
+    talk.send(sync(GROUP, member_id, 1), 5)
+    newcomer, pending = joined(talk, GROUP, rebalance_timeout_ms=5000)
+    assert code_of(talk.send(leave(GROUP, newcomer), 5).answer()) == ErrorCode.NONE
+    assert code_of(pending.answer()) == ErrorCode.UNKNOWN_MEMBER_ID
+    talk.pass_time(15_000)
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    talk.pass_time(10_000)
+    assert state_of(talk, GROUP) == "Empty"
+
+
+def test_who_does_not_come_for_the_assignment_in_time_is_left_out() -> None:
+    talk = ShardTalk()
+    scene = completing(talk, GROUP)
+    for member_id in (scene.leader, scene.static):
+        talk.send(sync(GROUP, member_id, scene.generation), 5)
+    for _ in range(4):
+        beat(talk, scene, scene.leader, scene.follower, scene.static)
+        talk.pass_time(REBALANCE_TIMEOUT_MS // 4)
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    assert history(talk)[-1] == f"member {scene.follower} did not come for the assignment in time"
+
+
+def test_a_rebalance_sends_those_back_who_wait_for_an_assignment() -> None:
+    talk = ShardTalk()
+    scene = completing(talk, GROUP)
+    waiting = talk.send(sync(GROUP, scene.follower, scene.generation), 5)
+    talk.send(join(GROUP, scene.static, instance_id=INSTANCE, metadata=b"reads more"), 9)
+    assert code_of(waiting.answer()) == ErrorCode.REBALANCE_IN_PROGRESS
+
+
+def test_a_second_join_of_a_member_takes_the_place_of_the_first() -> None:
+    """Its client has timed out and asks again: nobody listens to the first one any more."""
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    first = talk.send(join(GROUP, scene.follower), 9)
+    second = talk.send(join(GROUP, scene.follower), 9)
+    assert code_of(first.answer()) == ErrorCode.REBALANCE_IN_PROGRESS
+    assert second.waits()
+
+
+def test_reasons_of_clients_are_kept_for_people() -> None:
+    """KIP-800; a reason has a limit."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    talk.send(leave(GROUP, scene.follower, reason="the consumer is being closed" + "!" * 1000), 5)
+    text = history(talk)[-1]
+    assert text.startswith(f"member {scene.follower} left: the consumer is being closed!")
+    assert len(text) < 400
+    talk.send(join(GROUP, scene.leader, reason="a topic has more partitions"), 9)
+    assert history(talk)[-1] == f"member {scene.leader} joined again: a topic has more partitions"
+
+
+def test_the_history_is_bounded() -> None:
+    talk = ShardTalk()
+    for _ in range(40):
+        member_id, _ = joined(talk, GROUP)
+        talk.send(leave(GROUP, member_id), 5)
+    assert len(history(talk)) == 16
+
+
+def test_a_group_that_was_loaded_says_so_first() -> None:
+    """What an earlier coordinator knew is gone."""
+    talk = ShardTalk()
+    stable(talk, GROUP)
+    talk.fail_over()
+    assert history(talk) == [LOADED]
+
+
+def test_a_join_that_a_rebalance_asked_for_is_no_news() -> None:
+    """Else the fifty members that join again would hide why they had to."""
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    before = history(talk)
+    talk.send(join(GROUP, scene.follower), 9)
+    assert history(talk) == before
+
+
+# Protocols.
+
+
+def member(member_id: str, *names: str) -> Member:
+    return Member(
+        member_id=member_id,
+        instance_id=None,
+        client_id="client",
+        client_host="/127.0.0.1",
+        rebalance_timeout_ms=1000,
+        session_timeout_ms=1000,
+        protocols=tuple(Supported(name, name.encode()) for name in names),
+    )
+
+
+@pytest.mark.parametrize(
+    ("preferences", "expected"),
+    [
+        ([("a", "b")], "a"),
+        ([("a", "b"), ("b", "a"), ("b", "a")], "b"),
+        ([("a", "b"), ("b",)], "b"),
+        ([("c", "a", "b"), ("b", "a"), ("a", "b"), ("a", "b")], "a"),
+        # Of equals the one that the leader prefers.
+        ([("b", "a"), ("a", "b")], "b"),
+    ],
+)
+def test_members_vote_for_a_protocol_that_all_support(preferences: list[tuple[str, ...]], expected: str) -> None:
+    members = Members()
+    for index, names in enumerate(preferences):
+        members.add(member(f"member-{index}", *names))
+    assert members.vote() == expected
+
+
+def test_the_protocol_is_one_that_everybody_supports_and_the_leader_sees_what_is_said_under_it() -> None:
+    talk = ShardTalk()
+    leader, _ = joined(talk, GROUP, names=("range", "roundrobin"))
+    follower, second = joined(talk, GROUP, names=("roundrobin",), metadata=b"second")
+    response = generation_of(talk.send(join(GROUP, leader, metadata=b"first"), 9))
+    assert response.protocol_name == generation_of(second).protocol_name == "roundrobin"
+    told = {item.member_id: item.metadata for item in response.members}
+    assert told == {leader: b"first", follower: b"second"}
+    assert generation_of(second).members == ()
+
+
+# Static members.
+
+
+@pytest.mark.parametrize("version", [8, 9])
+def test_a_static_leader_comes_back_without_a_rebalance_and_does_not_assign(version: int) -> None:
+    """KIP-814: from version 9 on it knows that it leads; before, it is told of another leader."""
+    talk = ShardTalk()
+    old = generation_of(talk.send(join(GROUP, instance_id=INSTANCE), 9)).member_id
+    request = sync(GROUP, old, 1, instance_id=INSTANCE, assignments={old: b"all"})
+    assert code_of(talk.send(request, 5).answer()) == ErrorCode.NONE
+    back = generation_of(talk.send(join(GROUP, instance_id=INSTANCE), version))
+    assert back.generation_id == 1
+    assert back.skip_assignment == (version == 9)
+    assert (back.leader == back.member_id) == (version == 9)
+    assert [item.member_id for item in back.members] == ([back.member_id] if version == 9 else [])
+    assert talk.send(sync(GROUP, back.member_id, 1, instance_id=INSTANCE), 5).answer().assignment == b"all"
+    assert group_values(talk)[-1].members[0].member_id == back.member_id
+
+
+def test_who_uses_the_old_id_of_a_static_member_is_fenced() -> None:
+    """KIP-345: also the one that waits at that moment."""
+    talk = ShardTalk()
+    scene = completing(talk, GROUP)
+    waiting = talk.send(sync(GROUP, scene.static, scene.generation, instance_id=INSTANCE), 5)
+    assert talk.send(join(GROUP, instance_id=INSTANCE), 9).waits()
+    assert code_of(waiting.answer()) == ErrorCode.FENCED_INSTANCE_ID
+    again = talk.send(heartbeat(GROUP, scene.static, scene.generation, instance_id=INSTANCE), 4)
+    assert code_of(again.answer()) == ErrorCode.FENCED_INSTANCE_ID
+
+
+def test_a_static_member_that_changes_the_protocol_of_the_group_makes_it_rebalance() -> None:
+    talk = ShardTalk()
+    talk.send(sync(GROUP, generation_of(talk.send(join(GROUP, instance_id=INSTANCE), 9)).member_id, 1), 5)
+    back = generation_of(talk.send(join(GROUP, instance_id=INSTANCE, names=("roundrobin", "range")), 9))
+    assert back.generation_id == 2
+    assert back.protocol_name == "roundrobin"
+
+
+def test_many_members_leave_at_once_each_with_an_outcome_of_its_own() -> None:
+    """KIP-345: administrators name instances only."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    pending_id = talk.send(join(GROUP), 9).answer().member_id
+    leaving = [
+        MemberIdentity(member_id="", group_instance_id=INSTANCE, reason="by hand"),
+        MemberIdentity(member_id="stranger"),
+        MemberIdentity(member_id=scene.follower),
+        MemberIdentity(member_id=pending_id),
+    ]
+    answer = talk.send(LeaveGroupRequest(group_id=GROUP, members=leaving), 5).answer()
+    assert [item.error_code for item in answer.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID, 0, 0]
+    assert [item.group_instance_id for item in answer.members] == [INSTANCE, None, None, None]
+    assert history(talk)[-2:] == [
+        f"member {scene.static} ({INSTANCE}) was removed: by hand",
+        f"member {scene.follower} left",
+    ]
+
+
+# Limits.
+
+
+def test_a_full_group_takes_nobody_else() -> None:
+    """KIP-389."""
+    talk = ShardTalk(context(size_max=3))
+    scene = stable(talk, GROUP)
+    assert code_of(talk.send(join(GROUP), 9).answer()) == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert generation_of(talk.send(join(GROUP, scene.follower), 9)).generation_id == scene.generation
+
+
+def test_a_group_that_was_loaded_too_large_keeps_those_that_join_first() -> None:
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    talk.context.config = context(size_max=2).config
+    talk.fail_over()
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    for member_id in (scene.follower, scene.leader):
+        assert talk.send(join(GROUP, member_id), 9).waits()
+    late = talk.send(join(GROUP, scene.static, instance_id=INSTANCE), 9)
+    assert code_of(late.answer()) == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert state_of(talk, GROUP) == "CompletingRebalance"
+
+
+def test_an_assignment_that_no_record_can_hold_is_refused_to_all_and_told_of() -> None:
+    talk = ShardTalk(context(batch_bytes_max=2000))
+    scene = completing(talk, GROUP)
+    waiting = talk.send(sync(GROUP, scene.follower, scene.generation), 5)
+    huge = talk.send(sync(GROUP, scene.leader, scene.generation, assignments={scene.leader: bytes(3000)}), 5)
+    assert code_of(huge.answer()) == code_of(waiting.answer()) == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert state_of(talk, GROUP) == "PreparingRebalance"
+    assert history(talk)[-1] == f"the assignment of leader {scene.leader} makes a record of more than 2000 bytes"
+
+
+def test_a_name_that_no_record_can_hold_is_refused() -> None:
+    talk = ShardTalk()
+    assert code_of(talk.send(join(GROUP, instance_id="i" * 40_000), 9).answer()) == ErrorCode.INVALID_REQUEST
+
+
+# The log.
+
+
+def test_a_group_is_written_when_it_is_born_assigned_and_empty() -> None:
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    for member_id in (scene.leader, scene.follower, scene.static):
+        talk.send(leave(GROUP, member_id), 5)
+    values = group_values(talk)
+    assert [(value.generation, len(value.members)) for value in values] == [(0, 0), (1, 1), (2, 3), (3, 0)]
+    assert [value.protocol for value in values] == [None, "range", "range", None]
+    assert [value.leader for value in values] == [None, scene.leader, scene.leader, None]
+    assert {item.member_id: item.assignment for item in values[2].members} == {
+        scene.leader: b"one",
+        scene.follower: b"two",
+        scene.static: b"three",
+    }
+
+
+def test_members_go_on_after_a_failover_as_if_nothing_had_happened() -> None:
+    """They heartbeat, commit and fetch their assignment again, with a whole session from then on."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    talk.fail_over()
+    talk.pass_time(SESSION_TIMEOUT_MS - 1)
+    beat(talk, scene, scene.leader, scene.follower, scene.static)
+    assert code_of(talk.send(commit(GROUP, scene.follower, scene.generation), 8).answer()) == ErrorCode.NONE
+    assert talk.send(sync(GROUP, scene.follower, scene.generation), 5).answer().assignment == b"two"
+    assert state_of(talk, GROUP) == "Stable"
+
+
+def test_whoever_waits_when_the_broker_loses_the_group_is_told() -> None:
+    talk = ShardTalk()
+    scene = preparing(talk, GROUP)
+    waiting = talk.send(join(GROUP, scene.follower), 9)
+    talk.fail_over()
+    assert code_of(waiting.answer()) == ErrorCode.NOT_COORDINATOR
+
+
+def test_a_group_that_this_broker_lost_answers_nobody() -> None:
+    group = ClassicGroup(GROUP, context())
+    group.unload(ErrorCode.NOT_COORDINATOR)
+    talk, request = ShardTalk(), join(GROUP)
+    with pytest.raises(KafkaError) as caught:
+        group.join_group(talk.now, Caller("c", "/h", 9), request, Box(request))
+    assert caught.value.code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+
+
+def test_offsets_of_a_group_expire_from_when_it_became_empty() -> None:
+    """KIP-211; while it is stable, those of topics that nobody reads, from their commit."""
+    talk = ShardTalk()
+    subscription = encode_versioned(ConsumerProtocolSubscription(topics=["read"]), 1)
+    member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=subscription)
+    talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
+    group = talk.shard._groups[GROUP]
+    assert group.is_subscribed("read")
+    assert group.expires_from("read", 7) is None
+    assert group.expires_from("unread", 7) == 7
+    talk.pass_time(5000)
+    talk.send(leave(GROUP, member_id), 5)
+    assert group.expires_from("read", 7) == WALL_MS + 5000
+    assert not group.is_subscribed("read")
+
+
+def test_consumers_whose_subscription_cannot_be_read_might_read_everything() -> None:
+    """Their offsets must not be deleted under them, and do not expire."""
+    talk = ShardTalk()
+    member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=b"\xff")
+    talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
+    group = talk.shard._groups[GROUP]
+    assert group.is_subscribed("anything")
+    assert group.expires_from("anything", 7) is None
+    talk.send(leave(GROUP, member_id), 5)
+    assert not group.is_subscribed("anything")
+
+
+def test_what_a_member_of_another_kind_reads_is_not_to_be_told() -> None:
+    """The subscription of a connector is its own business: nothing of its group expires while it is there."""
+    talk = ShardTalk()
+    stable(talk, GROUP)
+    assert talk.shard._groups[GROUP].expires_from("anything", 7) is None
+
+
+def test_people_see_what_members_have_and_what_they_support_while_it_counts() -> None:
+    """As Kafka shows it: between generations members still have what they had, but no protocol is agreed on."""
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    described = talk.shard._groups[GROUP].describe()
+    assert described.protocol_data == "range"
+    assert {item.client_host for item in described.members} == {"/127.0.0.1"}
+    assert {item.member_metadata for item in described.members} == {b"reads"}
+    talk.send(join(GROUP, scene.leader), 9)
+    described = talk.shard._groups[GROUP].describe()
+    assert described.protocol_data == ""
+    assert {item.member_metadata for item in described.members} == {b""}
+    assert {item.member_id: item.member_assignment for item in described.members} == {
+        scene.leader: b"one",
+        scene.follower: b"two",
+        scene.static: b"three",
+    }
+
+
+def test_an_id_that_is_given_back_changes_nothing_in_a_stable_group() -> None:
+    talk = ShardTalk()
+    scene = stable(talk, GROUP)
+    member_id = talk.send(join(GROUP), 9).answer().member_id
+    assert code_of(talk.send(leave(GROUP, member_id), 5).answer()) == ErrorCode.NONE
+    beat(talk, scene, scene.leader, scene.follower, scene.static)
+    assert code_of(talk.send(join(GROUP, member_id), 9).answer()) == ErrorCode.UNKNOWN_MEMBER_ID

@@ -1,0 +1,28 @@
+"""A classic group answers every request in every state as Apache Kafka does."""
+
+import pytest
+
+from tests.unit.broker.coordinator.groups import classic_table
+from tests.unit.broker.coordinator.groups.classic_rig import ShardTalk
+
+#: What a handler refuses before it asks whether there is such a group.
+DECIDED_BEFORE_THE_GROUP = ("sync without a protocol",)
+
+
+@pytest.mark.parametrize("request_name", classic_table.REQUESTS)
+def test_a_request_is_answered_as_kafka_answers_it(request_name: str) -> None:
+    """In each of the scenes, with Kafka's code, and the group is in Kafka's state afterwards."""
+    outcomes: list[str] = []
+    for build in classic_table.SCENES.values():
+        talk = ShardTalk()
+        scene = build(talk, "group")
+        outcomes.append(classic_table.outcome_of(talk, scene, classic_table.REQUESTS[request_name]))
+    expected = classic_table.EXPECTED[request_name]
+    if request_name in DECIDED_BEFORE_THE_GROUP:
+        assert outcomes[1:] == list(expected[1:])
+    else:
+        assert outcomes == list(expected)
+
+
+def test_the_table_has_an_expectation_for_every_request() -> None:
+    assert list(classic_table.EXPECTED) == list(classic_table.REQUESTS)

@@ -1,0 +1,538 @@
+"""A consumer group of KIP-848 as its members see it, event by event."""
+
+from dataclasses import replace
+
+import pytest
+
+from broker.coordinator.effects import Caller, Record
+from broker.coordinator.groups.offsets import OffsetRef
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.records import ResourceType
+from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
+from cluster.wire.codec import decode_versioned, encode_versioned
+from cluster.wire.messages.internal_records import (
+    ConsumerGroupCurrentMemberAssignmentKey,
+    ConsumerGroupCurrentMemberAssignmentValue,
+    decode_group_key,
+)
+from tests.unit.broker.coordinator.groups.consumer_rig import (
+    GROUP,
+    REBALANCE_MS,
+    SESSION_MS,
+    Client,
+    Rig,
+    assigned,
+    converge,
+    holding,
+    topic_id,
+)
+
+ALL = holding(a=[0, 1, 2, 3, 4, 5])
+
+
+def one_member() -> Rig:
+    rig = Rig({"a": 6, "b": 3})
+    rig.join("m1", "a")
+    return rig
+
+
+def test_the_first_member_gets_everything_at_once() -> None:
+    rig = Rig({"a": 6})
+    response = rig.join("m1", "a")
+    assert (response.error_code, response.member_id, response.heartbeat_interval_ms) == (0, "m1", 5000)
+    assert response.member_epoch == 2
+    assert assigned(response) == ALL
+    assert rig.group().state == "Stable"
+
+
+def test_a_heartbeat_with_nothing_new_is_answered_with_nothing_new() -> None:
+    rig = one_member()
+    response = rig.beat("m1", 2)
+    assert (response.error_code, response.member_epoch, response.assignment) == (0, 2, None)
+    assert not rig.log[len(rig.log) :]
+
+
+def test_a_full_heartbeat_is_told_the_whole_assignment() -> None:
+    rig = one_member()
+    response = rig.beat("m1", 2, topics=["a"], owned=ALL, rebalance_timeout_ms=REBALANCE_MS)
+    assert assigned(response) == ALL
+
+
+def test_partitions_are_given_up_before_others_get_them() -> None:
+    rig = one_member()
+    newcomer = rig.join("m2", "a")
+    assert (newcomer.member_epoch, assigned(newcomer)) == (3, {})
+    assert assigned(rig.beat("m1", 2, owned=ALL)) == holding(a=[0, 1, 2])
+    waiting = rig.beat("m2", 3)
+    assert (waiting.member_epoch, waiting.assignment) == (3, None)
+    assert rig.beat("m1", 2, owned=ALL).member_epoch == 2, "it still owns them"
+    acknowledged = rig.beat("m1", 2, owned=holding(a=[0, 1, 2]))
+    assert (acknowledged.member_epoch, acknowledged.assignment) == (3, None)
+    assert assigned(rig.beat("m2", 3)) == holding(a=[3, 4, 5])
+    assert rig.group().state == "Stable"
+
+
+def test_the_states_of_a_group_are_told() -> None:
+    rig = one_member()
+    rig.join("m2", "a")
+    assert rig.group().state == "Reconciling"
+    rig.beat("m2", -1)
+    assert rig.group().state == "Assigning"
+    rig.beat("m1", 2)
+    assert rig.group().state == "Stable"
+    rig.beat("m1", -1)
+    assert rig.group().state == "Empty"
+
+
+def test_a_member_that_does_not_give_up_partitions_is_fenced_after_its_rebalance_timeout() -> None:
+    rig = one_member()
+    rig.join("m2", "a")
+    rig.beat("m1", 2)
+    for _ in range(6):
+        rig.pass_ms(REBALANCE_MS // 6 - 1)
+        rig.beat("m1", 2, owned=ALL)
+        rig.beat("m2", 3)
+    assert len(rig.describe().members) == 2
+    rig.pass_ms(10)
+    assert [member.member_id for member in rig.describe().members] == ["m2"]
+    assert assigned(rig.beat("m2", 3)) == ALL
+    assert rig.beat("m1", 2).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert any("did not give up" in happening.text for happening in rig.consumer_group().history)
+
+
+def test_a_member_that_keeps_its_partitions_is_fenced_by_the_next_coordinator_too() -> None:
+    """The time for it begins anew with each coordinator, and others get what it had."""
+    rig = one_member()
+    other = rig.join("m2", "a").member_epoch
+    rig.beat("m1", 2, owned=ALL)
+    rig.pass_ms(REBALANCE_MS - 1)
+    rig.beat("m2", other, owned={})
+    rig.fail_over()
+    rig.pass_ms(REBALANCE_MS - 1)
+    assert rig.beat("m1", 2, owned=ALL).error_code == ErrorCode.NONE
+    rig.beat("m2", other, owned={})
+    rig.pass_ms(1)
+    assert rig.beat("m1", 2, owned=ALL).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert assigned(rig.beat("m2", other, owned={})) == ALL
+
+
+def test_a_silent_member_is_given_up_after_its_session() -> None:
+    rig = one_member()
+    rig.pass_ms(SESSION_MS - 1)
+    assert not rig.group().is_empty
+    rig.pass_ms(1)
+    assert rig.group().is_empty
+
+
+def test_a_group_has_times_of_its_own_within_the_bounds_of_the_broker() -> None:
+    """KIP-848: members of the consumer protocol cannot ask for a session themselves."""
+    rig = Rig({"a": 6})
+    own = {"consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "99999"}
+    rig.context.image = replace(rig.context.image, configs={(ResourceType.GROUP, GROUP): own})
+    assert rig.join("m1", "a").heartbeat_interval_ms == 15_000
+    rig.pass_ms(49_999)
+    assert not rig.group().is_empty
+    rig.pass_ms(1)
+    assert rig.group().is_empty
+
+
+def test_a_new_coordinator_gives_everybody_a_whole_session() -> None:
+    rig = one_member()
+    rig.pass_ms(SESSION_MS - 1)
+    rig.fail_over()
+    rig.pass_ms(SESSION_MS - 1)
+    assert rig.beat("m1", 2).error_code == 0
+
+
+def test_an_answer_that_was_lost_is_given_again() -> None:
+    """The previous epoch is accepted from who owns no more than it has."""
+    rig = one_member()
+    rig.join("m2", "a")
+    rig.beat("m1", 2, owned=ALL)
+    assert rig.beat("m1", 2, owned=holding(a=[0, 1, 2])).member_epoch == 3
+    repeated = rig.beat("m1", 2, owned=holding(a=[0, 1, 2]))
+    assert (repeated.error_code, repeated.member_epoch) == (0, 3)
+    assert rig.beat("m1", 2, owned=ALL).error_code == ErrorCode.FENCED_MEMBER_EPOCH
+    assert rig.beat("m1", 2).error_code == ErrorCode.FENCED_MEMBER_EPOCH
+
+
+def test_partitions_given_within_an_epoch_are_told_until_the_member_has_them() -> None:
+    """The answer that first names them goes to a late request, on a connection that the member has left."""
+    rig = one_member()
+    epoch = rig.join("m2", "a").member_epoch
+    rig.beat("m1", 2, owned=ALL)
+    rig.beat("m1", 2, owned=holding(a=[0, 1, 2]))
+    unheard = rig.beat("m2", epoch)
+    assert unheard.member_epoch == epoch
+    assert unheard.assignment.topic_partitions
+    assert rig.beat("m2", epoch).assignment == unheard.assignment
+    assert rig.beat("m2", epoch).assignment == unheard.assignment
+    rig.beat("m2", epoch, owned=holding(a=unheard.assignment.topic_partitions[0].partitions))
+    assert rig.beat("m2", epoch).assignment is None
+
+
+def test_an_answer_that_takes_more_partitions_away_may_be_lost_too() -> None:
+    """The member gave up what it was told to, and meanwhile another one has joined."""
+    rig = Rig({"a": 6})
+    first = Client(rig, "m1", "a")
+    converge(first)
+    rig.join("m2", "a")
+    first.beat()
+    first.settle()
+    rig.join("m3", "a")
+    epoch, owned, told = first.epoch, first.owned, first.told
+    assert first.beat() is ErrorCode.NONE
+    assert first.epoch == epoch + 1
+    assert len(first.told[topic_id("a")]) == 2
+    first.epoch, first.owned, first.told = epoch, owned, told
+    assert first.beat(full=True) is ErrorCode.NONE
+    assert first.epoch == epoch + 1
+
+
+@pytest.mark.parametrize("epoch", [1, 3])
+def test_other_epochs_are_fenced(epoch: int) -> None:
+    response = one_member().beat("m1", epoch)
+    assert response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
+    assert response.error_message is not None
+
+
+def test_a_member_may_join_again_under_its_id() -> None:
+    rig = one_member()
+    response = rig.join("m1", "a")
+    assert (response.member_epoch, assigned(response)) == (2, ALL)
+
+
+def test_groups_and_members_that_are_not_there_are_not_found() -> None:
+    rig = Rig({"a": 1})
+    assert rig.beat("m1", 4).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert rig.beat("m1", -1).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert rig.shard.group_count == 0
+    rig.join("m1", "a")
+    assert rig.beat("m2", 4).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert rig.beat("m2", -1).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_a_full_group_takes_nobody_in() -> None:
+    rig = Rig({"a": 6}, consumer_size_max=1)
+    rig.join("m1", "a")
+    assert rig.join("m2", "a").error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert rig.join("m1", "a").error_code == 0
+
+
+def test_another_subscription_is_another_assignment() -> None:
+    rig = one_member()
+    response = rig.beat("m1", 2, topics=["b"], owned=ALL)
+    assert assigned(response) == {}, "what it must give up comes first"
+    response = rig.beat("m1", response.member_epoch, owned={})
+    assert (response.member_epoch, assigned(response)) == (3, holding(b=[0, 1, 2]))
+
+
+def test_members_are_assigned_by_the_assignor_that_most_ask_for() -> None:
+    rig = Rig({"a": 4, "b": 2})
+    rig.join("m1", "a", "b")
+    assert rig.describe().assignor_name == "uniform"
+    rig.join("m2", "a", "b", assignor="range")
+    assert rig.describe().assignor_name == "range"
+
+
+class TestTopics:
+    def test_partitions_that_are_added_are_assigned(self) -> None:
+        rig = one_member()
+        rig.set_topics({"a": 7, "b": 3})
+        response = rig.beat("m1", 2)
+        assert (response.member_epoch, assigned(response)) == (3, holding(a=[0, 1, 2, 3, 4, 5, 6]))
+
+    def test_topics_that_are_created_are_assigned(self) -> None:
+        rig = Rig({})
+        assert assigned(rig.join("m1", "a")) == {}
+        rig.set_topics({"a": 1})
+        assert assigned(rig.beat("m1", 2)) == holding(a=[0])
+
+    def test_topics_that_are_deleted_are_taken_away(self) -> None:
+        rig = Rig({"a": 1, "b": 1})
+        rig.join("m1", "a", "b")
+        rig.set_topics({"b": 1})
+        assert assigned(rig.beat("m1", 2, owned=holding(b=[0]))) == holding(b=[0])
+
+    def test_other_topics_and_other_leaders_are_no_news(self) -> None:
+        rig = one_member()
+        rig.set_topics({"a": 6, "b": 5, "c": 1})
+        response = rig.beat("m1", 2)
+        assert (response.member_epoch, response.assignment) == (2, None)
+
+    def test_a_group_whose_topics_changed_while_it_moved_is_assigned_anew(self) -> None:
+        rig = one_member()
+        rig.set_topics({"a": 7})
+        rig.fail_over()
+        assert rig.beat("m1", 2).member_epoch == 3
+
+
+class TestPatterns:
+    def test_a_pattern_matches_whole_names_and_follows_topics(self) -> None:
+        rig = Rig({"log-1": 1, "log-2": 1, "catalog-1": 1})
+        response = rig.join("m1", pattern="log-.*")
+        assert set(assigned(response) or ()) == {topic_id("log-1"), topic_id("log-2")}
+        rig.set_topics({"log-1": 1, "log-2": 1, "catalog-1": 1, "log-3": 1})
+        assert topic_id("log-3") in (assigned(rig.beat("m1", response.member_epoch)) or {})
+
+    def test_names_and_a_pattern_add_up(self) -> None:
+        rig = Rig({"a": 1, "b": 1})
+        response = rig.beat("m1", 0, topics=["b"], pattern="a", owned={}, rebalance_timeout_ms=1)
+        assert assigned(response) == holding(a=[0], b=[0])
+
+    @pytest.mark.parametrize("pattern", ["a(", "a(?=b)", "((a{1,100}){1,100}){1,100}", "a" * 9000])
+    def test_a_pattern_that_is_none_or_that_costs_too_much_is_refused(self, pattern: str) -> None:
+        rig = Rig({"a": 1})
+        assert rig.join("m1", pattern=pattern).error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
+        assert not rig.log
+        assert rig.shard.group_count == 0
+
+    def test_a_pattern_that_is_too_heavy_for_so_many_topics_is_refused(self) -> None:
+        rig = Rig({f"topic-{number}" + "x" * 200: 1 for number in range(700)})
+        heavy = ".*a.{100}.*b.{100}.*"
+        assert rig.join("m1", pattern=heavy).error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
+        assert rig.join("m1", pattern="topic.*").error_code == 0
+
+    def test_what_a_pattern_matched_is_forgotten_with_its_last_member(self) -> None:
+        rig = Rig({"a": 1})
+        rig.join("m1", pattern="a.*")
+        assert rig.group().is_subscribed("a")
+        rig.beat("m1", -1)
+        assert not rig.group().is_subscribed("a")
+        assert not rig.consumer_group(rig.replayed()).rebalance.state.patterns
+
+    def test_a_pattern_finds_what_the_member_may_know_of(self) -> None:
+        """Rights that change count from the next heartbeat on."""
+        topics = {"log-1": 1, "log-2": 1, "log-3": 1}
+        rig = Rig(topics)
+        known = {"log-1"}
+        rig.context.may_know = lambda caller, topic: topic in known
+        joined = rig.join("m1", pattern="log-.*")
+        assert assigned(joined) == {topic_id("log-1"): (0,)}
+        known.add("log-2")
+        right = Acl(
+            resource_type=AclResourceType.TOPIC,
+            resource_name="log-2",
+            pattern_type=PatternType.LITERAL,
+            principal="User:alice",
+            host="*",
+            operation=AclOperation.DESCRIBE,
+            permission=Permission.ALLOW,
+        )
+        rig.context.image = replace(rig.context.image, acls=frozenset((right,)))
+        told = rig.beat("m1", joined.member_epoch)
+        assert set(assigned(told) or ()) == {topic_id("log-1"), topic_id("log-2")}
+        # When the last one who was heard of is another coordinator's, nobody is there whose rights would count.
+        rig.join("m2", pattern="log-.*")
+        rig.fail_over()
+        rig.set_topics({**topics, "log-4": 1})
+        known.add("log-4")
+        rig.beat("m2", -1)
+        assert not rig.group().is_subscribed("log-4")
+        rig.beat("m1", rig.describe().members[0].member_epoch)
+        assert rig.group().is_subscribed("log-4")
+        assert not rig.group().is_subscribed("log-3")
+
+
+class TestStaticMembers:
+    def test_one_that_left_for_a_while_finds_what_it_had(self) -> None:
+        rig = Rig({"a": 6})
+        rig.join("m1", "a", instance_id="i")
+        away = rig.beat("m1", -2, instance_id="i")
+        assert (away.error_code, away.member_epoch) == (0, -2)
+        assert rig.describe().members[0].member_epoch == -2
+        back = rig.join("m2", "a", instance_id="i")
+        assert (back.member_epoch, assigned(back)) == (2, ALL)
+        assert [member.member_id for member in rig.describe().members] == ["m2"]
+        assert rig.group().state == "Stable"
+
+    def test_nobody_else_gets_its_partitions_meanwhile(self) -> None:
+        rig = Rig({"a": 2})
+        static, other = Client(rig, "m1", "a", instance_id="i"), Client(rig, "m2", "a")
+        converge(static, other)
+        rig.beat("m1", -2, instance_id="i")
+        converge(other)
+        assert other.owned == holding(a=[1])
+
+    def test_one_that_does_not_come_back_within_its_session_is_given_up(self) -> None:
+        rig = Rig({"a": 2})
+        rig.join("m1", "a", instance_id="i")
+        rig.beat("m1", -2, instance_id="i")
+        rig.pass_ms(SESSION_MS)
+        assert rig.group().is_empty
+
+    def test_an_instance_id_in_use_is_not_given_away(self) -> None:
+        rig = Rig({"a": 2})
+        rig.join("m1", "a", instance_id="i")
+        assert rig.join("m2", "a", instance_id="i").error_code == ErrorCode.UNRELEASED_INSTANCE_ID
+
+    def test_one_that_joins_again_is_not_kept_out_by_itself(self) -> None:
+        """Whose answer was lost, or who was fenced, keeps its member id (KIP-1082), and its partitions."""
+        rig = Rig({"a": 6})
+        rig.join("m1", "a", instance_id="i")
+        rig.pass_ms(SESSION_MS - 1)
+        again = rig.join("m1", "a", instance_id="i")
+        assert (again.error_code, again.member_epoch, assigned(again)) == (0, 2, ALL)
+        rig.pass_ms(SESSION_MS - 1)
+        assert [member.member_id for member in rig.describe().members] == ["m1"]
+
+    def test_who_uses_the_instance_id_of_another_is_fenced(self) -> None:
+        rig = Rig({"a": 2})
+        rig.join("m1", "a", instance_id="i")
+        assert rig.beat("m2", 2, instance_id="i").error_code == ErrorCode.FENCED_INSTANCE_ID
+        assert rig.beat("m2", -1, instance_id="i").error_code == ErrorCode.FENCED_INSTANCE_ID
+        assert rig.beat("m1", 2, instance_id="unheard of").error_code == ErrorCode.UNKNOWN_MEMBER_ID
+
+    def test_one_that_leaves_for_good_leaves_nothing(self) -> None:
+        rig = Rig({"a": 2})
+        rig.join("m1", "a", instance_id="i")
+        assert rig.beat("m1", -1, instance_id="i").error_code == 0
+        assert rig.group().is_empty
+        assert not rig.consumer_group().rebalance.state.ownerships
+
+
+class TestOffsets:
+    CALLER = Caller("client", "/127.0.0.1", 9)
+
+    def test_a_member_commits_with_an_epoch_at_which_it_had_the_partitions(self) -> None:
+        group = one_member().group()
+        group.check_commit(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)])
+        for member_id, epoch, code in (
+            ("m1", 1, ErrorCode.STALE_MEMBER_EPOCH),
+            ("m1", 3, ErrorCode.STALE_MEMBER_EPOCH),
+            ("m1", -1, ErrorCode.STALE_MEMBER_EPOCH),
+            ("m2", 2, ErrorCode.UNKNOWN_MEMBER_ID),
+            ("", -1, ErrorCode.UNKNOWN_MEMBER_ID),
+        ):
+            with pytest.raises(KafkaError) as caught:
+                group.check_commit(self.CALLER, member_id, None, epoch, [OffsetRef(GROUP, "a", 0)])
+            assert caught.value.code is code
+
+    @pytest.mark.parametrize("moved", [False, True])
+    def test_a_commit_that_crosses_a_rebalance_is_taken(self, moved: bool) -> None:
+        """KIP-1251: the member has not heard yet that its epoch was raised; it keeps a-0, and gave up a-1."""
+        rig = Rig({"a": 2})
+        first = rig.join("m1", "a").member_epoch
+        rig.join("m2", "a")
+        rig.beat("m1", first, owned=holding(a=[0, 1]))
+        kept, given_up = OffsetRef(GROUP, "a", 0), OffsetRef(GROUP, "a", 1)
+        if moved:
+            rig.fail_over()
+        group = rig.group()
+        # Told to give a partition up, it still reads it, and commits what it read.
+        group.check_commit(self.CALLER, "m1", None, first, [kept, given_up])
+        second = rig.beat("m1", first, owned=holding(a=[0])).member_epoch
+        assert second > first
+        if moved:
+            rig.fail_over()
+        group = rig.group()
+        group.check_commit(self.CALLER, "m1", None, first, [kept])
+        with pytest.raises(KafkaError) as caught:
+            group.check_commit(self.CALLER, "m1", None, first, [given_up])
+        assert caught.value.code is ErrorCode.STALE_MEMBER_EPOCH
+
+    def test_a_partition_that_came_back_is_another_assignment(self) -> None:
+        """What somebody else has read meanwhile is not taken back by a commit of before."""
+        rig = Rig({"a": 2})
+        first = rig.join("m1", "a").member_epoch
+        other = rig.join("m2", "a").member_epoch
+        second = rig.beat("m1", rig.beat("m1", first, owned=holding(a=[0, 1])).member_epoch, owned=holding(a=[0]))
+        other = rig.beat("m2", other, owned={}).member_epoch
+        rig.beat("m2", -1)
+        back = rig.beat("m1", second.member_epoch, owned=holding(a=[0]))
+        assert back.assignment is not None
+        with pytest.raises(KafkaError):
+            rig.group().check_commit(self.CALLER, "m1", None, second.member_epoch, [OffsetRef(GROUP, "a", 1)])
+        rig.group().check_commit(self.CALLER, "m1", None, back.member_epoch, [OffsetRef(GROUP, "a", 1)])
+
+    def test_assignments_without_epochs_are_as_old_as_their_member(self) -> None:
+        """As they were written before there were any: whoever commits with the newest epoch goes on."""
+        rig = one_member()
+        for position, (key, value) in enumerate(rig.log):
+            parsed = decode_group_key(key)
+            if isinstance(parsed, ConsumerGroupCurrentMemberAssignmentKey) and value is not None:
+                old = decode_versioned(ConsumerGroupCurrentMemberAssignmentValue, value)
+                for row in old.assigned_partitions:
+                    row.assignment_epochs = []
+                rig.log[position] = Record(key, encode_versioned(old, 0))
+        rig.fail_over()
+        rig.group().check_commit(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)])
+        with pytest.raises(KafkaError):
+            rig.group().check_commit(self.CALLER, "m1", None, 1, [OffsetRef(GROUP, "a", 0)])
+
+    def test_a_version_without_epochs_cannot_commit(self) -> None:
+        with pytest.raises(KafkaError) as caught:
+            one_member().group().check_commit(Caller("client", "/127.0.0.1", 8), "m1", None, 2, ())
+        assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
+
+    def test_everybody_may_commit_for_an_empty_group(self) -> None:
+        rig = one_member()
+        rig.beat("m1", -1)
+        rig.group().check_commit(self.CALLER, "", None, -1, ())
+
+    def test_members_read_offsets_with_their_epoch_and_tools_without(self) -> None:
+        group = one_member().group()
+        group.check_fetch(None, -1)
+        group.check_fetch("m1", 2)
+        with pytest.raises(KafkaError) as caught:
+            group.check_fetch("m1", 1)
+        assert caught.value.code is ErrorCode.STALE_MEMBER_EPOCH
+        with pytest.raises(KafkaError) as caught:
+            group.check_fetch("m2", 1)
+        assert caught.value.code is ErrorCode.UNKNOWN_MEMBER_ID
+
+    def test_offsets_of_topics_that_are_read_do_not_expire(self) -> None:
+        group = one_member().group()
+        assert group.expires_from("a", 5) is None
+        assert group.expires_from("b", 5) == 5
+
+
+class TestLargeGroups:
+    def test_members_that_come_one_by_one_do_not_cause_an_assignment_each(self) -> None:
+        """KIP-1263: at most one in an interval."""
+        rig = Rig({"a": 2000})
+        first = rig.join("m0", "a")
+        for number in range(1, 20):
+            assert assigned(rig.join(f"m{number}", "a")) == {}
+        assert rig.describe().assignment_epoch == first.member_epoch
+        rig.pass_ms(1000)
+        rig.beat("m1", 2)
+        assert rig.describe().assignment_epoch == rig.describe().group_epoch
+
+    def test_a_subscription_too_large_for_the_log_is_refused(self) -> None:
+        rig = Rig({"a": 1}, batch_bytes_max=10_000)
+        response = rig.join("m1", *(f"{number:0200d}" for number in range(20)))
+        assert response.error_code == ErrorCode.INVALID_REQUEST
+        assert not rig.log
+
+    def test_an_assignment_too_large_for_the_log_is_not_made(self) -> None:
+        rig = Rig({"a": 100, "b": 3000}, batch_bytes_max=10_000)
+        rig.join("m1", "a")
+        rig.pass_ms(1000)
+        rig.beat("m1", 2, topics=["a", "b"])
+        assert rig.group().state == "Assigning"
+        assert any("too large" in line for line in rig.consumer_group().explain())
+
+
+def test_what_a_group_waits_for_is_told_in_words() -> None:
+    rig = one_member()
+    rig.join("m2", "a")
+    rig.beat("m1", 2, owned=ALL)
+    words = rig.consumer_group().explain()
+    assert "member m1 has to give up a-3, a-4, a-5" in words
+    assert "member m2 waits for a-3 of m1, a-4 of m1, a-5 of m1" in words
+    assert words[-1] == "members m1 and m2 joined"
+
+
+def test_a_deleted_group_leaves_nothing_in_the_log() -> None:
+    rig = Rig({"a": 1})
+    rig.join("m1", "a", pattern="a.*")
+    rig.beat("m1", -1)
+    last = dict(rig.log) | {record.key: record.value for record in rig.group().tombstones()}
+    assert set(last.values()) == {None}
+
+
+def test_a_classic_description_does_not_find_the_group() -> None:
+    with pytest.raises(KafkaError) as caught:
+        one_member().group().describe()
+    assert caught.value.code is ErrorCode.GROUP_ID_NOT_FOUND

@@ -1,0 +1,74 @@
+"""Claims about how causes are told: bounded, and readable when the same happens to many."""
+
+from broker.coordinator.effects import Now
+from broker.coordinator.groups.rebalance_history import HAPPENINGS_MAX, Cause, Happening, Happenings, news
+
+NOW = Now(monotonic_ms=0, wall_ms=1_000_000)
+
+
+def at(ms: int) -> Now:
+    return Now(NOW.monotonic_ms + ms, NOW.wall_ms + ms)
+
+
+def test_fifty_members_that_come_one_by_one_are_one_line() -> None:
+    happenings = Happenings()
+    for number in range(50):
+        happenings.tell(at(number * 1000), number, Cause("joined", f"m{number}"))
+    text = "members m0, m1, m2, m3 and 46 others joined within 49 s"
+    assert list(happenings) == [Happening(at(49_000).wall_ms, 49, text)]
+
+
+def test_what_happens_to_members_far_apart_in_time_is_told_apart() -> None:
+    happenings = Happenings()
+    happenings.tell(NOW, 1, Cause("left", "one"))
+    happenings.tell(at(600_000), 2, Cause("left", "two"))
+    assert [each.text for each in happenings] == ["member one left", "member two left"]
+
+
+def test_what_happens_to_the_group_again_and_again_is_told_once() -> None:
+    happenings = Happenings()
+    for number in range(3):
+        happenings.tell(at(number * 600_000), number, Cause("topics changed"))
+    assert list(happenings) == [Happening(at(1_200_000).wall_ms, 2, "topics changed")]
+
+
+def test_a_member_is_counted_once_in_a_line() -> None:
+    happenings = Happenings()
+    for member_id in ("one", "one", "two"):
+        happenings.tell(NOW, 1, Cause("joined again", member_id))
+    assert [each.text for each in happenings] == ["members one and two joined again"]
+
+
+def test_only_the_latest_lines_are_kept() -> None:
+    happenings = Happenings()
+    for number in range(3 * HAPPENINGS_MAX):
+        happenings.tell(NOW, number, Cause("joined" if number % 2 else "left", "one"))
+    assert [each.generation for each in happenings] == list(range(2 * HAPPENINGS_MAX, 3 * HAPPENINGS_MAX))
+
+
+def test_a_group_that_changes_its_kind_remembers_what_happened_before() -> None:
+    before, after = Happenings(), Happenings()
+    before.tell(NOW, 1, Cause("joined", "one"))
+    before.tell(NOW, 2, Cause("left", "two"))
+    after.follow(before)
+    after.tell(NOW, 2, Cause("upgraded"))
+    assert [each.text for each in after] == ["member one joined", "member two left", "upgraded"]
+
+
+def test_many_causes_of_one_step_are_a_line() -> None:
+    causes = [Cause("left", name) for name in ("one", "two", "three")]
+    assert news("g", "1 -> 2", []) == "group g: 1 -> 2"
+    assert news("g", "1 -> 2", causes[:1]) == "group g: 1 -> 2: member one left"
+    assert news("g", "1 -> 2", causes[:2]) == "group g: 1 -> 2: member one left, and 1 other at the same time"
+    assert news("g", "1 -> 2", causes) == "group g: 1 -> 2: member one left, and 2 others at the same time"
+
+
+def test_what_clients_say_cannot_leave_its_line() -> None:
+    """Names and reasons come from outside: they end in logs and on terminals."""
+    cause = Cause("left: \x1b[31mbye\n", "one\r\ntwo" + "x" * 10_000)
+    happenings = Happenings()
+    happenings.tell(NOW, 1, cause)
+    (told,) = happenings
+    for text in (told.text, news("g\n", "1 -> 2", [cause])):
+        assert text.isprintable()
+        assert len(text) < 1200

@@ -1,0 +1,138 @@
+"""TxnOffsetCommit: offsets that a producer commits in its transaction (KIP-98, KIP-447, KIP-890)."""
+
+from pathlib import Path
+
+import pytest
+
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.records.batch import iterate_batches
+from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.wire.messages.transactions import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitRequestTopic,
+)
+from tests.unit.broker.api.rig import WALL_MS
+from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig, code_of, fetch_of
+from tests.unit.broker.network.wire_rig import on_loop
+
+NONE = ErrorCode.NONE
+UNSTABLE = ErrorCode.UNSTABLE_OFFSET_COMMIT
+
+
+def commit_of(offset: int, *, epoch: int = 0, group_id: str = "readers") -> TxnOffsetCommitRequest:
+    partition = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
+    return TxnOffsetCommitRequest(
+        transactional_id="t",
+        group_id=group_id,
+        producer_id=7,
+        producer_epoch=epoch,
+        topics=[TxnOffsetCommitRequestTopic(name="orders", partitions=[partition])],
+    )
+
+
+def end(rig: Rig, *, epoch: int = 1, kind: ControlType = ControlType.COMMIT) -> None:
+    """The coordinator of the transaction writes its marker."""
+    marker = build_end_txn_marker(EndTxnMarker(kind, 1), producer_id=7, producer_epoch=epoch, timestamp=WALL_MS)
+    rig.replicas.append_as_coordinator(rig.partition, marker, rig.clock.wall_ms())
+
+
+def stable(rig: Rig) -> int | ErrorCode:
+    request = fetch_of()
+    request.require_stable = True
+    partition = rig.ask(request, 7).topics[0].partitions[0]
+    return ErrorCode(partition.error_code) if partition.error_code else partition.committed_offset
+
+
+async def alone(folder: Path) -> Rig:
+    """A coordinator that answers at once."""
+    return await Rig(folder, replicas=(1,)).start()
+
+
+@on_loop
+async def test_offsets_join_the_transaction_once_and_count_when_it_is_committed(tmp_path: Path) -> None:
+    rig = await alone(tmp_path)
+    first = rig.ask_later(commit_of(5), 5)
+    assert stable(rig) == -1
+    question = rig.enlistment.answer()
+    assert question[:3] == (TransactionalProducer("t", 7, 0), TopicPartition(OFFSETS, 0), True)
+    assert code_of(first.response) is NONE
+    assert code_of(rig.ask(commit_of(6), 5)) is NONE
+    assert stable(rig) is UNSTABLE
+    written = rig.partition.log.read(0, 10_000, 100, min_one_batch=True).data
+    assert [(batch.producer_id, batch.is_transactional) for _, batch in iterate_batches(written)] == [(7, True)] * 2
+    end(rig)
+    assert stable(rig) == 6
+    rig.call(commit_of(7, epoch=1), 5)
+    assert len(rig.enlistment.questions) == 1, "the next transaction is another one"
+
+
+@pytest.mark.parametrize(
+    ("version", "code", "told"),
+    [
+        (4, ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.TRANSACTION_ABORTABLE),
+        (3, ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.INVALID_TXN_STATE),
+        (3, ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH),
+        (3, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
+        (1, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_NOT_AVAILABLE),
+    ],
+)
+@on_loop
+async def test_what_the_producer_did_not_announce_is_refused(
+    tmp_path: Path, version: int, code: ErrorCode, told: ErrorCode
+) -> None:
+    """Before version 5 the coordinator of the transaction confirms only what it knows."""
+    rig = await alone(tmp_path)
+    asked = rig.ask_later(commit_of(5), version)
+    assert not rig.enlistment.answer(code).join
+    assert code_of(asked.response) is told
+    assert rig.partition.log.log_end_offset == 0
+
+
+@on_loop
+async def test_a_fenced_producer_commits_nothing_also_when_it_is_fenced_while_it_waits(tmp_path: Path) -> None:
+    rig = await alone(tmp_path)
+    late = rig.ask_later(commit_of(5, epoch=0), 5)
+    end(rig, epoch=2, kind=ControlType.ABORT)
+    rig.enlistment.answer()
+    rig.enlistment.answer()
+    assert code_of(late.response) is ErrorCode.INVALID_PRODUCER_EPOCH
+    assert code_of(rig.ask(commit_of(5, epoch=1), 5)) is ErrorCode.INVALID_PRODUCER_EPOCH
+    assert rig.enlistment.questions == []
+    assert stable(rig) == -1
+
+
+@pytest.mark.parametrize(("kind", "expected"), [(ControlType.COMMIT, 5), (ControlType.ABORT, -1)])
+@on_loop
+async def test_an_open_transaction_survives_its_coordinator_of_groups(
+    tmp_path: Path, kind: ControlType, expected: int
+) -> None:
+    rig = await alone(tmp_path)
+    rig.ask_later(commit_of(5), 5)
+    rig.enlistment.answer()
+    rig.lead(epoch=6)
+    assert code_of(rig.ask(commit_of(6), 5)) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    await rig.loaded()
+    rig.committed()
+    assert stable(rig) is UNSTABLE
+    assert code_of(rig.ask(commit_of(5), 5)) is NONE, "it is known to be open, and nobody is asked again"
+    end(rig, kind=kind)
+    assert stable(rig) == expected
+
+
+@on_loop
+async def test_a_coordinator_that_lost_its_partition_while_it_asked_writes_nothing(tmp_path: Path) -> None:
+    rig = await alone(tmp_path)
+    asked = rig.ask_later(commit_of(5), 5)
+    rig.lead(leader=2, epoch=6)
+    rig.enlistment.answer()
+    assert code_of(asked.response) is ErrorCode.NOT_COORDINATOR
+    assert code_of(rig.ask(commit_of(5), 5)) is ErrorCode.NOT_COORDINATOR
+
+
+@on_loop
+async def test_transactions_need_the_name_of_a_group(tmp_path: Path) -> None:
+    rig = await alone(tmp_path)
+    assert code_of(rig.ask(commit_of(5, group_id=""), 5)) is ErrorCode.INVALID_GROUP_ID

@@ -1,0 +1,391 @@
+"""The coordinator on its partition: loading, writing, the high watermark, and what happens when it cannot work."""
+
+from pathlib import Path
+
+import pytest
+
+from broker.coordinator import runtime
+from broker.coordinator.groups.group import GroupConfig
+from broker.coordinator.groups.offsets import CommittedOffset, OffsetRef, commit_record
+from cluster.errors import ErrorCode
+from cluster.records.batch import iterate_batches
+from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
+from cluster.wire.messages.groups import (
+    DescribeGroupsRequest,
+    HeartbeatRequest,
+    JoinGroupRequest,
+    JoinGroupRequestProtocol,
+    ListGroupsRequest,
+    SyncGroupRequest,
+)
+from tests.unit.broker.api.rig import WALL_MS, cluster_image, turn
+from tests.unit.broker.coordinator.runtime_rig import COMMIT_TIMEOUT_MS, Rig, code_of, commit_of, fetch_of, offset_of
+from tests.unit.broker.network.wire_rig import on_loop
+
+NONE = ErrorCode.NONE
+LOADING = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+NOT_AVAILABLE = ErrorCode.COORDINATOR_NOT_AVAILABLE
+NOT_COORDINATOR = ErrorCode.NOT_COORDINATOR
+HEARTBEAT = HeartbeatRequest(group_id="readers", generation_id=1, member_id="nobody")
+
+
+def batches(rig: Rig) -> int:
+    log = rig.partition.log
+    return len(list(iterate_batches(log.read(log.log_start_offset, 1 << 20).data)))
+
+
+def join_of(session_timeout_ms: int = 10_000) -> JoinGroupRequest:
+    return JoinGroupRequest(
+        group_id="readers",
+        session_timeout_ms=session_timeout_ms,
+        rebalance_timeout_ms=10_000,
+        member_id="",
+        protocol_type="consumer",
+        protocols=[JoinGroupRequestProtocol(name="range", metadata=b"")],
+    )
+
+
+def stable_group(rig: Rig) -> None:
+    """One member, which has its assignment."""
+    joined = rig.ask(join_of(), 3)
+    sync = SyncGroupRequest(group_id="readers", generation_id=joined.generation_id, member_id=joined.member_id)
+    assert rig.ask(sync, 3).error_code == NONE
+    assert state(rig) == "Stable"
+
+
+def state(rig: Rig) -> str:
+    described = rig.ask(DescribeGroupsRequest(groups=["readers"]), 5).groups[0]
+    assert described.error_code == NONE
+    group_state: str = described.group_state
+    return group_state
+
+
+@on_loop
+async def test_an_answer_leaves_when_its_records_are_committed(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path).start()
+    waiting = rig.ask_later(commit_of(5), 7)
+    assert waiting.responses == []
+    rig.committed()
+    assert code_of(waiting.response) is NONE
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+
+
+@on_loop
+async def test_stable_offsets_are_told_once_every_replica_in_sync_says_to_follow(tmp_path: Path) -> None:
+    """A coordinator that is cut off may have a successor, and copiers go on where they are told."""
+    rig = await Rig(tmp_path).start()
+    rig.ask_later(commit_of(5), 8)
+    rig.committed()
+    request = fetch_of()
+    request.require_stable = True
+    first = rig.ask_later(request, 7)
+    rig.partition.on_followed(2, lambda: 1)
+    assert first.responses == []
+    rig.partition.on_echo(2, 1)
+    rig.partition.on_followed(3, lambda: 0)
+    assert offset_of(first.response) == 5
+    second = rig.ask_later(request, 7)
+    rig.lead(leader=2, epoch=6)
+    assert second.response.error_code == ErrorCode.NOT_COORDINATOR
+
+
+@on_loop
+async def test_what_is_read_is_committed_too(tmp_path: Path) -> None:
+    """Nobody learns what a failover could take back."""
+    rig = await Rig(tmp_path).start()
+    rig.ask_later(commit_of(5), 7)
+    reading = rig.ask_later(fetch_of(), 7)
+    assert reading.responses == []
+    rig.committed()
+    assert offset_of(reading.response) == 5
+
+
+@on_loop
+async def test_a_broker_alone_answers_at_once(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    assert code_of(rig.ask(commit_of(5), 7)) is NONE
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+
+
+@on_loop
+async def test_one_event_is_one_batch(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    rig.ask(commit_of(6), 7)
+    assert batches(rig) == 2
+
+
+@on_loop
+async def test_while_it_loads_clients_wait_and_heartbeats_are_fine(tmp_path: Path) -> None:
+    rig = Rig(tmp_path)
+    rig.show(rig.controller.image)
+    assert code_of(rig.ask(commit_of(5), 7)) is LOADING
+    assert rig.ask(fetch_of(), 7).error_code == LOADING
+    assert rig.ask(ListGroupsRequest(), 4).error_code == LOADING
+    assert rig.ask(HEARTBEAT, 3).error_code == NONE
+    await rig.loaded()
+    assert rig.ask(HEARTBEAT, 3).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+@on_loop
+async def test_it_serves_when_everything_that_it_loaded_is_committed(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path).start()
+    rig.ask_later(commit_of(5), 7)
+    rig.lead(epoch=6)
+    await rig.loaded()
+    assert rig.ask(fetch_of(), 7).error_code == LOADING
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+
+
+@on_loop
+async def test_who_waits_is_refused_when_the_leadership_goes(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path).start()
+    waiting = rig.ask_later(commit_of(5), 7)
+    rig.lead(leader=2, epoch=6)
+    assert code_of(waiting.response) is NOT_COORDINATOR
+    assert code_of(rig.ask(commit_of(5), 7)) is NOT_COORDINATOR
+    assert rig.ask(HEARTBEAT, 3).error_code == NOT_COORDINATOR
+
+
+@on_loop
+async def test_a_new_leader_epoch_is_a_new_life(tmp_path: Path) -> None:
+    """Members keep their places; a join that was under way is refused and comes again."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    stable_group(rig)
+    second = rig.ask_later(join_of(), 3)
+    rig.lead(epoch=6)
+    assert second.response.error_code == NOT_COORDINATOR
+    await rig.loaded()
+    rig.committed()
+    assert state(rig) == "Stable"
+
+
+@on_loop
+async def test_an_answer_waits_for_the_high_watermark_no_longer_than_it_may(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path).start()
+    waiting = rig.ask_later(commit_of(5), 7)
+    await rig.pass_time(COMMIT_TIMEOUT_MS + 1000)
+    assert code_of(waiting.response) is NOT_AVAILABLE
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5, "it was written all the same"
+
+
+@on_loop
+async def test_room_for_answers_is_taken_by_those_that_wait_now(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """However an answer went (committed, out of time, refused with its leadership), its place is free again."""
+    monkeypatch.setattr(runtime, "_REPLIES_MAX", 3)
+    rig = await Rig(tmp_path).start()
+    for epoch in range(6, 30, 2):
+        kept = [rig.ask_later(commit_of(5), 7) for _ in range(3)]
+        assert code_of(rig.ask(commit_of(5), 7)) is NOT_AVAILABLE, "there is no room for a fourth"
+        match epoch % 3:
+            case 0:
+                rig.committed()
+                assert {code_of(each.response) for each in kept} == {NONE}
+            case 1:
+                await rig.pass_time(COMMIT_TIMEOUT_MS + 1000)
+                assert {code_of(each.response) for each in kept} == {NOT_AVAILABLE}
+            case _:
+                rig.lead(leader=2, epoch=epoch)
+                assert {code_of(each.response) for each in kept} == {NOT_COORDINATOR}
+                rig.lead(epoch=epoch + 1)
+                await rig.loaded()
+        rig.committed()
+
+
+@on_loop
+async def test_nothing_changes_while_nothing_can_be_written(tmp_path: Path) -> None:
+    """What is committed can be read all the same, and groups can be looked at: that is when people do."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
+    assert code_of(rig.ask(commit_of(6), 7)) is NOT_AVAILABLE
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+    assert state(rig) == "Empty"
+    assert [group.group_id for group in rig.ask(ListGroupsRequest(), 4).groups] == ["readers"]
+    rig.replicas.refusal = None
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+
+
+@on_loop
+async def test_a_new_coordinator_that_cannot_write_tells_what_is_committed(tmp_path: Path) -> None:
+    """And nothing before it knows that it is: a client that hears of no offset begins from anywhere."""
+    rig = await Rig(tmp_path).start()
+    rig.ask_later(commit_of(5), 7)
+    rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
+    rig.lead(epoch=6)
+    await rig.loaded()
+    assert rig.ask(fetch_of(), 7).error_code == LOADING
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+    assert code_of(rig.ask(commit_of(6), 7)) is NOT_AVAILABLE
+
+
+@on_loop
+async def test_sessions_stand_still_while_nothing_can_be_written(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    stable_group(rig)
+    rig.replicas.refusal = ErrorCode.KAFKA_STORAGE_ERROR
+    await rig.pass_time(60_000)
+    rig.replicas.refusal = None
+    await rig.pass_time(5000)
+    assert state(rig) == "Stable"
+    await rig.pass_time(6000)
+    assert state(rig) == "Empty"
+
+
+@on_loop
+async def test_sessions_stand_still_while_an_assignment_is_not_replicated(tmp_path: Path) -> None:
+    """A member cannot send heartbeats while it waits, and what it is told must be true when it hears it."""
+    config = GroupConfig(initial_rebalance_delay_ms=0, session_timeout_ms_min=COMMIT_TIMEOUT_MS - 1000)
+    rig = await Rig(tmp_path, config=config).start()
+    joining = rig.ask_later(join_of(COMMIT_TIMEOUT_MS - 1000), 3)
+    rig.committed()
+    joined = joining.response
+    sync = SyncGroupRequest(group_id="readers", generation_id=joined.generation_id, member_id=joined.member_id)
+    waiting = rig.ask_later(sync, 3)
+    await rig.pass_time(COMMIT_TIMEOUT_MS - 500)
+    rig.committed()
+    assert waiting.response.error_code == NONE
+    await rig.pass_time(COMMIT_TIMEOUT_MS - 2000)
+    assert state(rig) == "Stable"
+    await rig.pass_time(2000)
+    rig.committed()
+    assert state(rig) == "Empty"
+
+
+@on_loop
+async def test_sessions_end_while_everything_is_slow_but_goes_on(tmp_path: Path) -> None:
+    """There is always somebody who waits then."""
+    rig = await Rig(tmp_path).start()
+    joining = rig.ask_later(join_of(), 3)
+    rig.committed()
+    joined = joining.response
+    rig.ask_later(SyncGroupRequest(group_id="readers", generation_id=1, member_id=joined.member_id), 3)
+    for offset in range(60):
+        rig.ask_later(commit_of(offset, group_id="others"), 7)
+        await rig.pass_time(200)
+        rig.committed(behind=1)
+    rig.committed()
+    assert state(rig) == "Empty"
+
+
+@on_loop
+async def test_a_held_up_event_loop_ends_no_session(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    stable_group(rig)
+    rig.clock.advance(60_000)
+    assert state(rig) == "Stable"
+    await rig.pass_time(11_000)
+    assert state(rig) == "Empty"
+
+
+@on_loop
+async def test_a_deleted_topic_is_forgotten_when_that_can_be_written(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
+    del rig.topics["orders"]
+    rig.show(cluster_image(rig.topics))
+    assert batches(rig) == 1
+    rig.replicas.refusal = None
+    await rig.pass_time(1000)
+    assert batches(rig) == 2
+    assert offset_of(rig.ask(fetch_of(), 7)) == -1
+
+
+@on_loop
+async def test_a_batch_that_cannot_be_written_is_undone_by_loading_again(tmp_path: Path) -> None:
+    """The shard knows more than its log then; the log is right."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    assert code_of(rig.ask(commit_of(6, metadata="x" * 3000), 7)) is NOT_AVAILABLE
+    assert rig.ask(fetch_of(), 7).error_code == LOADING
+    await rig.pass_time(200)
+    await rig.loaded()
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+
+
+@on_loop
+async def test_what_does_not_fit_a_batch_is_refused_before(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,), config=GroupConfig(batch_bytes_max=2000)).start()
+    assert code_of(rig.ask(commit_of(6, metadata="x" * 3000), 7)) is ErrorCode.INVALID_COMMIT_OFFSET_SIZE
+    assert offset_of(rig.ask(fetch_of(), 7)) == -1
+
+
+@on_loop
+async def test_a_log_of_many_slices_is_loaded_whole(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    for offset in range(300):
+        rig.ask(commit_of(offset, group_id=f"group-{offset % 7}", metadata="x" * 500), 7)
+    rig.lead(epoch=6)
+    await rig.loaded()
+    rig.committed()
+    found = [offset_of(rig.ask(fetch_of(f"group-{number}"), 7)) for number in range(7)]
+    assert found == [294, 295, 296, 297, 298, 299, 293]
+
+
+@pytest.mark.parametrize(
+    ("control_type", "expected"), [(ControlType.ABORT, 5), (ControlType.COMMIT, 99)], ids=["aborted", "committed"]
+)
+@on_loop
+async def test_offsets_of_transactions_in_a_log_count_as_these_ended(tmp_path, control_type, expected):
+    """Whoever wrote the log: Apache Kafka, or a later release."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    write(rig, offset_in_transaction(99))
+    write(rig, end_of_transaction(control_type))
+    rig.lead(epoch=6)
+    await rig.loaded()
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == expected
+
+
+@on_loop
+async def test_a_transaction_that_others_end_is_heard_of(tmp_path):
+    """Its marker comes from the coordinator of the transaction, maybe on another broker."""
+    rig = await Rig(tmp_path).start()
+    rig.ask_later(commit_of(5), 7)
+    write(rig, offset_in_transaction(99))
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
+    write(rig, end_of_transaction(ControlType.COMMIT))
+    reading = rig.ask_later(fetch_of(), 7)
+    assert reading.responses == []
+    rig.committed()
+    assert offset_of(reading.response) == 99
+
+
+@pytest.mark.parametrize("turns", range(5))
+@on_loop
+async def test_a_transaction_that_ends_while_its_offsets_are_loaded_is_heard_of(tmp_path, turns):
+    """In whatever step of loading that is."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    write(rig, offset_in_transaction(98))
+    rig.lead(epoch=6)
+    write(rig, end_of_transaction(ControlType.COMMIT))
+    for _ in range(turns):
+        await turn()
+    write(rig, offset_in_transaction(99))
+    write(rig, end_of_transaction(ControlType.COMMIT))
+    await rig.loaded()
+    rig.committed()
+    assert offset_of(rig.ask(fetch_of(), 7)) == 99
+
+
+def write(rig, batch):
+    """Into the log, past the coordinator of groups."""
+    rig.replicas.append_as_coordinator(rig.partition, batch, rig.clock.wall_ms())
+
+
+def offset_in_transaction(offset):
+    key, value = commit_record(OffsetRef("readers", "orders", 0), CommittedOffset(offset, -1, "", 0))
+    return build_batch([NewRecord(key, value, WALL_MS)], producer_id=7, producer_epoch=0, transactional=True)
+
+
+def end_of_transaction(control_type):
+    return build_end_txn_marker(EndTxnMarker(control_type, 1), producer_id=7, producer_epoch=0, timestamp=WALL_MS)

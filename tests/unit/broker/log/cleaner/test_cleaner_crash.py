@@ -1,0 +1,157 @@
+"""Compaction that is cut short at any change of the disk leaves each segment as it was or as it was to be."""
+
+import random
+
+import pytest
+
+from broker.log.cleaner.cleaner import Cleaning, dirty_part_of
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.partition_log import PartitionLog
+from broker.log.validator import AppendOrigin
+from cluster.records.record import ControlType, Record
+from tests.sim.disk import Medium, SimDisk
+from tests.sim.loop import Process, ProcessExit
+from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed
+from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, NOW, PARTITION, TOPIC_ID, marker, read_bytes, records_of
+
+#: More than a cleaning of this log changes.
+CHANGES_MAX = 400
+
+
+class Machine:
+    """A log directory on a medium that forgets."""
+
+    def __init__(self, seed: int) -> None:
+        self.medium = Medium(seed)
+        self.disk, self.directory = self._begin()
+
+    def _begin(self) -> tuple[SimDisk, LogDir]:
+        process = Process("broker-1", "machine-1")
+        disk = SimDisk(self.medium, process)
+
+        def crash() -> None:
+            process.alive = False
+            raise ProcessExit
+
+        process.crash = crash
+        return disk, open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+
+    def restart(self, *, power_loss: bool, changes: int | None = None) -> PartitionLog:
+        """Raises ProcessExit when the start changes more than `changes` things."""
+        assert self.disk.process is not None
+        self.disk.process.alive = False
+        if power_loss:
+            self.medium.lose_power()
+        self.disk, self.directory = self._begin()
+        self.disk.countdown = changes
+        self.directory.load(lambda _: config())
+        log = self.directory.logs[PARTITION]
+        log.on_high_watermark(log.log_end_offset)
+        return log
+
+
+def filled(machine: Machine) -> PartitionLog:
+    """Segments that a cleaning merges, with transactions, a producer and tombstones; all of it on disk."""
+    log = machine.directory.create_partition(PARTITION, TOPIC_ID, config())
+    for round_ in range(2):
+        for number in range(12):
+            value = None if number == 7 else b"%d-%d" % (round_, number)
+            log.append_as_leader(keyed((b"%d" % (number % 5), value), (b"x", b"%d" % number)), 0, NOW)
+        for sequence, kind in ((2 * round_, ControlType.ABORT), (2 * round_ + 1, ControlType.COMMIT)):
+            data = keyed((b"t", kind.name.encode()), producer_id=9, sequence=sequence, transactional=True)
+            log.append_as_leader(data, 0, NOW, transaction_verified=True)
+            log.append_as_leader(marker(9, kind), 0, NOW, origin=AppendOrigin.COORDINATOR)
+        log.roll()
+    machine.directory.flush(log, log.flush_plan())
+    machine.directory.write_recovery_points()
+    log.on_high_watermark(log.log_end_offset)
+    return log
+
+
+def compact(log: PartitionLog, machine: Machine, now_ms: int = NOW) -> None:
+    log.update_config(config(segment_bytes=1500))
+    dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=log.log_end_offset)
+    if dirty is not None:
+        for step in Cleaning(log, dirty, OffsetMap(100), now_ms).steps():
+            carry_out(machine.disk, step)
+        machine.directory.write_clean_ends()
+
+
+def records(log: PartitionLog) -> dict[int, Record]:
+    found = records_of(read_bytes(log))
+    assert [record.offset for record in found] == sorted({record.offset for record in found})
+    return {record.offset: record for record in found}
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("power_loss", [False, True])
+def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_loss: bool) -> None:
+    rng = random.Random(seed)
+    machine = Machine(seed)
+    log = filled(machine)
+    old, state, end_offset = records(log), final_state(log), log.log_end_offset
+    old_bases = [segment.base_offset for segment, _ in log.sealed_segments()]
+    compact(log, machine)
+    new, bases = records(log), [segment.base_offset for segment, _ in log.sealed_segments()]
+    assert len(bases) < len(old_bases)
+    assert len(new) < len(old)
+    seen = set()
+    for changes in range(1, CHANGES_MAX):
+        machine = Machine(seed)
+        log = filled(machine)
+        machine.disk.countdown = changes
+        try:
+            compact(log, machine)
+        except ProcessExit:
+            pass
+        else:
+            break
+        log = machine.restart(power_loss=power_loss)
+        found = records(log)
+        which = []
+        for base, end in zip(bases, [*bases[1:], end_offset], strict=True):
+            part = {offset: record for offset, record in found.items() if base <= offset < end}
+            whole = {offset: record for offset, record in old.items() if base <= offset < end}
+            clean = {offset: record for offset, record in new.items() if base <= offset < end}
+            assert part in (whole, clean)
+            which.append(part == clean)
+        seen.add(tuple(which))
+        assert final_state(log) == state
+        assert log.log_end_offset == end_offset
+        assert not log.producers.is_in_transaction(9, 0)
+        left = machine.disk.listdir(str(PARTITION))
+        assert not [name for name in left if name.endswith((".swap", ".cleaned", ".deleted"))]
+        # It goes on where it was, and comes to the same end.
+        if rng.random() < 0.2:
+            compact(log, machine)
+            assert records(log) == new
+    else:
+        raise AssertionError("the cleaning never came to its end")
+    assert len(seen) > len(bases)
+
+
+@pytest.mark.parametrize("changes", range(1, 12))
+def test_a_start_that_is_cut_short_as_well_leaves_the_rest_to_the_next_one(changes: int) -> None:
+    finished = 0
+    for before in range(1, CHANGES_MAX, 2):
+        machine = Machine(before)
+        log = filled(machine)
+        state, end_offset = final_state(log), log.log_end_offset
+        machine.disk.countdown = before
+        try:
+            compact(log, machine)
+        except ProcessExit:
+            pass
+        else:
+            break
+        try:
+            machine.restart(power_loss=True, changes=changes)
+        except ProcessExit:
+            log = machine.restart(power_loss=True)
+        else:
+            finished += 1
+            log = machine.directory.logs[PARTITION]
+        assert final_state(log) == state
+        assert log.log_end_offset == end_offset
+    assert finished < before

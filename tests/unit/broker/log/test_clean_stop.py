@@ -1,0 +1,321 @@
+"""A clean stop costs what changed since the last flush, however many logs there are."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import pytest
+
+from broker.log.config import LogConfig
+from broker.log.log_dir import LogDir, open_log_dir
+from cluster.host.disk import HostDisk, HostFile
+from cluster.ids import TopicPartition
+from tests.unit.broker.log.logs import (
+    CLUSTER,
+    DIRECTORY_ID,
+    NOW,
+    PARTITION,
+    SMALL,
+    TOPIC_ID,
+    Broker,
+    assert_derived_state_is_a_rebuild,
+    idempotent,
+    plain,
+    read_values,
+)
+
+
+class CountingDisk(HostDisk):
+    """Counts how often files and folders are brought to the medium, by path."""
+
+    def __init__(self, root: str) -> None:
+        super().__init__(root)
+        self.syncs: Counter[str] = Counter()
+
+    def open(self, path: str, *, create: bool = False) -> HostFile:
+        plain_file = super().open(path, create=create)
+        file = _CountingFile(path, plain_file._descriptor, plain_file._threads)
+        file.syncs = self.syncs
+        return file
+
+    def fsync_dir(self, path: str) -> None:
+        self.syncs[path] += 1
+        super().fsync_dir(path)
+
+
+class _CountingFile(HostFile):
+    syncs: Counter[str]
+
+    def sync(self) -> None:
+        self.syncs[self.path] += 1
+        super().sync()
+
+
+def start(root: Path) -> tuple[LogDir, CountingDisk]:
+    disk = CountingDisk(str(root))
+    directory = open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+    directory.load(lambda _: SMALL)
+    disk.syncs.clear()
+    return directory, disk
+
+
+def within(disk: CountingDisk, partitions: Sequence[TopicPartition]) -> int:
+    """Syncs of anything in the folders of these."""
+    folders = {str(partition) for partition in partitions}
+    return sum(count for path, count in disk.syncs.items() if path.partition("/")[0] in folders)
+
+
+def test_logs_without_a_record_cost_a_stop_nothing(tmp_path: Path) -> None:
+    directory, disk = start(tmp_path)
+    partitions = [TopicPartition("t", number) for number in range(20)]
+    for partition in partitions:
+        directory.create_partition(partition, TOPIC_ID, SMALL).start_epoch(3)
+    directory.close({}, 1)
+    assert within(disk, partitions) == 0
+    directory, disk = start(tmp_path)
+    assert [directory.logs[partition].topic_id for partition in partitions] == [TOPIC_ID] * 20
+    directory.close({}, 2)
+    assert within(disk, partitions) == 0
+
+
+def test_only_logs_that_changed_are_synced_at_a_stop(tmp_path: Path) -> None:
+    directory, disk = start(tmp_path)
+    partitions = [TopicPartition("t", number) for number in range(20)]
+    for partition in partitions:
+        log = directory.create_partition(partition, TOPIC_ID, SMALL)
+        for sequence in range(10):
+            log.append_as_leader(idempotent(7, sequence, b"value"), 0, NOW)
+    directory.close({}, 1)
+    directory, disk = start(tmp_path)
+    for partition in partitions:
+        # A new leader that wrote nothing leaves nothing to be kept.
+        directory.logs[partition].start_epoch(1)
+    directory.logs[partitions[3]].append_as_leader(idempotent(7, 10, b"value"), 1, NOW)
+    directory.close({}, 2)
+    assert within(disk, partitions) == within(disk, [partitions[3]]) > 0
+    directory, _ = start(tmp_path)
+    ends = [directory.logs[partition].log_end_offset for partition in partitions]
+    assert ends == [10] * 3 + [11] + [10] * 16
+    assert directory.logs[partitions[3]].latest_epoch == 1
+    assert directory.logs[partitions[0]].producers.next_sequence(7, 0) == 10
+    directory.abandon()
+
+
+def test_a_cut_is_on_the_disk_before_a_stop_counts_as_clean(tmp_path: Path) -> None:
+    """Or a power cut after the stop would bring back what was cut off, and the start would take it for the log."""
+    broker = Broker(tmp_path)
+    for value in (b"a", b"b", b"c"):
+        broker.log.append_as_leader(plain(value), 0, NOW)
+    broker.stop()
+    directory, disk = start(tmp_path)
+    directory.logs[PARTITION].truncate_to(1)
+    directory.close({}, 2)
+    log_file = f"{PARTITION}/{0:020d}.log"
+    assert disk.syncs[log_file] == 1
+
+
+def test_what_a_power_cut_brought_back_behind_the_end_of_a_clean_stop_is_checked(tmp_path: Path) -> None:
+    """A process cut it off and was killed; the next one stopped cleanly, and had no reason to sync this log."""
+    broker = Broker(tmp_path)
+    for value in (b"a", b"b", b"c"):
+        broker.log.append_as_leader(plain(value), 0, NOW)
+    broker.stop()
+    file = broker.folder / f"{0:020d}.log"
+    whole = file.read_bytes()
+    broker.start().truncate_to(1)
+    broker.stop()
+    file.write_bytes(whole[:-1])
+    assert read_values(broker.start()) == [b"a", b"b"]
+
+
+def test_a_snapshot_that_a_power_cut_brought_back_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
+    """It is of producers whose batches were cut off, and the log may end there again, with others'."""
+    broker = Broker(tmp_path)
+    for sequence in range(3):
+        broker.log.append_as_leader(idempotent(7, sequence, b"cut off"), 0, NOW)
+    broker.stop()
+    snapshot = broker.folder / f"{3:020d}.snapshot"
+    before = snapshot.read_bytes()
+    broker.start().truncate_to(1)
+    broker.stop()
+    assert not snapshot.exists()
+    snapshot.write_bytes(before)
+    log = broker.start()
+    for sequence in range(2):
+        log.append_as_leader(idempotent(8, sequence, b"kept"), 1, NOW)
+    broker.stop()
+    producers = broker.start().producers
+    assert (producers.next_sequence(7, 0), producers.next_sequence(8, 0)) == (1, 2)
+
+
+def test_a_snapshot_that_comes_back_after_a_kill_and_a_clean_stop_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
+    """Who cut the log off was killed before that was on the disk, and who came next had no reason to sync it."""
+    broker = Broker(tmp_path, LogConfig())
+    for sequence in range(3):
+        broker.log.append_as_leader(idempotent(7, sequence, b"cut off"), 0, NOW)
+    broker.stop()
+    snapshot = broker.folder / f"{3:020d}.snapshot"
+    before = snapshot.read_bytes()
+    broker.start().truncate_to(1)
+    broker.kill()
+    broker.start()
+    broker.stop()
+    snapshot.write_bytes(before)
+    log = broker.start()
+    for sequence in range(2):
+        log.append_as_leader(idempotent(8, sequence, b"kept"), 1, NOW)
+    broker.stop()
+    producers = broker.start().producers
+    assert (producers.next_sequence(7, 0), producers.next_sequence(8, 0)) == (1, 2)
+
+
+def test_a_start_after_a_kill_leaves_the_next_stop_nothing_to_do_for_idle_logs(tmp_path: Path) -> None:
+    directory, _ = start(tmp_path)
+    partitions = [TopicPartition("t", number) for number in range(20)]
+    for partition in partitions:
+        log = directory.create_partition(partition, TOPIC_ID, SMALL)
+        if partition.partition % 2:
+            log.append_as_leader(plain(b"a"), 0, NOW)
+            assert directory.flush(log, log.flush_plan())
+    directory.write_recovery_points()
+    directory.abandon()
+    directory, disk = start(tmp_path)
+    directory.close({}, 1)
+    assert within(disk, partitions) == 0
+
+
+def test_the_epoch_of_a_first_record_is_kept_though_its_leader_began_long_before(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.log.append_as_leader(plain(b"a"), 0, NOW)
+    broker.log.start_epoch(4)
+    broker.flush()
+    broker.log.append_as_leader(plain(b"b"), 4, NOW)
+    broker.flush()
+    broker.kill()
+    assert broker.start().epochs.entries == [(0, 0), (4, 1)]
+
+
+def test_an_empty_log_that_does_not_say_whose_it_is_makes_room(tmp_path: Path) -> None:
+    """Its folder may have reached the disk before a power cut, and the file that names its topic may not."""
+    broker = Broker(tmp_path)
+    broker.kill()
+    (broker.folder / "partition.metadata").write_bytes(b"")
+    directory, _ = start(tmp_path)
+    assert PARTITION not in directory.logs
+    assert not broker.folder.exists()
+    directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+    directory.abandon()
+
+
+def test_a_log_with_records_stays_though_it_does_not_say_whose_it_is(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.log.append_as_leader(plain(b"a"), 0, NOW)
+    broker.kill()
+    (broker.folder / "partition.metadata").write_bytes(b"")
+    assert read_values(broker.start()) == [b"a"]
+
+
+def test_a_start_after_a_kill_waits_for_the_disk_only_where_it_has_something_to_check(tmp_path: Path) -> None:
+    directory, _ = start(tmp_path)
+    partitions = [TopicPartition("t", number) for number in range(20)]
+    for partition in partitions:
+        log = directory.create_partition(partition, TOPIC_ID, SMALL)
+        log.append_as_leader(plain(b"a"), 0, NOW)
+        assert directory.flush(log, log.flush_plan())
+    directory.write_recovery_points()
+    directory.logs[partitions[3]].append_as_leader(plain(b"b"), 0, NOW)
+    directory.abandon()
+    disk = CountingDisk(str(tmp_path))
+    directory = open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+    directory.load(lambda _: SMALL)
+    assert within(disk, partitions) == within(disk, [partitions[3]]) == 1
+    directory.abandon()
+
+
+def test_a_short_log_without_producers_needs_no_snapshot_of_them(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.log.append_as_leader(plain(b"a"), 0, NOW)
+    broker.stop()
+    assert not list(broker.folder.glob("*.snapshot"))
+    log = broker.start()
+    log.append_as_leader(idempotent(7, 0, b"b"), 0, NOW)
+    broker.stop()
+    assert [path.name for path in broker.folder.glob("*.snapshot")] == [f"{2:020d}.snapshot"]
+    assert broker.start().producers.next_sequence(7, 0) == 1
+
+
+class ReadingDisk(HostDisk):
+    """Remembers which files were opened."""
+
+    def __init__(self, root: str) -> None:
+        super().__init__(root)
+        self.opened: list[str] = []
+
+    def open(self, path: str, *, create: bool = False) -> HostFile:
+        self.opened.append(path)
+        return super().open(path, create=create)
+
+
+def test_a_start_after_a_clean_stop_opens_no_file_of_any_log(tmp_path: Path) -> None:
+    directory, _ = start(tmp_path)
+    for number in range(20):
+        log = directory.create_partition(TopicPartition("t", number), TOPIC_ID, SMALL)
+        if number % 2:
+            log.append_as_leader(plain(b"value"), 0, NOW)
+    directory.close({}, 1)
+    disk = ReadingDisk(str(tmp_path))
+    directory = open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+    disk.opened.clear()
+    directory.load(lambda _: SMALL)
+    assert not [path for path in disk.opened if "/" in path]
+    assert [directory.logs[TopicPartition("t", number)].log_end_offset for number in range(4)] == [0, 1, 0, 1]
+    directory.abandon()
+
+
+def older_release(root: Path) -> None:
+    """It stops cleanly, and knows nothing of the summaries that are there."""
+    before = (root / ".blumfeld-logs").read_bytes()
+    directory, _ = start(root)
+    directory.logs[PARTITION].append_as_leader(plain(b"b"), 0, NOW)
+    directory.close({}, 6)
+    (root / ".blumfeld-logs").write_bytes(before)
+
+
+def damaged(root: Path) -> None:
+    content = (root / ".blumfeld-logs").read_bytes()
+    (root / ".blumfeld-logs").write_bytes(content.replace(b"orders", b"errors"))
+
+
+def grown(root: Path) -> None:
+    log = root / str(PARTITION) / f"{0:020d}.log"
+    log.write_bytes(log.read_bytes() + b"half a batch")
+
+
+def without_an_index(root: Path) -> None:
+    for index in (root / str(PARTITION)).glob("*.index"):
+        index.unlink()
+
+
+@pytest.mark.parametrize("change", [older_release, damaged, grown, without_an_index])
+def test_summaries_that_do_not_fit_the_files_count_for_nothing(tmp_path: Path, change: Callable[[Path], None]) -> None:
+    broker = Broker(tmp_path)
+    for number in range(4):
+        broker.log.append_as_leader(plain(b"%d" % number * 30), 0, NOW)
+    broker.stop()
+    change(tmp_path)
+    log = broker.start()
+    assert read_values(log)[:4] == [b"%d" % number * 30 for number in range(4)]
+    assert len(read_values(log)) == log.log_end_offset
+    assert_derived_state_is_a_rebuild(broker)
+
+
+def test_segments_that_were_removed_by_hand_are_no_part_of_the_log(tmp_path: Path) -> None:
+    """Some make room for others so, while the node is stopped."""
+    broker = Broker(tmp_path)
+    for number in range(20):
+        broker.log.append_as_leader(plain(b"%02d" % number * 30), 0, NOW)
+    broker.stop()
+    broker.files(".log")[0].unlink()
+    log = broker.start()
+    assert 0 < log.log_start_offset < log.log_end_offset == 20
+    assert len(read_values(log)) == 20 - log.log_start_offset

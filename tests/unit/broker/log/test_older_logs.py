@@ -1,0 +1,114 @@
+"""What earlier releases wrote answers as if it had been written today."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from broker.log.cleaner.cleaner import dirty_part_of
+from broker.log.cleaner.records import empty_batch
+from broker.log.index import TIME_ENTRY
+from cluster.records import batch
+from cluster.records.batch import HEADER_SIZE, parse_header
+from cluster.records.record import NewRecord, assemble, build_batch
+from tests.unit.broker.log.cleaner import compacted
+from tests.unit.broker.log.logs import NOW, SMALL, Broker, idempotent
+
+HOUR = 3_600_000
+
+
+def unsaid(data: bytearray, base_offset: int) -> bytearray:
+    """The batch as a producer sent it that leaves the largest timestamp to the broker."""
+    return assemble(parse_header(data)._replace(max_timestamp=-1, base_offset=base_offset), data[HEADER_SIZE:])
+
+
+@pytest.fixture
+def broker(tmp_path: Path) -> Broker:
+    """Forty records, one a minute, two of them in each batch; none of these says when its last record was made."""
+    broker = Broker(tmp_path, replace(SMALL, retention_ms=HOUR))
+    for offset in range(0, 40, 2):
+        records = [NewRecord(None, b"x" * 50, NOW + 60_000 * number) for number in (offset, offset + 1)]
+        broker.log.append_as_follower(unsaid(build_batch(records), offset))
+    assert broker.log.segment_count > 3
+    return broker
+
+
+def found_by_time(broker: Broker) -> list[int]:
+    found = [broker.log.offset_for_timestamp(NOW + 60_000 * minute - 1) for minute in range(40)]
+    return [answer.offset if answer is not None else -1 for answer in found]
+
+
+def test_every_record_is_found_by_its_time(broker: Broker) -> None:
+    assert found_by_time(broker) == list(range(40))
+    newest = broker.log.offset_of_max_timestamp()
+    assert newest is not None
+    assert (newest.offset, newest.timestamp) == (39, NOW + 39 * 60_000)
+
+
+@pytest.mark.parametrize("entries", [0, 1])
+def test_also_where_the_time_index_was_made_from_what_the_batches_say(broker: Broker, entries: int) -> None:
+    """One that knows only of the first batch is what another producer's batch among them leaves."""
+    broker.stop()
+    for path in broker.files(".timeindex"):
+        path.write_bytes(path.read_bytes()[: entries * TIME_ENTRY.size])
+    broker.start()
+    assert found_by_time(broker) == list(range(40))
+
+
+def test_retention_lets_go_of_them(broker: Broker) -> None:
+    assert broker.log.delete_old_segments(NOW + HOUR, 40) == 0
+    assert broker.log.delete_old_segments(NOW + HOUR + 20 * 60_000, 40) > 0
+    assert 10 < broker.log.log_start_offset <= 20
+
+
+def test_their_producer_is_not_forgotten_at_once(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.log.append_as_follower(unsaid(idempotent(7, 0, b"x"), 0))
+    assert broker.log.expire_producers(NOW + 1000) == 0
+    assert broker.log.append_as_leader(idempotent(7, 0, b"x"), 0, NOW).duplicate
+
+
+def compacted_earlier(tmp_path: Path) -> Broker:
+    """Each segment ends in a batch without records, where nothing else was left at its end."""
+    broker = Broker(tmp_path, compacted.config())
+    for base_offset in (0, 10, 20):
+        for offset in (base_offset, base_offset + 9):
+            data = compacted.keyed((b"%d" % offset, b"x"))
+            batch.stamp(data, offset, 0)
+            left = data if offset == base_offset else empty_batch(parse_header(data))
+            broker.log.append_as_follower(left)
+        broker.log.roll()
+    broker.log.append_as_leader(compacted.keyed((b"new", b"x")), 0, NOW)
+    broker.log.clean_end_offset = 30
+    broker.directory.write_clean_ends()
+    broker.flush()
+    return broker
+
+
+def test_batches_without_records_go_though_nothing_new_is_to_be_compacted(tmp_path: Path) -> None:
+    broker = compacted_earlier(tmp_path)
+    for stop in (broker.stop, broker.kill):
+        stop()
+        broker.start()
+        assert [header.record_count for header in compacted.headers_of(broker.log)] == [1, 0, 1, 0, 1, 0, 1]
+        dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=31)
+        assert dirty is not None
+        assert dirty.is_due(compacted.config(min_cleanable_dirty_ratio=1.0))
+    state = compacted.final_state(broker.log)
+    compacted.clean(broker.log)
+    assert [header.record_count for header in compacted.headers_of(broker.log)] == [1, 1, 1, 1]
+    assert compacted.final_state(broker.log) == state
+    assert broker.log.clean_end_offset == 30
+    assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=31) is None
+
+
+def test_a_compacted_segment_that_waited_for_its_place_is_put_there(tmp_path: Path) -> None:
+    """Its name did not say which segments it replaces: those up to its own end."""
+    broker = compacted_earlier(tmp_path)
+    first, second = (path.read_bytes() for path in broker.files(".log")[:2])
+    broker.kill()
+    (broker.folder / "00000000000000000000.log.swap").write_bytes(first + second)
+    broker.start()
+    assert not broker.files(".swap")
+    assert [path.name for path in broker.files(".log")][:2] == [f"{0:020d}.log", f"{20:020d}.log"]
+    assert [header.base_offset for header in compacted.headers_of(broker.log)] == [0, 9, 10, 19, 20, 29, 30]

@@ -1,0 +1,128 @@
+"""After a power cut a log is what it was at some moment before: never old batches in the midst of new ones.
+
+Nor does it tell of other aborted transactions than those whose markers it holds.
+"""
+
+import random
+
+import pytest
+
+from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.partition_log import PartitionLog
+from cluster.records.batch import stamp
+from cluster.records.record import ControlType
+from tests.sim.disk import Medium, SimDisk
+from tests.unit.broker.log.logs import (
+    CLUSTER,
+    DIRECTORY_ID,
+    PARTITION,
+    SMALL,
+    TOPIC_ID,
+    idempotent,
+    marker,
+    plain,
+    read_values,
+    records_of,
+)
+
+STEPS = ["append"] * 5 + ["truncate", "flush", "kill", "full disk", "power cut"]
+
+
+def start(medium: Medium) -> LogDir:
+    directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+    directory.load(lambda _: SMALL)
+    assert not directory.corrupt
+    if PARTITION not in directory.logs:
+        # Of an empty log not even the folder has to outlive a power cut.
+        directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+    return directory
+
+
+class Writer:
+    """Makes batches of one record each, all of them different; some are transactions that are aborted at once."""
+
+    def __init__(self, rng: random.Random) -> None:
+        self._rng = rng
+        self._written = 0
+        #: Who aborted, by the value of the marker.
+        self.aborted: dict[bytes, int] = {}
+
+    def batches(self, count: int) -> tuple[list[bytearray], list[bytes]]:
+        """With the values of their records."""
+        batches: list[bytearray] = []
+        while len(batches) < count:
+            self._written += 1
+            number = self._written
+            if self._rng.random() < 0.2:
+                batches.append(idempotent(number, 0, b"%d " % number * 10, transactional=True))
+                batches.append(marker(number, ControlType.ABORT, coordinator_epoch=number))
+                self.aborted[_value(batches[-1])] = number
+            else:
+                batches.append(plain(b"%d " % number * 10))
+        return batches, list(map(_value, batches))
+
+
+def _value(batch: bytearray) -> bytes:
+    [record] = records_of(bytes(batch))
+    assert record.value is not None
+    return record.value
+
+
+def append_followed(log: PartitionLog, epoch: int, batches: list[bytearray]) -> None:
+    """What a leader of that epoch sent, in one piece."""
+    end_offset, pieces = log.log_end_offset, bytearray()
+    for number, batch in enumerate(batches):
+        stamp(batch, end_offset + number, epoch)
+        pieces += batch
+    log.append_as_follower(pieces)
+
+
+@pytest.mark.parametrize("first_seed", [*range(0, 400, 50), 10_750])
+def test_what_was_cut_off_never_comes_back_among_what_was_written_since(first_seed: int) -> None:
+    for seed in range(first_seed, first_seed + 50):
+        rng = random.Random(seed)
+        medium = Medium(seed)
+        directory = start(medium)
+        #: What the log held at each moment since it was last on the disk, as a whole.
+        moments: list[list[bytes]] = [[]]
+        writer, epoch = Writer(rng), 0
+        for _ in range(60):
+            log = directory.logs[PARTITION]
+            held = moments[-1]
+            match rng.choice(STEPS):
+                case "append":
+                    batches, values = writer.batches(rng.randint(1, 4))
+                    append_followed(log, epoch, batches)
+                    moments += [[*held, *values[: count + 1]] for count in range(len(values))]
+                case "truncate":
+                    end_offset = log.truncate_to(rng.randint(max(0, len(held) - 6), len(held)))
+                    moments.append(held[:end_offset])
+                    epoch += 1
+                case "flush":
+                    assert directory.flush(log, log.flush_plan())
+                    directory.write_recovery_points()
+                    moments = [held]
+                case "full disk":
+                    medium.health.full = True
+                    with pytest.raises(OSError, match="space"):
+                        append_followed(log, epoch, writer.batches(3)[0])
+                    medium.health.full = False
+                    moments.append(read_values(log))
+                    assert moments[-1][: len(held)] == held
+                case "kill":
+                    directory.abandon()
+                    directory = start(medium)
+                    epoch += 1
+                    assert read_values(directory.logs[PARTITION]) == held
+                case "power cut":
+                    directory.abandon()
+                    medium.lose_power()
+                    directory = start(medium)
+                    epoch += 1
+                    left = read_values(directory.logs[PARTITION])
+                    assert any(left == moment[: len(left)] for moment in moments), f"seed {seed}: {left}"
+                    moments.append(left)
+            log = directory.logs[PARTITION]
+            aborted = [writer.aborted[value] for value in moments[-1] if value in writer.aborted]
+            assert [each.producer_id for each in log.aborted_transactions(0, log.log_end_offset)] == aborted
+        directory.abandon()

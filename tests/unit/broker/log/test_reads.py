@@ -1,0 +1,128 @@
+"""What is remembered of where batches stand is forgotten when they stand elsewhere, or nowhere any more."""
+
+import random
+from pathlib import Path
+
+import pytest
+
+from broker.log import reader
+from broker.log.partition_log import PartitionLog
+from broker.log.reader import LogReader
+from broker.log.tail import TAIL_BATCHES_MAX, BatchTail
+from cluster.errors import KafkaError
+from cluster.seams import Buffer
+from tests.unit.broker.log.cleaner.compacted import clean, config, keyed
+from tests.unit.broker.log.logs import NOW, SMALL, Broker, plain, read_values
+
+#: What a log goes through; mostly it grows.
+EVENTS = ["append"] * 6 + ["truncate", "truncate", "roll", "delete", "compact", "restart", "begin anew"]
+
+
+def read_everywhere(log: PartitionLog) -> None:
+    """Each offset gives the batch that a reader without any memory finds.
+
+    Backwards first: a read that goes on from the one before it would set right what is remembered wrongly.
+    """
+    end_offset = log.log_end_offset
+    offsets = range(log.log_start_offset, end_offset)
+    for offset in (*reversed(offsets), *offsets):
+        cold = LogReader(log._segments, BatchTail(), log.epochs)
+        expected = cold.read(offset, 1, end_offset, end_offset, min_one_batch=True)
+        assert log.read(offset, 1) == expected, offset
+        data, next_offset = log.read_to_send(offset, 300, end_offset, min_one_batch=True)
+        if not isinstance(data, Buffer):
+            data = data.read(len(data))
+        expected = cold.read(offset, len(data), end_offset, end_offset, min_one_batch=True)
+        assert data == expected.data, offset
+        # They may go on at either end of a gap.
+        assert log.read(next_offset, 1).data == log.read(expected.next_offset, 1).data, offset
+
+
+@pytest.fixture(autouse=True)
+def _few_records_may_stay_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("broker.log.reader.UNREAD_SIZE_MIN", 1)
+
+
+@pytest.mark.parametrize("first_cut", [7, 5])
+@pytest.mark.parametrize("rolls", [False, True])
+@pytest.mark.parametrize("kept", [3, 0])
+def test_reads_stay_right_after_a_truncation(tmp_path: Path, first_cut: int, rolls: bool, kept: int) -> None:
+    """A segment of which nothing is kept is written to again; behind any other a new one begins."""
+    broker = Broker(tmp_path)
+    for number in range(8):
+        broker.log.append_as_leader(plain(b"%d" % number), 0, NOW)
+    # Behind a truncation the positions of what is left are found by walking, and remembered for the next read.
+    broker.log.truncate_to(first_cut)
+    read_everywhere(broker.log)
+    broker.log.truncate_to(kept)
+    for number in range(6):
+        broker.log.append_as_leader(plain(b"longer than before: %d" % number), 1, NOW)
+    if rolls:
+        broker.log.roll()
+    read_everywhere(broker.log)
+    assert read_values(broker.log) == [b"0", b"1", b"2"][:kept] + [b"longer than before: %d" % n for n in range(6)]
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_reads_stay_right_whatever_happens_to_the_log(tmp_path: Path, seed: int) -> None:
+    rng = random.Random(seed)
+    broker = Broker(tmp_path, config(segment_bytes=500) if seed % 2 else SMALL)
+    epoch = 0
+    for _ in range(80):
+        log = broker.log
+        match rng.choice(
+            ["append"] * 6 + ["truncate", "truncate", "roll", "delete", "compact", "restart", "begin anew"]
+        ):
+            case "append":
+                value = b"x" * rng.randrange(60)
+                log.append_as_leader(keyed((b"%d" % rng.randrange(5), value)), epoch, NOW)
+            case "truncate":
+                epoch += 1
+                log.truncate_to(rng.randint(max(log.log_start_offset, log.log_end_offset - 9), log.log_end_offset))
+                log.start_epoch(epoch)
+            case "roll":
+                log.roll()
+            case "delete":
+                log.increment_log_start_offset(rng.randint(log.log_start_offset, log.log_end_offset))
+                log.delete_old_segments(NOW, log.log_end_offset)
+            case "compact" if log.config.compacted:
+                clean(log)
+            case "restart":
+                broker.kill()
+                broker.start()
+            case "begin anew" if rng.random() < 0.2:
+                log.truncate_fully_and_start_at(log.log_end_offset + rng.randrange(3))
+        read_everywhere(broker.log)
+        with pytest.raises(KafkaError):
+            broker.log.read(broker.log.log_end_offset + 1, 1)
+
+
+@pytest.mark.skipif(not reader.__file__.endswith(".py"), reason="a compiled module has its constants built in")
+def test_what_was_written_by_this_process_stays_on_the_disk_until_it_is_sent(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    for _ in range(TAIL_BATCHES_MAX + 100):
+        broker.log.append_as_leader(plain(b"x"), 0, NOW)
+    end_offset = broker.log.log_end_offset
+    broker.log.on_high_watermark(end_offset)
+
+    def stays(offset: int) -> bool:
+        return not isinstance(broker.log.read_to_send(offset, 300, end_offset, min_one_batch=True).data, Buffer)
+
+    # In a sealed segment, and among the last batches.
+    assert stays(0)
+    assert stays(end_offset - 3)
+    # What another process wrote has to be checked first.
+    broker.stop()
+    broker.start()
+    assert not stays(0)
+
+
+def test_what_a_leader_keeps_for_its_followers_is_gone_with_the_batch(tmp_path: Path) -> None:
+    broker, later = Broker(tmp_path / "first"), Broker(tmp_path / "later")
+    for log, value in ((broker.log, b"mine"), (later.log, b"yours")):
+        log.append_as_leader(plain(b"both"), 0, NOW)
+        log.append_as_leader(plain(value), 1, NOW)
+    broker.log.truncate_to(1)
+    broker.log.append_as_follower(later.log.read(1, 1000).data)
+    read_everywhere(broker.log)
+    assert read_values(broker.log) == [b"both", b"yours"]

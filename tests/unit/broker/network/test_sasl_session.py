@@ -1,0 +1,261 @@
+"""A connection whose client has to log in: nothing before it, everything after it, and an end in time."""
+
+import asyncio
+import struct
+from typing import TypeVar
+
+import pytest
+
+from broker.network.connection import ClientConnection, ConnectionLimits
+from broker.network.sasl_session import LOGIN_MS_MAX, LoginDesk
+from broker.security.login import Mechanism
+from broker.security.login_backoff import FREE_FAILURES, WAIT_MAX, Patience
+from broker.security.plain import PlainExchange
+from cluster.errors import ErrorCode
+from cluster.wire.headers import decode_response
+from cluster.wire.messages.api_versions import ApiVersionsRequest
+from cluster.wire.messages.sasl import (
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+    SaslHandshakeRequest,
+    SaslHandshakeResponse,
+)
+from cluster.wire.schema import Response
+from tests.unit.broker.api.rig import turn
+from tests.unit.broker.network.wire_rig import Client, frames, heartbeat, on_loop, sent
+
+FAILURE_MS = 100
+RIGHT, WRONG = b"\0alice\0alice-secret", b"\0alice\0wrong"
+
+ResponseT = TypeVar("ResponseT", bound=Response)
+
+
+class Guest(Client):
+    """The client of a listener where alice may log in by PLAIN, unless it has other `mechanisms`."""
+
+    def __init__(self, patience: Patience | None = None, session_ms: int = 0, mechanisms=None) -> None:
+        self._patience = Patience(FAILURE_MS) if patience is None else patience
+        plain = Mechanism(begin=lambda: PlainExchange({"alice": "alice-secret"}), session_ms_max=session_ms)
+        self._mechanisms = mechanisms or {"PLAIN": plain}
+        super().__init__(receive=self._receive)
+
+    def _receive(self, connection: ClientConnection, _transport: asyncio.Transport) -> None:
+        LoginDesk(
+            protocol="SASL_PLAINTEXT",
+            mechanisms=self._mechanisms,
+            limits=ConnectionLimits(request_bytes=1000, queued_bytes=1000, requests=1),
+            patience=self._patience,
+            failure_ms=FAILURE_MS,
+            clock=self.clock,
+        ).receive(connection)
+
+    def last(self, kind: type[ResponseT], version: int) -> ResponseT:
+        return decode_response(kind, version, frames(self.received)[-1])
+
+    async def after(self, delay_ms: int) -> None:
+        self.clock.advance(delay_ms)
+        await turn()
+
+
+def shake(version: int = 1, mechanism: str = "PLAIN") -> bytes:
+    return sent(SaslHandshakeRequest(mechanism=mechanism), version, 1)
+
+
+def prove(token: bytes = RIGHT, version: int = 1) -> bytes:
+    return sent(SaslAuthenticateRequest(auth_bytes=token), version, 2)
+
+
+def alone(token: bytes) -> bytes:
+    return struct.pack(">i", len(token)) + token
+
+
+@on_loop
+async def test_who_logs_in_may_ask_for_everything_and_is_known() -> None:
+    guest = Guest()
+    guest.send(sent(ApiVersionsRequest(), 0, 0) + shake() + prove() + heartbeat(3))
+    assert guest.answered == [0, 1, 2, 3]
+    assert guest.handlers.contexts[0].principal == "User:alice"
+    assert not guest.transport.closed
+
+
+@on_loop
+async def test_before_the_login_nothing_else_is_answered() -> None:
+    for before in (b"", shake()):
+        guest = Guest()
+        guest.send(before + heartbeat(3) + shake() + prove())
+        assert guest.transport.closed
+        assert guest.handlers.seen == []
+        (complaint,) = guest.owner.complaints
+        assert "Heartbeat is not answered, as the client has not logged in" in complaint
+        assert "security.protocol=SASL_PLAINTEXT" in complaint
+
+
+@on_loop
+async def test_before_the_login_requests_are_small() -> None:
+    guest = Guest()
+    guest.send(prove(b"x" * 1000))
+    assert guest.transport.closed
+    assert "larger than the limit of 1000" in guest.owner.complaints[0]
+
+
+@on_loop
+async def test_after_the_login_requests_may_be_long() -> None:
+    guest = Guest()
+    guest.send(shake() + prove() + heartbeat(3, "g" * 5000))
+    assert guest.answered == [1, 2, 3]
+
+
+@on_loop
+async def test_a_failure_is_told_late_and_ends_the_connection() -> None:
+    guest = Guest()
+    guest.send(shake() + prove(WRONG) + prove())
+    assert guest.answered == [1]
+    await guest.after(FAILURE_MS - 1)
+    assert guest.answered == [1]
+    await guest.after(1)
+    told = guest.last(SaslAuthenticateResponse, 1)
+    assert (told.error_code, told.error_message) == (
+        ErrorCode.SASL_AUTHENTICATION_FAILED, "Authentication failed: Invalid username or password",
+    )  # fmt: skip
+    assert guest.transport.closed
+    assert guest.answered == [1, 2]
+    assert guest.handlers.seen == []
+    assert guest.owner.complaints == [
+        "client 10.0.0.9:50000 on PLAINTEXT: login failed: wrong password for user 'alice'"
+    ]
+
+
+@on_loop
+async def test_a_client_that_is_gone_hears_nothing_more() -> None:
+    guest = Guest()
+    guest.send(shake() + prove(WRONG))
+    guest.lose()
+    assert guest.clock.pending == 0
+
+
+@on_loop
+async def test_an_unknown_mechanism_is_refused_with_those_that_there_are() -> None:
+    guest = Guest()
+    guest.send(shake(mechanism="GSSAPI"))
+    await guest.after(FAILURE_MS)
+    told = guest.last(SaslHandshakeResponse, 1)
+    assert (told.error_code, told.mechanisms) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, ["PLAIN"])
+    assert guest.transport.closed
+
+
+@on_loop
+async def test_who_does_not_log_in_does_not_stay() -> None:
+    guest = Guest()
+    guest.send(shake())
+    await guest.after(LOGIN_MS_MAX)
+    assert guest.transport.closed
+    assert "nobody logged in within 60 s" in guest.owner.complaints[0]
+
+
+# As the first clients with SASL did it: tokens and nothing around them.
+
+
+@on_loop
+async def test_tokens_may_come_alone_after_the_first_version_of_the_handshake() -> None:
+    guest = Guest()
+    guest.send(shake(0) + alone(RIGHT) + heartbeat(3))
+    assert frames(guest.received)[1] == b"", "a welcome of no words"
+    assert guest.handlers.contexts[0].principal == "User:alice"
+
+
+@on_loop
+@pytest.mark.parametrize("token", [WRONG, b"", prove()[4:]])
+async def test_a_wrong_token_that_came_alone_has_no_answer(token: bytes) -> None:
+    guest = Guest()
+    guest.send(shake(0) + alone(token) + heartbeat(3))
+    assert not guest.transport.closed
+    await guest.after(FAILURE_MS)
+    assert guest.transport.closed
+    assert guest.answered == [1]
+
+
+# Again, on the open connection.
+
+
+@on_loop
+async def test_a_session_ends_unless_the_client_logs_in_again() -> None:
+    """KIP-368."""
+    guest = Guest(session_ms=5000)
+    guest.send(shake() + prove())
+    assert guest.last(SaslAuthenticateResponse, 1).session_lifetime_ms == 5000
+    await guest.after(4000)
+    guest.send(heartbeat(3) + shake() + heartbeat(4) + prove())
+    assert guest.answered == [1, 2, 3, 1, 4, 2]
+    await guest.after(4999)
+    guest.send(heartbeat(5))
+    assert guest.answered[-1] == 5
+    await guest.after(1)
+    assert not guest.transport.closed
+    guest.send(shake() + prove() + heartbeat(6))
+    assert guest.answered[-1] == 6
+    await guest.after(5000)
+    guest.send(heartbeat(7))
+    assert guest.transport.closed
+    assert guest.answered[-1] == 6
+    assert "the session is over" in guest.owner.complaints[0]
+
+
+@on_loop
+async def test_a_token_that_nobody_asked_for_changes_nothing() -> None:
+    guest = Guest()
+    guest.send(shake() + prove() + prove() + heartbeat(3))
+    assert guest.answered == [1, 2, 2, 3]
+
+
+@on_loop
+async def test_a_login_that_fails_the_second_time_ends_the_connection() -> None:
+    for again in (prove(WRONG), shake(0)):
+        guest = Guest()
+        guest.send(shake() + prove())
+        guest.send(again if again == shake(0) else shake() + again)
+        await guest.after(FAILURE_MS)
+        assert guest.transport.closed
+
+
+# A thousand wrong passwords.
+
+
+@on_loop
+async def test_an_address_from_which_many_logins_fail_waits_and_is_let_in() -> None:
+    patience = Patience(FAILURE_MS)
+    for _ in range(1000):
+        patience.on_failure("10.0.0.9", 1000)
+    guest = Guest(patience)
+    guest.send(shake() + prove() + heartbeat(3))
+    assert guest.answered == [1]
+    await guest.after(WAIT_MAX * FAILURE_MS)
+    assert guest.answered == [1, 2, 3]
+    wrong = Guest(patience)
+    wrong.send(shake() + prove(WRONG))
+    await wrong.after(WAIT_MAX * FAILURE_MS)
+    assert wrong.answered == [1, 2]
+    assert wrong.transport.closed
+
+
+@on_loop
+async def test_wrong_passwords_count_whatever_the_connection() -> None:
+    patience = Patience(FAILURE_MS)
+    for _ in range(FREE_FAILURES + 1):
+        Guest(patience).send(shake() + prove(WRONG))
+    assert patience.wait_ms("10.0.0.9", 1000) == FAILURE_MS
+
+
+# Where nobody logs in.
+
+
+@on_loop
+async def test_on_a_listener_without_logins_they_are_out_of_place() -> None:
+    client = Client()
+    client.send(shake())
+    assert decode_response(SaslHandshakeResponse, 1, frames(client.received)[0]).error_code == (
+        ErrorCode.ILLEGAL_SASL_STATE
+    )
+    client.send(prove())
+    told = decode_response(SaslAuthenticateResponse, 1, frames(client.received)[1])
+    assert told.error_code == ErrorCode.ILLEGAL_SASL_STATE
+    assert "PLAINTEXT or SSL" in str(told.error_message)

@@ -1,0 +1,123 @@
+"""A client gets what its quota allows, however many connections it has, and hears how long it has to be silent."""
+
+import pytest
+
+from broker.quotas.client_quotas import Allowances
+from broker.quotas.request_throttle import WRITE_WAIT_MS_MAX, Toll
+from broker.requests.responses import RequestContext
+from cluster.security.principals import user
+from cluster.security.quotas import QuotaEntity, QuotaPart
+from cluster.wire.messages.fetch import FETCH, FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
+from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
+from cluster.wire.messages.produce import PRODUCE, ProduceRequest, ProduceResponse
+
+RATE = 1_000_000
+ALICE = QuotaEntity(parts=(QuotaPart(kind="user", name="alice"),))
+
+
+def _limited(**limits: float) -> Allowances:
+    of_all = Allowances()
+    of_all.follow({ALICE: limits})
+    return of_all
+
+
+def _context(name: str = "alice") -> RequestContext:
+    return RequestContext(12, "app", "PLAINTEXT", "10.0.0.9:5000", user(name))
+
+
+def _records(size: int) -> FetchResponse:
+    part = PartitionData(records=memoryview(bytes(size)))
+    return FetchResponse(responses=[FetchableTopicResponse(topic="t", partitions=[part])])
+
+
+class Writer:
+    """Sends the next request whenever it may, as soon as it has the answer."""
+
+    size = 100_000
+
+    def __init__(self, of_all: Allowances) -> None:
+        self.toll, self.context, self.done = Toll(of_all), _context(), 0
+
+    def step(self, now_ms: int) -> None:
+        allowance = self.toll.of(self.context, now_ms)
+        if self.toll.silent_ms(now_ms) or self.toll.has_to_wait(PRODUCE.key, now_ms):
+            return
+        assert self.toll.on_request(ProduceRequest(), self.size, allowance, now_ms) is None
+        self.toll.on_response(ProduceResponse(), allowance, now_ms)
+        self.done += self.size
+
+
+class Reader(Writer):
+    """There is always as much to read as it asks for."""
+
+    def step(self, now_ms: int) -> None:
+        allowance = self.toll.of(self.context, now_ms)
+        if self.toll.silent_ms(now_ms) or self.toll.has_to_wait(FETCH.key, now_ms):
+            return
+        request = FetchRequest(max_bytes=self.size)
+        answer = self.toll.on_request(request, 100, allowance, now_ms) or _records(request.max_bytes)
+        self.toll.on_response(answer, allowance, now_ms)
+        self.done += sum(len(part.records) for topic in answer.responses for part in topic.partitions)
+
+
+@pytest.mark.parametrize("connections", [1, 20])
+@pytest.mark.parametrize(("kind", "key"), [(Writer, "producer_byte_rate"), (Reader, "consumer_byte_rate")])
+def test_ten_seconds_bring_ten_times_the_rate_with_any_number_of_connections(kind, key, connections):
+    of_all = _limited(**{key: RATE})
+    clients = [kind(of_all) for _ in range(connections)]
+    for now_ms in range(0, 10_000, 5):
+        for client in clients:
+            client.step(now_ms)
+    assert sum(client.done for client in clients) == pytest.approx(10 * RATE, rel=0.05)
+
+
+def test_an_answer_says_how_long_its_client_is_to_be_silent():
+    toll = Toll(_limited(producer_byte_rate=RATE))
+    allowance = toll.of(_context(), 0)
+    toll.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
+    answer = ProduceResponse()
+    toll.on_response(answer, allowance, 500)
+    assert (answer.throttle_time_ms, toll.silent_ms(500)) == (2300, 2300)
+
+
+def test_nobody_else_waits_for_a_clients_quota():
+    of_all = _limited(producer_byte_rate=1)
+    greedy, other = Toll(of_all), Toll(of_all)
+    greedy.on_request(ProduceRequest(), 10**6, greedy.of(_context(), 0), 0)
+    allowance = other.of(_context("bob"), 0)
+    assert not other.has_to_wait(PRODUCE.key, 0)
+    answer = MetadataResponse()
+    assert other.on_request(MetadataRequest(), 100, allowance, 0) is None
+    other.on_response(answer, allowance, 0)
+    assert answer.throttle_time_ms == 0
+
+
+def test_a_write_waits_for_its_quota_but_not_until_its_client_gives_up():
+    of_all = _limited(producer_byte_rate=1)
+    first, second = Toll(of_all), Toll(of_all)
+    first.on_request(ProduceRequest(), 10**6, first.of(_context(), 0), 0)
+    second.of(_context(), 0)
+    now_ms, waits = 0, 0
+    while second.has_to_wait(PRODUCE.key, now_ms):
+        assert second.silent_ms(now_ms) > 0
+        now_ms += second.silent_ms(now_ms)
+        waits += 1
+    assert (now_ms, waits) == (WRITE_WAIT_MS_MAX, 1)
+
+
+def test_records_that_came_too_late_for_a_reader_stay_where_they_are():
+    """It asked while it could afford them; another connection read meanwhile."""
+    toll = Toll(_limited(consumer_byte_rate=RATE))
+    allowance = toll.of(_context(), 0)
+    assert toll.on_request(FetchRequest(), 100, allowance, 0) is None
+    allowance.fetch.use(5 * RATE, 0)
+    answer = _records(1000)
+    toll.on_response(answer, allowance, 0)
+    assert (answer.responses, answer.throttle_time_ms) == ([], 4800)
+
+
+def test_time_of_the_event_loop_is_a_quota_as_well():
+    """10 % of one second are 100 ms."""
+    toll = Toll(_limited(request_percentage=10))
+    toll.on_work(300, toll.of(_context(), 0), 0)
+    assert toll.silent_ms(0) == 2800

@@ -1,0 +1,100 @@
+"""Who asks the controller for changes of the ISR, and what the log says of it."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from broker.replication import isr_updater
+from broker.replication.isr_updater import IsrKeeper
+from cluster.errors import ErrorCode
+from cluster.metadata.commands import IsrMember, PartitionAlteration
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.results import AlteredPartition, PartitionsAltered
+from tests.unit.broker.replication.test_manager import OLD
+from tests.unit.controller.fakes import LoopClock, run
+
+
+class Asking:
+    """A partition that asks for its ISR until it has an answer."""
+
+    topic = "t"
+
+    def __init__(self, number):
+        self.partition = number
+        self.answers = []
+
+    def decide_isr(self, now_ms, joinable, epochs):
+        if self.answers:
+            return None
+        return PartitionAlteration(
+            topic_id=OLD,
+            partition=self.partition,
+            leader_epoch=0,
+            partition_epoch=0,
+            isr=(IsrMember(broker_id=1, broker_epoch=101),),
+        )
+
+    def on_isr_answer(self, proposal, answer):
+        self.answers.append(answer.error_code)
+
+
+class Controller:
+    """Decides everything as it is asked to."""
+
+    async def submit(self, command, timeout_ms):
+        return PartitionsAltered(
+            partitions=tuple(
+                AlteredPartition(topic_id=each.topic_id, partition=each.partition, error_code=ErrorCode.NONE)
+                for each in command.partitions
+            )
+        )
+
+
+def test_all_changes_are_answered_and_a_hundred_of_them_told(caplog):
+    async def scene():
+        caplog.set_level("INFO", isr_updater.log.name)
+        partitions = dict.fromkeys(map(Asking, range(isr_updater.CHANGES_TOLD + 50)))
+        replicas = SimpleNamespace(
+            image=MetadataImage(), attention=SimpleNamespace(partitions=partitions), broker_epoch=101
+        )
+        keeper = IsrKeeper(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
+        task = asyncio.ensure_future(keeper.run())
+        await asyncio.sleep(1)
+        task.cancel()
+        assert [each.answers for each in partitions] == [[ErrorCode.NONE]] * len(partitions)
+        assert len(caplog.messages) == isr_updater.CHANGES_TOLD + 1
+        assert caplog.messages[0] == "t-0: ISR [1] proposed, NONE"
+        assert caplog.messages[-1] == "50 more changes of the ISR are decided"
+
+    run(scene)
+
+
+def test_partitions_that_take_long_to_look_after_are_looked_after_less_often():
+    """Thousands wait for a broker that comes back: the broker is there for others, too."""
+
+    class SlowToTick:
+        def __init__(self):
+            self.ticks = []
+
+        def tick(self, now_ms):
+            self.ticks.append(now_ms)
+            clock.now += 100
+
+    class HandClock:
+        now = 0
+
+        def now_ms(self):
+            return self.now
+
+        async def sleep_ms(self, ms):
+            if self.now > 3000:
+                raise TimeoutError
+            self.now += ms
+
+    clock = HandClock()
+    attention = SlowToTick()
+    keeper = IsrKeeper(broker_id=1, replicas=SimpleNamespace(attention=attention), controller=None, clock=clock)
+    with pytest.raises(TimeoutError):
+        run(keeper.watch_time)
+    assert attention.ticks == [50, 1050, 2050, 3050]

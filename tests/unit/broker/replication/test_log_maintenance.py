@@ -1,0 +1,211 @@
+"""The endless tasks that keep a log directory in order."""
+
+import asyncio
+import errno
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import pytest
+
+from broker.log.config import LogConfig
+from broker.log.log_dir import open_log_dir
+from broker.replication import log_maintenance
+from broker.replication.flusher import Flusher
+from broker.replication.follower_streams import FollowerStreams
+from broker.replication.group_commit import GroupCommit
+from broker.replication.log_maintenance import LogKeeper
+from broker.replication.manager import ReplicaManager
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.properties import BrokerProperties
+from cluster.host.disk import HostDisk, HostFile
+from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import PartitionRecord, RemoveTopicRecord, TopicRecord
+from cluster.seams import Buffer
+from tests.unit.broker.log.cleaner.compacted import final_state, keyed
+from tests.unit.broker.log.logs import NOW
+from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+
+PROPERTIES = BrokerProperties.of(
+    {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
+)
+TOPIC_ID = Uuid(b"t" * 16)
+
+
+class SyncingFile(HostFile):
+    """Syncs here and now, for a clock that does not wait for threads; cannot write `.cleaned` files on a full disk."""
+
+    disk: "SyncingDisk"
+
+    async def sync_async(self) -> None:
+        await asyncio.sleep(self.disk.sync_s)
+        self.sync()
+
+    def pwrite(self, buffers: Sequence[Buffer], offset: int) -> int:
+        if self.disk.full and self.path.endswith(".log.cleaned"):
+            raise OSError(errno.ENOSPC, "no space left on device")
+        return super().pwrite(buffers, offset)
+
+
+class SyncingDisk(HostDisk):
+    full = False
+    sync_s = 0.0
+
+    def __init__(self, root: str) -> None:
+        super().__init__(root)
+        self.synced_folders: list[str] = []
+
+    def fsync_dir(self, path: str) -> None:
+        self.synced_folders.append(path)
+        super().fsync_dir(path)
+
+    def open(self, path: str, *, create: bool = False) -> HostFile:
+        plain = super().open(path, create=create)
+        file = SyncingFile(path, plain._descriptor, plain._threads)
+        file.disk = self
+        return file
+
+    async def fsync_dir_async(self, path: str) -> None:
+        await asyncio.sleep(self.sync_s)
+        self.fsync_dir(path)
+
+    async def together(self, work: Sequence[Callable[[], None]]) -> None:
+        await asyncio.sleep(self.sync_s)
+        for each in work:
+            each()
+
+    async def write_back(self) -> None:
+        await asyncio.sleep(self.sync_s)
+
+
+class House:
+    """Broker 1, which leads the only replica of a compacted partition, and its keeper."""
+
+    def __init__(self, folder: Path, properties: BrokerProperties = PROPERTIES) -> None:
+        self.disk = SyncingDisk(str(folder))
+        clock, flusher = LoopClock(), Flusher(self.disk)
+        self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
+        self.errors: list[OSError] = []
+        self.ends: list[str] = []
+        self.replicas = ReplicaManager(
+            broker_id=1,
+            logs=self.logs,
+            configs=TopicConfigs(properties, 1),
+            clock=clock,
+            followers=FollowerStreams(
+                net=FakeNet(Hub(), "broker-1"),
+                clock=clock,
+                spawner=Spawner(),
+                flusher=flusher,
+                broker_id=1,
+                broker_epoch=lambda: 101,
+                endpoint_of=lambda broker_id: None,
+                on_storage_error=self.errors.append,
+            ),
+            group_commit=GroupCommit(flusher, clock, self.errors.append),
+            fail_stop=self.ends.append,
+            on_disk_full=self.errors.append,
+        )
+        self.keeper = LogKeeper(
+            logs=self.logs, replicas=self.replicas, flusher=flusher, clock=clock, properties=properties
+        )
+        partition = PartitionRecord(topic_id=TOPIC_ID, partition=0, replicas=(1,), isr=(1,), leader=1, leader_epoch=0)
+        self.replicas.on_image(MetadataImage().apply((TopicRecord(topic_id=TOPIC_ID, name="t"), partition), 1, 1))
+        self.partition = self.replicas.partition("t", 0)
+
+    def fill(self) -> None:
+        for number in range(60):
+            self.partition.append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, NOW)
+
+    @property
+    def state(self) -> dict[bytes, bytes]:
+        return final_state(self.partition.log)
+
+
+def test_a_log_with_much_dirt_is_compacted_and_told_so_to_the_next_start(tmp_path: Path) -> None:
+    async def scene() -> None:
+        house = House(tmp_path)
+        task = asyncio.ensure_future(house.keeper.compact())
+        await asyncio.sleep(1)
+        house.fill()
+        before, state = house.partition.log.size_bytes, house.state
+        await asyncio.sleep(1)
+        log = house.partition.log
+        assert log.size_bytes < before / 2
+        assert house.state == state
+        assert (tmp_path / "cleaner-offset-checkpoint").read_text() == f"0\n1\nt 0 {log.clean_end_offset}\n"
+        assert log.take_removed_files()
+        task.cancel()
+        assert (house.errors, house.ends) == ([], [])
+
+    run(scene)
+
+
+def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp_path: Path) -> None:
+    """Nothing that counts was to be written: the broker need not give up its leaderships."""
+
+    async def scene() -> None:
+        house = House(tmp_path)
+        house.fill()
+        house.disk.full = True
+        before, state = house.partition.log.size_bytes, house.state
+        task = asyncio.ensure_future(house.keeper.compact())
+        await asyncio.sleep(1)
+        # Segments of which nothing is left need no space to go.
+        waiting = house.partition.log.size_bytes
+        assert 0 < waiting < before
+        assert house.state == state
+        assert not [name for name in house.disk.listdir("t-0") if name.endswith(".cleaned")]
+        assert (house.errors, house.ends) == ([], [])
+        house.disk.full = False
+        await asyncio.sleep(1)
+        assert house.partition.log.size_bytes < waiting
+        assert house.state == state
+        task.cancel()
+
+    run(scene)
+
+
+@pytest.mark.parametrize("after_ms", range(9, 49, 2))
+def test_a_topic_that_is_deleted_while_it_is_compacted_is_no_failure(tmp_path: Path, after_ms: int) -> None:
+    async def scene() -> None:
+        house = House(tmp_path)
+        house.fill()
+        # Syncs take time here, so that the deletion comes before, during or after each of them.
+        house.disk.sync_s = 0.003
+        task = asyncio.ensure_future(house.keeper.compact())
+        await asyncio.sleep(after_ms / 1000)
+        house.replicas.on_image(house.replicas.image.apply((RemoveTopicRecord(topic_id=TOPIC_ID),), 2, 1))
+        await asyncio.sleep(1)
+        assert not task.done()
+        assert (house.errors, house.ends, house.logs.logs) == ([], [], {})
+        task.cancel()
+
+    run(scene)
+
+
+def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
+    async def scene() -> None:
+        house = House(tmp_path, BrokerProperties.of({"log.cleaner.enable": "false"}))
+        await house.keeper.compact()
+
+    run(scene)
+
+
+def test_before_the_end_all_logs_are_brought_to_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(log_maintenance, "SYNCED_TOGETHER", 7)
+
+    async def scene() -> None:
+        house = House(tmp_path)
+        logs = [house.logs.create_partition(TopicPartition("u", n), TOPIC_ID, LogConfig()) for n in range(20)]
+        for log in logs:
+            log.append_as_leader(keyed((b"k", b"v")), 0, NOW)
+        await house.keeper.write_out()
+        assert [log.recovery_point for log in logs] == [log.log_end_offset for log in logs] != [0] * 20
+        assert all(log.is_resting for log in logs)
+        assert sorted(house.disk.synced_folders[-23:]) == [""] * 3 + sorted(log.folder for log in logs)
+        house.disk.synced_folders.clear()
+        house.logs.close({}, None)
+        assert not {log.folder for log in logs}.intersection(house.disk.synced_folders)
+
+    run(scene)

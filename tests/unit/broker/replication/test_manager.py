@@ -1,0 +1,361 @@
+"""The replicas of one broker as the metadata changes."""
+
+import errno
+import os
+import resource
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+import broker.replication.manager as manager_module
+from broker.log.config import LogConfig
+from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.scan import LogCorrupt
+from broker.replication.flusher import Flusher
+from broker.replication.follower_streams import FollowerStreams
+from broker.replication.group_commit import GroupCommit
+from broker.replication.manager import ReplicaManager
+from broker.replication.partition import ACKS_ALL, LeaderRole
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode, KafkaError
+from cluster.host.disk import HostDisk
+from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM, SECURITY_KNOWN_FROM
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import (
+    ConfigRecord,
+    PartitionChangeRecord,
+    PartitionRecord,
+    RemoveTopicRecord,
+    ResourceType,
+    TopicRecord,
+)
+from cluster.metadata.snapshot import image_of, snapshot_of
+from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
+from tests.unit.broker.api.rig import cluster_image
+from tests.unit.broker.replication.rig import WALL_MS, records
+from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+
+PARTITION = TopicPartition("t", 0)
+OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
+
+
+def manager(folder: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager, LogDir, list[str]]:
+    """Of broker 1, its log directory, and the reasons for which it ended."""
+    disk, clock = disk or HostDisk(str(folder)), LoopClock()
+    flusher = Flusher(disk)
+    logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
+    ends: list[str] = []
+    replicas = ReplicaManager(
+        broker_id=1,
+        logs=logs,
+        configs=TopicConfigs(BrokerProperties.of({}), 1),
+        clock=clock,
+        followers=FollowerStreams(
+            net=FakeNet(Hub(), "broker-1"),
+            clock=clock,
+            spawner=Spawner(),
+            flusher=flusher,
+            broker_id=1,
+            broker_epoch=lambda: 101,
+            endpoint_of=lambda broker_id: None,
+            on_storage_error=lambda error: None,
+        ),
+        group_commit=GroupCommit(flusher, clock, lambda error: None),
+        fail_stop=ends.append,
+        on_disk_full=lambda error: None,
+    )
+    return replicas, logs, ends
+
+
+def created(topic_id: Uuid, leader_epoch: int) -> tuple[TopicRecord, PartitionRecord]:
+    partition = PartitionRecord(
+        topic_id=topic_id, partition=0, replicas=(1,), isr=(1,), leader=1, leader_epoch=leader_epoch
+    )
+    return TopicRecord(topic_id=topic_id, name="t"), partition
+
+
+def test_the_damaged_log_of_a_deleted_topic_is_not_in_the_way_of_its_successor(tmp_path: Path) -> None:
+    async def scene() -> None:
+        replicas, logs, ends = manager(tmp_path)
+        logs.corrupt[PARTITION] = LogCorrupt("t-0/00000000000000000000.log", 0, 0, "damaged")
+        first = MetadataImage().apply(created(OLD, 0), 1, 1)
+        replicas.on_image(first)
+        assert not list(replicas.partitions())
+        second = first.apply((RemoveTopicRecord(topic_id=OLD), *created(NEW, 1)), 2, 1)
+        replicas.on_image(second)
+        assert isinstance(replicas.partition("t", 0).role, LeaderRole)
+        assert ends == []
+
+    run(scene)
+
+
+def test_the_largest_batches_are_taken_only_while_no_broker_of_an_earlier_release_is_registered(tmp_path):
+    async def scene():
+        replicas, _, _ = manager(tmp_path)
+        large = ConfigRecord(
+            resource_type=ResourceType.TOPIC, resource_name="t", key="max.message.bytes", value="1073741824"
+        )
+        image = MetadataImage().apply((*created(OLD, 0), large), 1, 1)
+        for level, mebibytes in ((SECURITY_KNOWN_FROM, 32), (LARGE_BATCHES_KNOWN_FROM, 100), (SECURITY_KNOWN_FROM, 32)):
+            other = replace(cluster_image().brokers[2], feature_level_max=level, fenced=True)
+            replicas.on_image(replace(image, brokers={2: other}))
+            assert replicas.partition("t", 0).log.config.max_message_bytes == mebibytes * 2**20
+
+    run(scene)
+
+
+def test_a_log_that_the_disk_cannot_read_is_read_as_a_whole_by_the_next_start(tmp_path, monkeypatch):
+    async def scene():
+        replicas, logs, ends = manager(tmp_path)
+        replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
+        partition = replicas.partition("t", 0)
+        replicas.append(partition, records("precious"), 1, WALL_MS)
+        logs.flush(partition.log, partition.log.flush_plan())
+        checkpoint = tmp_path / "t-0" / "leader-epoch-checkpoint"
+        assert checkpoint.exists()
+
+        def fail(*_):
+            raise OSError(errno.EIO, "input/output error")
+
+        monkeypatch.setattr(os, "pread", fail)
+        with pytest.raises(KafkaError, match="the disk cannot read it"):
+            replicas.read(partition, 0, 1000, 1, min_one_batch=True)
+        assert ["start this node again" in end for end in ends] == [True]
+        assert not checkpoint.exists()
+
+    run(scene)
+
+
+def written(folder, topic_id=OLD, value="precious"):
+    """A log directory in which broker 1 has a record of topic `t`, closed."""
+    replicas, logs, _ = manager(folder)
+    replicas.on_image(MetadataImage().apply(created(topic_id, 0), 1, 1))
+    replicas.append(replicas.partition("t", 0), records(value), 1, WALL_MS)
+    logs.close({}, 101)
+
+
+def restarted(folder, image):
+    """The replicas of the next process, which has loaded its logs and seen `image`."""
+    replicas, logs, ends = manager(folder)
+    logs.load(lambda partition: LogConfig())
+    replicas.on_image(image)
+    assert ends == []
+    return replicas, logs
+
+
+def folders(folder):
+    return sorted(path.name for path in folder.iterdir() if path.is_dir())
+
+
+def test_metadata_that_does_not_know_a_topic_is_no_order_to_delete_its_log(tmp_path):
+    """It may be of a cluster that forgot everything, and the log the last copy."""
+
+    async def scene():
+        written(tmp_path)
+        replicas, logs = restarted(tmp_path, MetadataImage().apply((), 1, 1))
+        assert folders(tmp_path) == [f"t-0.{OLD.hex()}-stray"]
+        assert not list(replicas.partitions())
+        assert logs.deleted_folders() == []
+        assert replicas.strays() == [f"t-0.{OLD.hex()}-stray"]
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_a_log_that_was_set_aside_comes_back_when_the_metadata_knows_its_topic_again(tmp_path):
+    async def scene():
+        written(tmp_path)
+        restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close({}, None)
+        replicas, logs = restarted(tmp_path, MetadataImage().apply(created(OLD, 1), 1, 1))
+        assert folders(tmp_path) == ["t-0"]
+        assert replicas.partition("t", 0).log.log_end_offset == 1
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_another_topic_of_the_same_name_does_not_take_the_place_of_an_unknown_one_for_good(tmp_path):
+    async def scene():
+        written(tmp_path)
+        replicas, logs = restarted(tmp_path, MetadataImage().apply(created(NEW, 0), 1, 1))
+        assert folders(tmp_path) == ["t-0", f"t-0.{OLD.hex()}-stray"]
+        assert replicas.partition("t", 0).log.log_end_offset == 0
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_a_living_broker_that_meets_new_metadata_keeps_its_logs(tmp_path):
+    """The controllers were replaced under it: the difference of the two images is no list of deletions."""
+
+    async def scene():
+        written(tmp_path)
+        replicas, logs = restarted(tmp_path, MetadataImage().apply(created(OLD, 1), 1, 1))
+        replicas.on_image(MetadataImage().apply((), 2, 1))
+        assert folders(tmp_path) == [f"t-0.{OLD.hex()}-stray"]
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_the_log_of_a_topic_that_was_deleted_meanwhile_goes(tmp_path):
+    async def scene():
+        written(tmp_path)
+        image = MetadataImage().apply(created(OLD, 1), 1, 1).apply((RemoveTopicRecord(topic_id=OLD),), 2, 1)
+        _, logs = restarted(tmp_path, image_of(snapshot_of(image)))
+        assert folders(tmp_path) == [f"t-0.{OLD.hex()}-delete"]
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_two_logs_whose_topic_cannot_be_read_are_both_kept(tmp_path):
+    async def scene():
+        for _ in range(2):
+            written(tmp_path)
+            (tmp_path / "t-0" / "partition.metadata").write_text("")
+            (tmp_path / ".blumfeld-logs").unlink()
+            restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close({}, None)
+        assert len(folders(tmp_path)) == 2
+        assert all(name.endswith("-stray") for name in folders(tmp_path))
+
+    run(scene)
+
+
+def test_a_transaction_is_written_when_its_coordinator_confirms_it_and_ended_by_coordinators_alone(tmp_path):
+    """KIP-890: a batch that comes late opens no transaction that nobody ends."""
+
+    def batch():
+        return build_batch(
+            [NewRecord(None, b"", 0)], producer_id=7, producer_epoch=0, base_sequence=0, transactional=True
+        )
+
+    def marker():
+        return build_end_txn_marker(EndTxnMarker(ControlType.COMMIT, 1), producer_id=7, producer_epoch=0, timestamp=0)
+
+    async def scene():
+        replicas, _, _ = manager(tmp_path)
+        replicas.on_image(MetadataImage().apply(created(NEW, 0), 1, 1))
+        partition = replicas.partition("t", 0)
+        producers = partition.log.producers
+        with pytest.raises(KafkaError, match="no transaction here"):
+            replicas.append(partition, batch(), ACKS_ALL, 0)
+        replicas.append(partition, batch(), ACKS_ALL, 0, transaction_verified=True)
+        assert producers.is_in_transaction(7, 0)
+        with pytest.raises(KafkaError, match="control batches"):
+            replicas.append(partition, marker(), ACKS_ALL, 0)
+        replicas.append_as_coordinator(partition, marker(), 0)
+        assert not producers.is_in_transaction(7, 0)
+
+    run(scene)
+
+
+class ShortDisk(HostDisk):
+    """Makes no new file while it lacks something, for which `error` stands."""
+
+    error = 0
+
+    def open(self, path, *, create=False):
+        if self.error and create:
+            raise OSError(self.error, "short of something", path)
+        return super().open(path, create=create)
+
+
+@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EDQUOT, errno.EMFILE])
+def test_a_log_that_cannot_be_made_now_is_made_later(tmp_path, error):
+    """The broker lives on: what it holds is whole, and others may have room."""
+
+    async def scene():
+        disk = ShortDisk(str(tmp_path))
+        replicas, logs, ends = manager(tmp_path, disk)
+        disk.error = error
+        replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
+        with pytest.raises(KafkaError) as refused:
+            replicas.partition("t", 0)
+        assert refused.value.code is ErrorCode.KAFKA_STORAGE_ERROR
+        replicas.open_missing()
+        disk.error = 0
+        replicas.open_missing()
+        assert isinstance(replicas.partition("t", 0).role, LeaderRole)
+        assert ends == []
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_a_topic_goes_though_no_more_files_can_be_opened(tmp_path):
+    """The metadata cannot be refused. A broker that could not follow it would have to end."""
+
+    async def scene():
+        replicas, logs, ends = manager(tmp_path)
+        image = MetadataImage().apply(created(OLD, 0), 1, 1)
+        replicas.on_image(image)
+        replicas.append(replicas.partition("t", 0), records("a"), 1, WALL_MS)
+        log = replicas.partition("t", 0).log
+        logs.flush(log, log.flush_plan())
+        logs.write_recovery_points()
+        limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+        last = os.open(os.devnull, os.O_RDONLY)
+        os.close(last)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (last, limits[1]))
+        try:
+            with pytest.raises(OSError):
+                os.open(os.devnull, os.O_RDONLY)
+            replicas.on_image(image.apply((RemoveTopicRecord(topic_id=OLD),), 2, 1))
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+        assert ends == []
+        assert not (tmp_path / "t-0").exists()
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_idle_logs_keep_no_file_open(tmp_path):
+    async def scene():
+        replicas, logs, _ = manager(tmp_path)
+        replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
+        partition = replicas.partition("t", 0)
+        assert partition.log.is_resting
+        replicas.append(partition, records("a"), 1, WALL_MS)
+        partition.log.rest()
+        assert not partition.log.is_resting, "what is not on disk must still be synced by the file that wrote it"
+        logs.flush(partition.log, partition.log.flush_plan())
+        partition.log.rest()
+        assert partition.log.is_resting
+        replicas.append(partition, records("b"), 1, WALL_MS)
+        assert partition.log.read(0, 1000).next_offset == 2
+        logs.close({}, None)
+
+    run(scene)
+
+
+def test_thousands_of_new_roles_are_told_in_one_line(tmp_path, caplog):
+    async def scene():
+        count = manager_module.ROLES_TOLD + 200
+        caplog.set_level("INFO", manager_module.log.name)
+        replicas, logs, _ = manager(tmp_path)
+
+        def led_again(count):
+            return [PartitionChangeRecord(topic_id=OLD, partition=number, leader=1) for number in range(count)]
+
+        topic, partition = created(OLD, 0)
+        partitions = [replace(partition, partition=number) for number in range(count)]
+        first = MetadataImage().apply((topic, *partitions), 1, 1)
+        replicas.on_image(first)
+        while replicas.make_some():
+            pass
+        assert len(caplog.messages) == manager_module.ROLES_TOLD + 1
+        caplog.clear()
+        replicas.on_image(second := first.apply(led_again(count), 2, 1))
+        assert len(caplog.messages) == manager_module.ROLES_TOLD + 1
+        assert caplog.messages[-1] == "200 more partitions have a new role"
+        caplog.clear()
+        replicas.on_image(second.apply(led_again(3), 3, 1))
+        assert [message[:10] for message in caplog.messages] == ["t-0: leads", "t-1: leads", "t-2: leads"]
+        logs.close({}, None)
+
+    run(scene)

@@ -1,0 +1,512 @@
+"""Two replicas and the stream between them."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from broker.log.file_records import RecordsCut
+from broker.quotas.token_bucket import Share
+from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
+from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
+from broker.replication.partition import ACKS_ALL, GONE_MS, Partition
+from cluster.errors import ErrorCode, KafkaError
+from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
+from cluster.seams import Buffer
+from tests.unit.broker.log.cleaner.compacted import clean, keyed
+from tests.unit.broker.log.cleaner.compacted import config as compacted
+from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, content, image, records, replica
+
+
+def pair(folder: Path, *, leader_epoch: int = 1) -> tuple[Partition, Partition]:
+    leader, follower = replica(folder, 1), replica(folder, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(1, leader_epoch, isr=(1, 2)), now_ms=0)
+    return leader, follower
+
+
+def test_a_follower_gets_everything_and_both_know_what_is_committed(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    stream.pump()
+    assert content(leader) == content(follower)
+    assert leader.high_watermark == follower.high_watermark == 3
+
+
+def test_appends_made_while_a_frame_is_on_its_way_leave_together(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    for value in "abc":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+    assert stream.to_follower()
+    assert follower.log.log_end_offset == 3
+    assert not stream.to_follower()
+
+
+def stream_with_a_frame_in_flight(leader: Partition, follower: Partition, value: str) -> Stream:
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records(value), ACKS_ALL, WALL_MS)
+    assert stream.to_follower()
+    stream.wakes.clear()
+    return stream
+
+
+def test_records_behind_a_small_frame_wait_for_its_acknowledgement_and_leave_together(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = stream_with_a_frame_in_flight(leader, follower, "a")
+    for value in "bcd":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+    assert stream.wakes == ["later"]
+    assert stream.to_leader()
+    assert stream.wakes == ["later", "now"]
+    assert stream.to_follower()
+    assert (follower.log.log_end_offset, follower.high_watermark) == (4, 1)
+
+
+def test_records_behind_a_small_frame_leave_after_a_while_without_its_acknowledgement(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = stream_with_a_frame_in_flight(leader, follower, "a")
+    for value in "bc":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+        assert stream.to_follower()
+    assert stream.wakes == ["later", "later"]
+    assert follower.log.log_end_offset == 3
+
+
+@pytest.mark.parametrize(("size", "group_commit"), [(SMALL_FRAME_BYTES, False), (1, True)])
+def test_nothing_waits_behind_a_large_frame_or_a_sync(tmp_path: Path, size: int, group_commit: bool) -> None:
+    leader, follower = pair(tmp_path)
+    leader.on_config(replace(leader.config, group_commit=group_commit))
+    stream = stream_with_a_frame_in_flight(leader, follower, "a" * size)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    assert stream.wakes == ["now"]
+
+
+def test_no_more_is_sent_than_may_be_in_flight(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
+    stream.pump()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    assert stream.to_follower()
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    assert not stream.to_follower(), "the first is not acknowledged yet"
+    # Only the acknowledgement can wake it.
+    stream.leader_awake = False
+    stream.pump()
+    assert content(leader) == content(follower)
+
+
+def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_meanwhile(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.shares = (Share(100, burst_ms=0),)
+    leader.append(records("x" * 1000), ACKS_ALL, WALL_MS)
+    stream.pump()
+    assert follower.log.log_end_offset == 1
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    stream.pump()
+    assert (follower.log.log_end_offset, follower.high_watermark) == (1, 1)
+    assert stream.pauses_ms == [1000], "it is told once, and to look again soon"
+    stream.now_ms += 999
+    stream.leader_session.on_pause_end()
+    stream.pump()
+    assert stream.pauses_ms == [1000, 1000], "a timer that fired early is set again"
+    stream.now_ms = 20_000
+    stream.leader_awake = True
+    stream.pump()
+    assert follower.log.log_end_offset == 3
+
+
+def test_who_is_in_sync_is_never_held_back(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.shares = (Share(0.001),)
+    for value in "abc":
+        leader.append(records(value), ACKS_ALL, WALL_MS)
+        stream.pump()
+    assert leader.high_watermark == 3
+
+
+def test_a_leader_is_certain_when_everybody_in_sync_says_to_follow_it(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    codes: list[ErrorCode] = []
+    leader.confirm_leadership(1000, codes.append)
+    leader.confirm_leadership(1000, codes.append)
+    assert codes == []
+    assert stream.to_follower()
+    assert codes == []
+    assert stream.to_leader()
+    assert codes == [ErrorCode.NONE, ErrorCode.NONE]
+    assert not stream.to_follower(), "both asked at once"
+
+
+def test_a_deposed_leader_that_has_not_heard_of_it_is_never_certain(tmp_path: Path) -> None:
+    """What the follower said before it was asked does not count."""
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    codes: list[ErrorCode] = []
+    leader.confirm_leadership(1000, codes.append)
+    follower.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=0)
+    stream.follower_session.unfollow(follower.key)
+    stream.pump()
+    leader.on_tick(999)
+    assert codes == []
+    leader.on_tick(1000)
+    assert codes == [ErrorCode.REQUEST_TIMED_OUT]
+
+
+def test_who_comes_back_is_asked_again_and_who_leaves_the_isr_is_not_waited_for(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    codes: list[ErrorCode] = []
+    leader.confirm_leadership(1000, codes.append)
+    old = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    assert old.to_leader()
+    old.leader_session.close(0)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert codes == [ErrorCode.NONE]
+    leader.confirm_leadership(1000, codes.append)
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    leader.confirm_leadership(1000, codes.append)
+    assert codes == [ErrorCode.NONE] * 3
+
+
+def test_a_leader_that_resigns_says_so_to_who_waits_for_certainty(tmp_path: Path) -> None:
+    leader, _ = pair(tmp_path)
+    codes: list[ErrorCode] = []
+    leader.confirm_leadership(1000, codes.append)
+    leader.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=0)
+    assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+
+
+def test_a_follower_with_another_history_is_cut_to_the_leaders(tmp_path: Path) -> None:
+    """KIP-101: not the high watermark decides where to cut, but where the epochs part."""
+    leader, follower = replica(tmp_path, 1), replica(tmp_path, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(2, 1, isr=(1, 2)), now_ms=0)
+    both = Stream(follower, leader, leader_id=2, follower_id=1).follow()
+    follower.append(records("a"), ACKS_ALL, WALL_MS)
+    both.pump()
+    follower.append(records("lost 1"), 1, WALL_MS)
+    follower.append(records("lost 2"), 1, WALL_MS)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert content(leader) == content(follower)
+    assert leader.high_watermark == follower.high_watermark == 2
+
+
+def test_several_elections_are_undone_epoch_by_epoch(tmp_path: Path) -> None:
+    """KIP-279: fast leader changes leave epochs that the other side never saw."""
+    one, two = replica(tmp_path, 1), replica(tmp_path, 2)
+    for epoch, (leading, following) in enumerate(((one, two), (two, one), (one, two), (two, one)), start=1):
+        leader_id = 1 if leading is one else 2
+        for partition in (leading, following):
+            partition.on_image(image(leader_id, epoch, isr=(1, 2), partition_epoch=epoch), now_ms=epoch)
+        leading.append(records(f"{epoch}"), 1, WALL_MS)
+    for partition in (one, two):
+        partition.on_image(image(1, 9, isr=(1, 2), partition_epoch=9), now_ms=9)
+    one.append(records("9"), ACKS_ALL, WALL_MS)
+    Stream(one, two, leader_id=1, follower_id=2).follow().pump()
+    assert content(one) == content(two)
+
+
+def test_a_deposed_leader_that_wrote_nothing_follows_without_going_in_circles(tmp_path: Path) -> None:
+    one, two = pair(tmp_path)
+    Stream(one, two, leader_id=1, follower_id=2).follow().pump()
+    one.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
+    for partition in (one, two):
+        partition.on_image(image(2, 3, isr=(1, 2), partition_epoch=2), now_ms=2)
+    two.append(records("a"), ACKS_ALL, WALL_MS)
+    Stream(two, one, leader_id=2, follower_id=1).follow().pump()
+    assert content(one) == content(two)
+
+
+def test_a_follower_behind_the_leaders_log_start_starts_over(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
+    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    leader.delete_records(2)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert (follower.log.log_start_offset, follower.log.log_end_offset) == (2, 3)
+
+
+def test_a_follower_starts_over_with_the_whole_batch_that_holds_the_log_start(tmp_path: Path) -> None:
+    """Records are deleted one by one, and batches are sent whole."""
+    leader, follower = pair(tmp_path)
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.append(records("b", "c", "d"), ACKS_ALL, WALL_MS)
+    leader.delete_records(2)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert (follower.log.log_start_offset, follower.log.log_end_offset) == (2, 4)
+    assert follower.log.read(2, 1 << 20).data == leader.log.read(2, 1 << 20).data
+    assert follower.high_watermark == 4
+
+
+def test_a_laggard_whose_next_records_are_deleted_starts_over(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.delete_records(1)
+    stream.pump()
+    assert (follower.log.log_start_offset, follower.log.log_end_offset) == (1, 2)
+
+
+def test_a_partition_that_is_given_up_makes_room_for_what_was_held_back(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
+    stream.pump()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    assert stream.to_follower()
+    # A second subscription of the same follower, which has to wait until the first one's bytes are acknowledged.
+    again = Subscribe(handle=2, topic_id=TOPIC_ID, partition=0, leader_epoch=1, end_offset=0, last_epoch=-1)
+    stream.leader_session.on_frame(FollowerFrame(subscribe=[again]), now_ms=1)
+    assert not stream.to_follower()
+    stream.leader_awake = False
+    stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
+    assert stream.leader_awake
+    assert stream.to_follower()
+
+
+def test_who_gives_a_partition_up_before_it_stops_is_gone(tmp_path: Path) -> None:
+    """As long as it counts as there, its leader looks after it twenty times a second."""
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
+    stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
+    assert not leader.is_calm(1 + GONE_MS)
+    assert leader.is_calm(2 + GONE_MS)
+
+
+@pytest.mark.parametrize(
+    "refusal",
+    [
+        Refusal(handle=1, diverging=True, diverging_epoch=-1, diverging_end_offset=-1),
+        Refusal(handle=1, error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=-1),
+    ],
+)
+def test_a_leader_that_cannot_say_where_to_cut_costs_no_record(tmp_path: Path, refusal: Refusal) -> None:
+    leader, follower = pair(tmp_path)
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    with pytest.raises(FrameError):
+        stream.follower_session.on_frame(encode_frame(LeaderFrame(refusals=[refusal])))
+    assert content(follower) == content(leader)
+
+
+def test_batches_that_are_damaged_end_their_subscription_and_not_the_stream(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    frame = stream.leader_frame()
+    assert frame is not None
+    stream.follower_session.on_frame(frame[:-1] + bytes([frame[-1] ^ 1]))
+    assert (stream.bad_batches, follower.log.log_end_offset) == ([(follower, ErrorCode.CORRUPT_MESSAGE)], 0)
+    stream.follow().pump()
+    assert content(leader) == content(follower)
+
+
+def test_many_records_go_from_the_disk_to_the_follower(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records("a" * 100_000), ACKS_ALL, WALL_MS)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    _, unread = stream.leader_session.next_frame(0)
+    assert not isinstance(unread, Buffer)
+    stream.leader_session.close(0)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    assert content(leader) == content(follower)
+    # What was sent to nobody yet is not sent once it was cut off.
+    leader.log.truncate_to(0)
+    with pytest.raises(RecordsCut):
+        unread.send(1)
+
+
+def test_a_deletion_of_records_reaches_the_followers(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    stream.pump()
+    leader.delete_records(1)
+    stream.pump()
+    assert follower.log.log_start_offset == 1
+
+
+def test_a_follower_of_an_older_epoch_is_refused_and_tries_again(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    leader.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    assert (stream.retries, follower.log.log_end_offset) == ([follower.key], 0)
+    follower.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=2)
+    stream.follow().pump()
+    assert content(leader) == content(follower)
+
+
+def test_what_was_sent_to_an_earlier_subscription_is_dropped(tmp_path: Path) -> None:
+    """A frame that was on its way while the follower changed its role must not touch its log."""
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    late = stream.leader_frame()
+    assert late is not None
+    follower.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
+    stream.follow()
+    stream.follower_session.on_frame(late)
+    assert follower.log.log_end_offset == 0
+
+
+def test_a_leader_that_steps_down_ends_its_subscriptions(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    leader.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
+    frame = stream.leader_frame()
+    assert frame is not None
+    header, _ = decode_leader_frame(frame)
+    assert [refusal.error_code for refusal in header.refusals] == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert not leader.watchers
+
+
+def test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_one_ends(tmp_path: Path) -> None:
+    """The leader may hear of a broken stream long after the follower has opened the next."""
+    leader, follower = replica(tmp_path, 1, min_insync_replicas=2), replica(tmp_path, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
+    earlier, later = (Stream(leader, follower, leader_id=1, follower_id=2).follow() for _ in range(2))
+    earlier.pump()
+    later.pump()
+    earlier.leader_session.close(now_ms=100)
+    leader.on_tick(now_ms=60_000)
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    later.pump()
+    assert leader.high_watermark == 1
+    later.leader_session.close(now_ms=60_000)
+    leader.on_tick(now_ms=120_000)
+    with pytest.raises(KafkaError, match="are gone") as error:
+        leader.append(records("b"), ACKS_ALL, WALL_MS)
+    assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
+
+
+def test_under_group_commit_only_what_is_on_disk_is_acknowledged(tmp_path: Path) -> None:
+    leader, follower = (replica(tmp_path, broker, group_commit=True) for broker in (1, 2))
+    for partition in (leader, follower):
+        partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    stream.pump()
+    assert (follower.log.log_end_offset, leader.high_watermark) == (1, 0)
+    _sync(leader)
+    leader.on_durable()
+    assert leader.high_watermark == 0, "the follower's disk has not spoken"
+    unsynced = stream.follower_session.take_unsynced()
+    _sync(follower)
+    stream.follower_session.on_synced(unsynced)
+    stream.pump()
+    assert leader.high_watermark == 1
+
+
+def _sync(partition: Partition) -> None:
+    plan = partition.log.flush_plan()
+    for file in plan.files:
+        file.sync()
+    partition.log.mark_flushed(plan)
+
+
+def test_an_acknowledgement_of_what_was_never_sent_ends_the_stream(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    with pytest.raises(FrameError):
+        stream.leader_session.on_frame(FollowerFrame(ack_handles=[1], ack_offsets=[5]), now_ms=1)
+    assert leader.high_watermark == 0
+
+
+@pytest.mark.parametrize(
+    "frame",
+    [
+        b"",
+        b"\x00\x00\x00",
+        b"\x00\x00\x00\x05abc",
+        b"\xff\xff\xff\xff",
+        b"\x00\x00\x00\x03\xff\xff\xff",
+        encode_frame(LeaderFrame(handles=[1])),
+        encode_frame(LeaderFrame(handles=[1], high_watermarks=[0], log_start_offsets=[0], lengths=[9]), [b"short"]),
+    ],
+)
+def test_bytes_that_are_no_frame_are_refused(frame: bytes) -> None:
+    with pytest.raises(FrameError):
+        decode_leader_frame(frame)
+
+
+def test_a_subscription_with_impossible_offsets_ends_the_stream(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2)
+    bad = Subscribe(handle=1, topic_id=TOPIC_ID, partition=0, leader_epoch=1, end_offset=0, acked_offset=3)
+    with pytest.raises(FrameError):
+        stream.leader_session.on_frame(FollowerFrame(subscribe=[bad]), now_ms=0)
+    with pytest.raises(FrameError):
+        decode_follower_frame(encode_frame(FollowerFrame(ack_handles=[1])))
+
+
+def test_a_follower_that_asks_on_and_takes_no_answers_loses_its_stream() -> None:
+    session = LeaderSession(
+        broker_id=2,
+        broker_epoch=102,
+        find=lambda key: None,
+        limits=SessionLimits(frame_bytes=1, in_flight_bytes=1, refusals=10),
+        wake=lambda: None,
+        wake_later=lambda: None,
+        wake_after=lambda pause_ms: None,
+        shares=lambda *replica: (),
+        on_failure=lambda error: None,
+    )
+
+    def ask(handle: int) -> None:
+        session.on_frame(FollowerFrame(subscribe=[Subscribe(handle=handle, topic_id=b"x" * 16)]), now_ms=0)
+
+    for handle in range(11):
+        ask(handle)
+    with pytest.raises(FrameError):
+        ask(11)
+
+
+def test_a_compacted_log_is_replicated_with_its_gaps_also_when_its_topic_is_not_compacted_any_more(
+    tmp_path: Path,
+) -> None:
+    leader = replica(tmp_path, 1, log_config=compacted(segment_bytes=600))
+    follower = replica(tmp_path, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 1, isr=(1,)), now_ms=0)
+    for number in range(40):
+        leader.append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, WALL_MS)
+    assert clean(leader.log) is not None
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    assert content(follower) == content(leader)
+    assert len(content(leader)) < 40 * 60
+    assert (follower.log.log_end_offset, follower.high_watermark) == (40, 40)
+    assert follower.log.may_have_gaps

@@ -1,0 +1,262 @@
+"""The shells around both halves of a replication stream."""
+
+import asyncio
+from pathlib import Path
+
+from broker.replication.flusher import Flusher
+from broker.replication.follower_streams import FollowerStreams
+from broker.replication.frames import FOLLOW_METHOD, decode_follower_frame, decode_leader_frame, encode_frame
+from broker.replication.leader_session import SessionLimits
+from broker.replication.leader_streams import HELLO_TIMEOUT_MS, OFFSETS_DELAY_MS, LeaderStreams
+from broker.replication.partition import Partition
+from cluster.host.disk import HostDisk, HostFile
+from cluster.ids import Endpoint, TopicIdPartition
+from cluster.records import batch
+from cluster.rpc.replication_pb2 import FollowerFrame, Hello, LeaderFrame, Subscribe
+from cluster.seams import Stream, StreamBroken
+from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica
+from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+
+LEADER = Endpoint("leader", 1)
+
+
+class NarrowStream(Stream):
+    """A stream to a follower that has said `frame`; it takes no message."""
+
+    def __init__(self, frame: bytes) -> None:
+        self._frames = [frame]
+        self._end = asyncio.get_running_loop().create_future()
+
+    async def send(self, message: bytes) -> None:
+        raise ValueError("the message is too long")
+
+    async def recv(self) -> bytes:
+        return self._frames.pop() if self._frames else await self._end
+
+    def abort(self) -> None:
+        if not self._end.done():
+            self._end.set_exception(StreamBroken("aborted"))
+            # Nobody may be waiting for it.
+            self._end.exception()
+
+
+def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition) -> LeaderStreams:
+    return LeaderStreams(
+        net=net,
+        clock=LoopClock(),
+        spawner=spawner,
+        find=lambda key: partition,
+        limits=SessionLimits(frame_bytes=1 << 20, in_flight_bytes=1 << 20),
+        on_storage_error=lambda error: None,
+        shares=lambda *replica: (),
+    )
+
+
+class Serving(FakeNet):
+    async def serve(self, method: str, peer: str, stream: Stream) -> None:
+        await self._streams[method](peer, stream)
+
+
+def test_a_failure_to_send_does_not_go_unnoticed(tmp_path: Path) -> None:
+    """A follower that gets nothing would leave the ISR and never come back."""
+
+    async def scene() -> None:
+        partition = replica(tmp_path, 1)
+        partition.on_image(image(1, 1), now_ms=0)
+        partition.append(records("a"), 1, WALL_MS)
+        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+        leader_streams(net, spawner, partition)
+        subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
+        hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
+        stream = NarrowStream(encode_frame(hello))
+        spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
+        await asyncio.sleep(1)
+        assert [str(failure) for failure in spawner.failures] == ["the message is too long"]
+        stream.abort()
+        await spawner.cancel_all()
+
+    run(scene)
+
+
+class AttentiveStream(Stream):
+    """A stream to a follower that acknowledges each record at once, and notes when it heard what."""
+
+    def __init__(self) -> None:
+        subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
+        hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
+        self._frames: asyncio.Queue[bytes] = asyncio.Queue()
+        self._frames.put_nowait(encode_frame(hello))
+        self._records = 0
+        #: (ms, high watermark, whether a record came with it)
+        self.heard: list[tuple[float, int, bool]] = []
+
+    async def send(self, message: bytes) -> None:
+        _, parts = decode_leader_frame(message)
+        for handle, high_watermark, _, batches in parts:
+            self.heard.append((asyncio.get_running_loop().time() * 1000, high_watermark, len(batches) > 0))
+            if len(batches):
+                self._records += 1
+                self._frames.put_nowait(encode_frame(FollowerFrame(ack_handles=[handle], ack_offsets=[self._records])))
+
+    async def recv(self) -> bytes:
+        return await self._frames.get()
+
+    def abort(self) -> None:
+        pass
+
+
+def test_a_high_watermark_travels_with_the_next_record_or_soon_without_one(tmp_path: Path) -> None:
+    async def scene() -> None:
+        partition = replica(tmp_path, 1)
+        partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
+        net, spawner, stream = Serving(Hub(), "broker-1"), Spawner(), AttentiveStream()
+        leader_streams(net, spawner, partition)
+        spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
+        await asyncio.sleep(1)
+        stream.heard.clear()
+        for _ in range(10):
+            partition.append(records("a"), 1, WALL_MS)
+            last_ms = asyncio.get_running_loop().time() * 1000
+            await asyncio.sleep(OFFSETS_DELAY_MS * 0.8 / 1000)
+        await asyncio.sleep(1)
+        assert [heard[1:] for heard in stream.heard] == [*((offset, True) for offset in range(10)), (10, False)]
+        assert OFFSETS_DELAY_MS <= stream.heard[-1][0] - last_ms <= 2 * OFFSETS_DELAY_MS
+        await spawner.cancel_all()
+
+    run(scene)
+
+
+def test_a_broker_that_was_registered_anew_says_so_to_the_leaders_that_it_follows(tmp_path: Path) -> None:
+    """Under its old broker epoch it is kept out of every ISR (KIP-903)."""
+
+    async def scene() -> None:
+        hub, spawner = Hub(), Spawner()
+        leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")
+        heard: asyncio.Queue[int] = asyncio.Queue()
+
+        async def serve(peer: str, stream: Stream) -> None:
+            heard.put_nowait(decode_follower_frame(await stream.recv()).hello.broker_epoch)
+            await stream.recv()
+
+        leader.serve_stream(FOLLOW_METHOD, serve)
+        await leader.start(LEADER)
+        broker_epoch = 102
+        streams = FollowerStreams(
+            net=follower,
+            clock=LoopClock(),
+            spawner=spawner,
+            flusher=Flusher(HostDisk(str(tmp_path))),
+            broker_id=2,
+            broker_epoch=lambda: broker_epoch,
+            endpoint_of=lambda broker_id: LEADER,
+            on_storage_error=lambda error: None,
+        )
+        partition = replica(tmp_path, 2)
+        partition.on_image(image(1, 1), now_ms=0)
+        streams.follow(partition)
+        assert await heard.get() == 102
+        broker_epoch = 202
+        streams.reopen()
+        assert await heard.get() == 202
+        await spawner.cancel_all()
+        await leader.stop()
+        assert spawner.failures == []
+
+    run(scene)
+
+
+def test_a_broken_rule_ends_the_process_and_not_only_the_stream(tmp_path: Path) -> None:
+    """The network would swallow it, and the follower come again for more of the same."""
+
+    async def scene() -> None:
+        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+
+        def find(key: TopicIdPartition) -> Partition:
+            raise AssertionError("a rule is broken")
+
+        leader_streams(net, spawner, replica(tmp_path, 1))._find = find
+        hello = FollowerFrame(
+            hello=Hello(broker_id=2, broker_epoch=102), subscribe=[Subscribe(handle=1, topic_id=TOPIC_ID)]
+        )
+        await net.serve(FOLLOW_METHOD, "broker-2", NarrowStream(encode_frame(hello)))
+        await asyncio.sleep(1)
+        assert [str(failure) for failure in spawner.failures] == ["a rule is broken"]
+
+    run(scene)
+
+
+def test_whoever_opens_a_stream_and_says_nothing_is_not_waited_for(tmp_path: Path) -> None:
+    async def scene() -> None:
+        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+        leader_streams(net, spawner, replica(tmp_path, 1))
+        stream = NarrowStream(b"")
+        stream._frames.clear()
+        started_ms = LoopClock().now_ms()
+        await net.serve(FOLLOW_METHOD, "broker-2", stream)
+        assert LoopClock().now_ms() - started_ms == HELLO_TIMEOUT_MS
+        assert not spawner.failures
+
+    run(scene)
+
+
+class StuckFile(HostFile):
+    async def sync_async(self) -> None:
+        await asyncio.get_running_loop().create_future()
+
+
+class StuckDisk(HostDisk):
+    """Takes everything and never brings it to the medium."""
+
+    def open(self, path: str, *, create: bool = False) -> HostFile:
+        plain = super().open(path, create=create)
+        return StuckFile(path, plain._descriptor, plain._threads)
+
+
+def test_a_slow_disk_delays_the_acknowledgements_of_those_topics_only_that_wait_for_it(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub, spawner = Hub(), Spawner()
+        leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")
+        acknowledged: asyncio.Queue[tuple[int, int]] = asyncio.Queue()
+
+        async def serve(peer: str, stream: Stream) -> None:
+            subscribed = list(decode_follower_frame(await stream.recv()).subscribe)
+            for offset in range(3):
+                data = records("a")
+                batch.stamp(data, offset, 1)
+                header = LeaderFrame(
+                    handles=[each.handle for each in subscribed],
+                    high_watermarks=[0, 0],
+                    log_start_offsets=[0, 0],
+                    lengths=[len(data), len(data)],
+                )
+                await stream.send(encode_frame(header, (data, data)))
+                frame = decode_follower_frame(await stream.recv())
+                for entry in zip(frame.ack_handles, frame.ack_offsets, strict=True):
+                    acknowledged.put_nowait(entry)
+            await stream.recv()
+
+        leader.serve_stream(FOLLOW_METHOD, serve)
+        await leader.start(LEADER)
+        streams = FollowerStreams(
+            net=follower,
+            clock=LoopClock(),
+            spawner=spawner,
+            flusher=Flusher(StuckDisk(str(tmp_path))),
+            broker_id=2,
+            broker_epoch=lambda: 102,
+            endpoint_of=lambda broker_id: LEADER,
+            on_storage_error=lambda error: None,
+        )
+        plain = replica(tmp_path / "plain", 2)
+        careful = replica(tmp_path / "careful", 2, group_commit=True, disk=StuckDisk(str(tmp_path / "stuck")))
+        careful.partition = 1
+        for partition in (plain, careful):
+            partition.on_image(image(1, 1), now_ms=0)
+            streams.follow(partition)
+        assert [await acknowledged.get() for _ in range(3)] == [(1, 1), (1, 2), (1, 3)]
+        assert careful.log.log_end_offset == 3
+        await spawner.cancel_all()
+        await leader.stop()
+        assert spawner.failures == []
+
+    run(scene)

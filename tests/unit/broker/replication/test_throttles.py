@@ -1,0 +1,51 @@
+"""Which replicas are held back, and how fast they may catch up (KIP-73)."""
+
+from broker.replication.throttles import Throttles
+from tests.unit.broker.api.rig import cluster_image, partition_image
+
+RATES = {
+    "1": {"leader.replication.throttled.rate": "1000"},
+    "3": {"follower.replication.throttled.rate": "600"},
+}
+
+
+def _rates(throttles: Throttles, topic: str, partition: int, follower: int) -> list[float]:
+    return [share.rate for share in throttles.of(topic, partition, follower)]
+
+
+def _image(leader_list: str, follower_list: str, **more):
+    """Broker 3 has to catch up with broker 1 and broker 2."""
+    partitions = [partition_image(leader, replicas=(leader, 3), isr=(leader,)) for leader in (1, 2)]
+    lists = {
+        "leader.replication.throttled.replicas": leader_list,
+        "follower.replication.throttled.replicas": follower_list,
+    }
+    return cluster_image({"t": partitions, "u": partitions}, topic_configs={"t": lists}, broker_configs=RATES, **more)
+
+
+def test_both_ends_are_obeyed_and_the_followers_rate_is_shared_by_its_leaders():
+    throttles = Throttles(1)
+    throttles.on_image(_image("0:1", "0:3,1:3"))
+    assert _rates(throttles, "t", 0, 3) == [1000, 300]
+    assert _rates(throttles, "t", 0, 2) == [1000]
+    assert _rates(throttles, "t", 1, 3) == [300]
+    assert _rates(throttles, "u", 0, 3) == []
+
+
+def test_a_star_is_every_replica():
+    throttles = Throttles(1)
+    throttles.on_image(_image("*", "*"))
+    assert _rates(throttles, "t", 1, 3) == [1000, 300]
+
+
+def test_what_is_owed_outlives_other_settings_and_ends_with_the_lists():
+    throttles = Throttles(1)
+    throttles.on_image(_image("0:1", ""))
+    (share,) = throttles.of("t", 0, 3)
+    share.use(5000, 0)
+    throttles.on_image(_image("0:1", "1:3"))
+    assert throttles.of("t", 0, 3) == (share,)
+    throttles.on_image(cluster_image({}, broker_configs=RATES))
+    assert throttles.of("t", 0, 3) == ()
+    throttles.on_image(_image("0:1", ""))
+    assert throttles.of("t", 0, 3)[0].owes_ms(0) == 0

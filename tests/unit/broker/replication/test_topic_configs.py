@@ -1,0 +1,27 @@
+"""What topic configurations mean on a broker."""
+
+from broker.replication.leader_session import SUBSCRIPTIONS_MAX
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.keys import BROKER_KEYS
+from cluster.config.properties import BrokerProperties
+from cluster.metadata.image import MetadataImage
+from cluster.net.grpc_net import GrpcNet
+
+#: Bytes of a frame's header for one partition, at most.
+COLUMNS_BYTES = 32
+
+
+def test_the_largest_batch_that_is_taken_can_be_replicated() -> None:
+    """A leader that cannot send what it appended has lost its followers for good."""
+    configs = TopicConfigs(BrokerProperties.of({"message.max.bytes": str(2**31 - 1)}), 1)
+    batch_bytes = configs.log_config(MetadataImage(), "t").max_message_bytes
+    frame_bytes = BROKER_KEYS["replica.fetch.max.bytes"].maximum
+    assert frame_bytes is not None
+    assert batch_bytes + frame_bytes + SUBSCRIPTIONS_MAX * COLUMNS_BYTES < GrpcNet.max_message_bytes
+
+
+def test_a_codec_has_its_own_level() -> None:
+    levels = {"compression.gzip.level": "1", "compression.lz4.level": "12", "compression.zstd.level": "-5"}
+    for codec, level in (("gzip", 1), ("lz4", 12), ("zstd", -5), ("snappy", None), ("producer", None)):
+        configs = TopicConfigs(BrokerProperties.of({"compression.type": codec, **levels}), 1)
+        assert configs.log_config(MetadataImage(), "t").compression_level == level

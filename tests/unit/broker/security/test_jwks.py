@@ -1,0 +1,163 @@
+"""The keys of tokens are read in time, again and again, and what is known stays when that fails."""
+
+import asyncio
+import json
+import logging
+from dataclasses import replace
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from broker.network.sasl_session import UNDECIDED_MS_MAX
+from broker.security.jwks import UNKNOWN_KEY_INTERVAL_MS, KeySet
+from broker.security.login import Mechanism
+from broker.security.oauthbearer import OAuthBearerExchange
+from broker.security.tokens import SignedTokens
+from cluster.config.sasl import KeySetSettings
+from cluster.wire.messages.sasl import SaslAuthenticateResponse
+from tests.unit.broker.api.rig import StillClock, turn
+from tests.unit.broker.network.test_sasl_session import Guest, prove, shake
+from tests.unit.broker.network.wire_rig import on_loop
+from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
+
+SETTINGS = KeySetSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
+PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())
+KEY = jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)
+
+
+class HeldClock(StillClock):
+    """Sleeping ends when a test moves time."""
+
+    async def sleep_ms(self, delay_ms: float) -> None:
+        woken = asyncio.Event()
+        self.call_later_ms(delay_ms, woken.set)
+        await woken.wait()
+
+
+class Issuer:
+    """Publishes keys of these names; None is no answer."""
+
+    def __init__(self, *names: str) -> None:
+        self.names: tuple[str, ...] | None = names
+        self.asked = 0
+
+    async def fetch(self, url: str) -> bytes:
+        assert url == SETTINGS.url
+        self.asked += 1
+        if self.names is None:
+            raise OSError("no route")
+        return json.dumps({"keys": [{**KEY, "kid": name} for name in self.names]}).encode()
+
+
+def names(keys: KeySet) -> list[str | None]:
+    return [key.key_id for key in keys.find(None)]
+
+
+@on_loop
+async def test_a_key_that_is_new_is_found_soon_and_not_asked_for_all_the_time() -> None:
+    issuer, clock = Issuer("old"), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task = asyncio.ensure_future(keys.run())
+    await turn()
+    assert names(keys) == ["old"]
+    issuer.names = ("old", "new")
+    for _ in range(100):
+        assert not keys.find("new")
+        await turn()
+    assert issuer.asked == 1
+    clock.advance(UNKNOWN_KEY_INTERVAL_MS)
+    await turn()
+    assert issuer.asked == 2
+    assert keys.find("new")
+    task.cancel()
+
+
+@on_loop
+async def test_keys_are_read_again_after_a_while() -> None:
+    issuer, clock = Issuer("old"), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task = asyncio.ensure_future(keys.run())
+    await turn()
+    issuer.names = ("new",)
+    clock.advance(UNKNOWN_KEY_INTERVAL_MS)
+    await turn()
+    assert names(keys) == ["old"]
+    clock.advance(SETTINGS.refresh_ms)
+    await turn()
+    assert names(keys) == ["new"]
+    task.cancel()
+
+
+@on_loop
+async def test_an_issuer_that_does_not_answer_is_asked_again_at_longer_intervals(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    caplog.set_level(logging.INFO)
+    issuer, clock = Issuer("key"), HeldClock()
+    issuer.names = None
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task = asyncio.ensure_future(keys.run())
+    await turn()
+    assert "nobody can log in by OAUTHBEARER: no route" in caplog.text
+    for pause_ms in (100, 200, 400, 400):
+        asked = issuer.asked
+        clock.advance(pause_ms - 1)
+        await turn()
+        assert issuer.asked == asked
+        clock.advance(1)
+        await turn()
+        assert issuer.asked == asked + 1
+    issuer.names = ("key",)
+    clock.advance(400)
+    await turn()
+    assert names(keys) == ["key"]
+    issuer.names = None
+    clock.advance(SETTINGS.refresh_ms)
+    await turn()
+    assert "the 1 known ones stay" in caplog.text
+    assert names(keys) == ["key"]
+    task.cancel()
+
+
+@on_loop
+async def test_the_wait_for_keys_outlasts_failures_and_an_empty_set():
+    issuer, clock = Issuer(), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task, waiting = asyncio.ensure_future(keys.run()), asyncio.ensure_future(keys.wait_for_keys())
+    for published in ((), None, ("key",)):
+        await turn()
+        assert not waiting.done()
+        issuer.names = published
+        clock.advance(SETTINGS.retry_ms_max)
+    await asyncio.wait_for(waiting, 30)
+    assert names(keys) == ["key"]
+    task.cancel()
+
+
+@pytest.mark.parametrize(
+    ("published", "outcome"), [(("old", "new"), "logged in"), (("old",), "refused"), (None, "closed")]
+)
+@on_loop
+async def test_a_token_of_an_unknown_key_is_judged_only_by_keys_that_were_read_afterwards(published, outcome):
+    issuer, clock = Issuer("old"), HeldClock()
+    keys = KeySet(SETTINGS, issuer.fetch, clock)
+    task = asyncio.ensure_future(keys.run())
+    await keys.wait_for_keys()
+    issuer.names = published
+    judge = SignedTokens(replace(TOKEN_SETTINGS, audiences=(), issuer=None), keys)
+    guest = Guest(mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(judge, keys.watch()))})
+    token = jwt.encode({"sub": "alice", "iat": 0, "exp": 10**11}, PRIVATE_KEY, "ES256", headers={"kid": "new"})
+    guest.send(shake(mechanism="OAUTHBEARER") + prove(f"n,,\x01auth=Bearer {token}\x01\x01".encode()))
+    await guest.after(UNKNOWN_KEY_INTERVAL_MS)
+    assert guest.answered == [1]
+    clock.advance(UNKNOWN_KEY_INTERVAL_MS)
+    await turn()
+    await guest.after(UNDECIDED_MS_MAX)
+    if outcome == "closed":
+        assert (guest.answered, guest.transport.closed) == ([1], True)
+        assert "the keys could not be read again" in guest.owner.complaints[0]
+    else:
+        assert guest.answered == [1, 2]
+        assert (b"invalid_token" in guest.last(SaslAuthenticateResponse, 1).auth_bytes) == (outcome == "refused")
+    task.cancel()

@@ -1,0 +1,51 @@
+"""Many failed logins from one address make it wait; nobody else, and not for ever."""
+
+from broker.security.login_backoff import ADDRESSES_MAX, FREE_FAILURES, WAIT_MAX, Patience
+
+INTERVAL_MS = 100
+
+
+def failing(times: int, host: str = "10.0.0.1") -> Patience:
+    patience = Patience(INTERVAL_MS)
+    for _ in range(times):
+        patience.on_failure(host, 0)
+    return patience
+
+
+def test_a_few_failures_have_no_consequence() -> None:
+    assert failing(FREE_FAILURES).wait_ms("10.0.0.1", 0) == 0
+
+
+def test_each_one_more_makes_the_address_wait_longer_up_to_a_limit() -> None:
+    assert failing(FREE_FAILURES + 3).wait_ms("10.0.0.1", 0) == 3 * INTERVAL_MS
+    assert failing(1000).wait_ms("10.0.0.1", 0) == WAIT_MAX * INTERVAL_MS
+
+
+def test_other_addresses_do_not_notice() -> None:
+    assert failing(1000).wait_ms("10.0.0.2", 0) == 0
+
+
+def test_a_thousand_failures_are_forgotten_within_seconds() -> None:
+    patience = failing(1000)
+    assert patience.wait_ms("10.0.0.1", 6000) == 0
+
+
+def test_one_network_of_ipv6_counts_as_one_address() -> None:
+    patience = failing(1000, "2001:db8::1")
+    assert patience.wait_ms("2001:db8::ffff:2", 0) > 0
+    assert patience.wait_ms("2001:db8:0:1::1", 0) == 0
+    assert failing(1000, "fe80::1%eth0").wait_ms("fe80::2", 0) > 0
+
+
+def test_without_an_interval_nobody_waits() -> None:
+    patience = Patience(0)
+    for _ in range(1000):
+        patience.on_failure("10.0.0.1", 0)
+    assert patience.wait_ms("10.0.0.1", 0) == 0
+
+
+def test_addresses_are_forgotten_when_there_are_too_many() -> None:
+    patience = Patience(INTERVAL_MS)
+    for number in range(ADDRESSES_MAX + 10):
+        patience.on_failure(str(number), 0)
+    assert len(patience) == ADDRESSES_MAX

@@ -1,0 +1,169 @@
+"""Claims about `cluster`: an exit code that scripts can rely on, and words for people."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from client.admin.cluster import ClusterDescription, LogDir
+from client.admin.quorum import QuorumDescription, Voter
+from client.cli.cluster.health import Health
+from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
+from cluster.errors import ErrorCode
+from cluster.ids import ZERO_UUID, Endpoint
+from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
+from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse
+from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
+from tests.unit.cli.conftest import Run
+from tests.unit.client.fake_cluster import FakeCluster
+
+
+def health(
+    leader: int = 1, isr: tuple[int, ...] = (1, 2), needed: int = 1, free_bytes: int = 10**9, strays=()
+) -> Health:
+    partition = PartitionMetadata(
+        partition=0, leader_id=leader, leader_epoch=0, replicas=(1, 2), isr=isr, offline_replicas=(), error_code=0
+    )
+    brokers = tuple(Broker(node_id, Endpoint("h", node_id)) for node_id in (1, 2))
+    return Health(
+        cluster=ClusterDescription(cluster_id="c", controller_id=1, brokers=brokers),
+        quorum=QuorumDescription(leader_id=1, voters=(Voter(node_id=1, silent_ms=0, behind_ms=0),)),
+        topics=[TopicMetadata(name="t", topic_id=ZERO_UUID, is_internal=False, partitions={0: partition})],
+        log_dirs={
+            1: [LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=free_bytes, replicas={}, strays=strays)]
+        },
+        min_insync={"t": needed},
+    )
+
+
+@pytest.mark.parametrize(
+    ("found", "words"),
+    [
+        (health(leader=-1), "1 partition without a leader"),
+        (health(isr=(1,), needed=2), "1 partition under min.insync.replicas: acks=all is refused"),
+        (health(isr=(1,)), "1 partition under-replicated"),
+        (health(free_bytes=1000), "the disk of broker 1 is full"),
+        (health(strays=("a-0.0-stray",)), "broker 1 keeps 1 log that the metadata does not know"),
+    ],
+)
+def test_what_a_cluster_lacks_is_told(found: Health, words: str) -> None:
+    assert found.problems() == [words] or found.problems()[0].startswith(words)
+
+
+def test_a_partition_with_all_of_its_replicas_is_well_whatever_was_asked_for() -> None:
+    assert health(needed=3).problems() == []
+
+
+def test_the_exit_code_says_whether_the_cluster_is_healthy(fake: FakeCluster, run: Run) -> None:
+    log = fake.add_topic("orders").logs[0]
+    well = run("cluster", "status")
+    assert (well.exit_code, well.stdout.split()[0]) == (0, "healthy")
+    log.leader = -1
+    ill = run("cluster", "status", "--format", "json")
+    assert ill.exit_code == 10
+    assert json.loads(ill.stdout)["problems"][0].startswith("1 partition without a leader")
+
+
+def status(run: Run, *arguments: str) -> tuple[int, dict]:
+    result = run("cluster", "status", "--format", "json", *arguments)
+    return result.exit_code, json.loads(result.stdout)
+
+
+@pytest.mark.parametrize(
+    ("silent_ms", "behind_ms", "state"),
+    [
+        (500, 500, "standby"),
+        (1500, 3000, "standby"),
+        (2500, 2500, "down"),
+        (None, None, "down"),
+        (50, 9000, "catching up"),
+        (50, None, "catching up"),
+    ],
+)
+def test_a_controller_counts_while_it_responds_and_has_the_log(silent_ms, behind_ms, state) -> None:
+    voters = [Voter(node_id=node_id, silent_ms=0, behind_ms=0) for node_id in (6, 7)]
+    voters.append(Voter(node_id=8, silent_ms=silent_ms, behind_ms=behind_ms))
+    found = replace(health(), quorum=QuorumDescription(leader_id=6, voters=tuple(voters)))
+    assert [each for _, each in found.controllers()] == ["active", "standby", state]
+    assert found.problems() == ([] if state == "standby" else [f"controller 8 is {state}"])
+
+
+def test_controllers_are_not_taken_for_dead_where_no_times_are_reported() -> None:
+    found = replace(health(), quorum=QuorumDescription(leader_id=6, voters=(Voter(node_id=6), Voter(node_id=7))))
+    assert (found.problems(), len(found.unchecked())) == ([], 1)
+
+
+def test_only_the_active_controller_is_marked_as_the_controller(fake: FakeCluster, run: Run) -> None:
+    fake.controllers = {2: 0, 3: 0, 8: 0}
+    marked = [line.split()[0] for line in run("cluster", "status").stdout.splitlines() if "(controller)" in line]
+    assert marked == ["2"]
+    fake.controllers = {7: 0, 6: 0, 8: 0}
+    assert "(controller)" not in run("cluster", "status").stdout
+    code, told = status(run)
+    assert (code, told["controller"], [each["id"] for each in told["controllers"]]) == (0, 7, [6, 7, 8])
+
+
+def test_a_leader_without_its_majority_is_the_first_problem(fake: FakeCluster, run: Run) -> None:
+    fake.controllers = {6: 0, 7: 5000, 8: 5000}
+    code, told = status(run)
+    assert (code, told["problems"][1:]) == (10, ["controller 7 is down", "controller 8 is down"])
+    assert told["problems"][0].startswith("1 of 3 controllers are no majority")
+
+
+def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, run: Run) -> None:
+    refusal = DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message="only 8 is there")
+    fake.script(DESCRIBE_QUORUM, lambda *_: refusal)
+    code, told = status(run)
+    assert (code, told["controller"]) == (10, -1)
+    assert "no active controller" in told["problems"][0]
+    assert "only 8 is there" in told["problems"][0]
+
+
+def test_what_a_user_may_not_see_is_named_and_is_no_problem(fake: FakeCluster, run: Run) -> None:
+    denied = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+    fake.script(DESCRIBE_QUORUM, lambda *_: DescribeQuorumResponse(error_code=denied))
+    fake.script(DESCRIBE_LOG_DIRS, *[lambda *_: DescribeLogDirsResponse(error_code=denied)] * 3)
+    result = run("cluster", "status")
+    assert (result.exit_code, "(controller)" in result.stdout) == (0, False)
+    assert result.stdout.startswith("healthy as far as checked")
+    for subject in ("controllers", "disks", "topics"):
+        assert f"not checked: {subject}" in result.stdout
+
+
+def test_an_old_cluster_is_judged_by_its_metadata(fake: FakeCluster, run: Run) -> None:
+    fake.versions |= {DESCRIBE_QUORUM: range(0), DESCRIBE_CLUSTER: range(0)}
+    code, told = status(run)
+    assert (code, told["controller"], len(told["brokers"]), len(told["unchecked"])) == (0, 1, 3, 1)
+
+
+def test_programs_get_free_space_and_counts_of_partitions(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", 2, rf=2)
+    _, told = status(run)
+    assert (told["topics"], told["partitions"]) == (1, 2)
+    rows = [(each["leads"], each["holds"], each["free_bytes"]) for each in told["brokers"]]
+    assert rows == [(1, 1, 2**31), (1, 2, 2**31), (0, 1, 2**31)]
+
+
+def test_waiting_in_vain_ends_with_what_is_wrong(fake: FakeCluster, run: Run) -> None:
+    fake.controllers = {1: 0, 2: 0, 3: 5000}
+    code, told = status(run, "--wait", "--timeout", "1s")
+    assert (code, told["problems"]) == (10, ["controller 3 is down"])
+    assert len(fake.asked(DESCRIBE_QUORUM)) > 1
+
+
+def test_a_broker_without_replicas_that_is_down_is_shown_and_can_be_unregistered(fake: FakeCluster, run: Run) -> None:
+    fake.fenced.add(3)
+    code, told = status(run)
+    assert (code, told["missing"]) == (10, [3])
+    assert told["problems"][0].endswith("blumfeld cluster unregister 3")
+    assert run("cluster", "unregister", "3").stdout == "unregistered broker 3\n"
+    assert [request.broker_id for request in fake.asked(UNREGISTER_BROKER)] == [3]
+
+
+def test_a_broker_that_runs_or_holds_replicas_is_not_unregistered_by_mistake(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", rf=3)
+    assert "stop it first" in run("cluster", "unregister", "3", "--force").stderr
+    fake.fenced.add(3)
+    assert "blumfeld topic reassign orders" in run("cluster", "unregister", "3").stderr
+    assert not fake.asked(UNREGISTER_BROKER)
+    assert run("cluster", "unregister", "3", "--force").exit_code == 0

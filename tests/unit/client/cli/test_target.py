@@ -1,0 +1,200 @@
+"""Claims about which cluster a command speaks to, and how it ends when there is none."""
+
+import contextlib
+import json
+import os
+from functools import partial
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from client.cli import options
+from client.cli.local import holds_own_cluster
+from client.cli.options import DEFAULT_SERVER, ENVIRONMENT, duration_ms
+from client.cli.topic.command import topic
+from node.runtime import node_lock
+from tests.unit.cli.conftest import Run
+from tests.unit.client.fake_cluster import FakeCluster
+
+
+def list_topics(*arguments: str, environment: str | None = None) -> tuple[int, str]:
+    result = CliRunner().invoke(topic, ["list", *arguments], env={ENVIRONMENT: environment})
+    return result.exit_code, result.stderr
+
+
+def test_nobody_there_is_told_at_once_with_a_way_on() -> None:
+    code, told = list_topics("-b", "127.0.0.1:1")
+    assert (code, told) == (
+        1,
+        "NETWORK_EXCEPTION 127.0.0.1:1: it cannot be reached: Connection refused -> see that more than half of "
+        "the cluster's nodes run; name another cluster: -b HOST:PORT; or start one: blumfeld up\n",
+    )
+
+
+@pytest.mark.parametrize(
+    ("arguments", "environment", "asked"),
+    [
+        (["-b", "127.0.0.1:1", "-X", "bootstrap.servers=127.0.0.1:2"], "127.0.0.1:3", "127.0.0.1:1"),
+        (["-X", "bootstrap.servers=127.0.0.1:2"], "127.0.0.1:3", "127.0.0.1:2"),
+        ([], "127.0.0.1:3", "127.0.0.1:3"),
+    ],
+)
+def test_a_flag_counts_more_than_x_and_x_more_than_the_environment(
+    arguments: list[str], environment: str, asked: str
+) -> None:
+    assert list_topics(*arguments, environment=environment)[1].startswith(f"NETWORK_EXCEPTION {asked}: ")
+
+
+def test_without_a_word_the_cluster_of_this_machine_is_asked() -> None:
+    assert DEFAULT_SERVER in CliRunner().invoke(topic, ["list", "--help"]).stdout.replace("\n", "")
+
+
+@pytest.mark.parametrize(
+    ("there", "asked"),
+    [
+        ((19092, 19093, 19094, 9092), "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094"),
+        ((19094, 9092), "127.0.0.1:19094"),
+        ((9092,), "127.0.0.1:9092"),
+        ((), "127.0.0.1:19092"),
+    ],
+)
+def test_the_cluster_of_this_machine_is_found_by_any_of_its_nodes(
+    monkeypatch: pytest.MonkeyPatch, there: tuple[int, ...], asked: str
+) -> None:
+    def connect(address: tuple[str, int], _timeout: float) -> contextlib.AbstractContextManager[None]:
+        if address[1] not in there:
+            raise ConnectionRefusedError
+        return contextlib.nullcontext()
+
+    monkeypatch.setattr(options.socket, "create_connection", connect)
+    assert ",".join(options._local_servers()) == asked
+
+
+def test_brokers_may_be_given_one_by_one_or_in_a_list() -> None:
+    _, told = list_topics("-b", "127.0.0.1:1,127.0.0.1:2", "-b", "127.0.0.1:3")
+    for port in (1, 2, 3):
+        assert f"127.0.0.1:{port}" in told.partition(": ")[0]
+
+
+def test_a_local_cluster_is_found_by_its_folder(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
+    fake.add_topic("orders")
+    (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": fake.bootstrap_servers}))
+    assert list_topics("--dir", str(tmp_path), environment="127.0.0.1:1") == (0, "")
+
+
+def test_a_cluster_in_the_present_folder_comes_after_the_environment(
+    fake: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake.add_topic("orders")
+    (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": fake.bootstrap_servers}))
+    monkeypatch.chdir(tmp_path)
+    assert list_topics() == (0, "")
+    assert "127.0.0.1:1" in list_topics(environment="127.0.0.1:1")[1]
+
+
+@pytest.mark.parametrize("content", ['{"nodes": 3}', "[]", "not JSON", "[" * 100_000], ids=range(4))
+def test_another_programs_cluster_file_is_ignored(tmp_path: Path, content: str) -> None:
+    (tmp_path / "cluster.json").write_text(content)
+    assert not holds_own_cluster(tmp_path, os.getuid())
+
+
+def test_another_users_cluster_file_is_ignored(tmp_path: Path) -> None:
+    (tmp_path / "cluster.json").write_text('{"bootstrap_servers": "h:1"}')
+    assert holds_own_cluster(tmp_path, os.getuid())
+    assert not holds_own_cluster(tmp_path, os.getuid() + 1)
+
+
+def test_a_folder_without_a_cluster_is_not_found(tmp_path: Path) -> None:
+    assert list_topics("--dir", str(tmp_path)) == (
+        3,
+        f"there is no cluster in {tmp_path} -> make one: blumfeld up --dir {tmp_path}\n",
+    )
+    (tmp_path / "cluster.json").write_text("{}")
+    code, told = list_topics("--dir", str(tmp_path))
+    assert (code, "cannot be read" in told) == (3, True)
+
+
+def test_two_clusters_are_one_too_many(tmp_path: Path) -> None:
+    assert list_topics("--dir", str(tmp_path), "-b", "127.0.0.1:1")[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("500ms", 500),
+        ("2s", 2000),
+        ("1.5s", 1500),
+        ("10m", 600_000),
+        ("1h", 3_600_000),
+        ("2d", 172_800_000),
+        ("7", 7000),
+    ],
+)
+def test_durations_are_read(text: str, expected: int) -> None:
+    assert duration_ms(text) == expected
+
+
+@pytest.mark.parametrize("text", ["", "s", "-1s", "1w", "1 2"])
+def test_what_is_no_duration_is_none(text: str) -> None:
+    assert duration_ms(text) is None
+
+
+def test_settings_may_come_from_a_file_for_all_clients(tmp_path: Path) -> None:
+    file = tmp_path / "client.properties"
+    file.write_text("bootstrap.servers=127.0.0.1:2\nsecurity.protocol=PLAINTEXT\nacks=1\n", "utf-8-sig")
+    assert "127.0.0.1:2" in list_topics("--command-config", str(file))[1]
+    file.write_text("security.protocol=SSL\nssl.ca.location=/no/such\n")
+    assert "/no/such cannot be read" in list_topics("--command-config", str(file))[1]
+    # As any other setting: who says something on the command line means it.
+    assert "/nor/this cannot" in list_topics("-F", str(file), "-X", "ssl_truststore_location=/nor/this")[1]
+    file.write_text("ack=1\n")
+    assert "did you mean acks?" in list_topics("--command-config", str(file))[1]
+
+
+def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
+    settings = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "OAUTHBEARER",
+        "sasl.oauthbearer.token.endpoint.url": "http://127.0.0.1:1/token",
+        "sasl.oauthbearer.client.id": "me",
+        "sasl.oauthbearer.client.secret": "s3cret",
+    }
+    arguments = [part for key, value in settings.items() for part in ("-X", f"{key}={value}")]
+    code, told = list_topics("-b", fake.bootstrap_servers, *arguments)
+    assert code == 1
+    assert told.startswith("NETWORK_EXCEPTION: no token could be had from http://127.0.0.1:1/token: ")
+    assert told.endswith("Connection refused -> see that it runs and can be reached from here\n")
+
+
+@pytest.mark.parametrize(
+    ("running", "words"),
+    [
+        ((), "none of its nodes runs; start them: blumfeld up --dir"),
+        ((1,), "1 of its 3 nodes run, and it takes more than half of them; start another one: blumfeld node start 2"),
+        ((1, 3), "see that more than half"),
+    ],
+)
+def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, running, words) -> None:
+    nodes = [{"id": node_id} for node_id in (1, 2, 3)]
+    (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": "127.0.0.1:1", "nodes": nodes}))
+    for node_id in (1, 2, 3):
+        data = tmp_path / f"node-{node_id}" / "data"
+        data.mkdir(parents=True)
+        lock = node_lock.take(data)
+        if node_id in running:
+            request.addfinalizer(partial(os.close, lock))
+        else:
+            os.close(lock)
+    assert words in list_topics("--dir", str(tmp_path))[1]
+
+
+@pytest.mark.parametrize("host", ["a..b", "a" * 70])
+def test_an_invalid_host_name_is_refused_in_a_sentence(host: str) -> None:
+    code, told = list_topics("-b", f"{host}:1")
+    assert (code, "no valid host name" in told) == (1, True)
+
+
+def test_a_cluster_file_with_servers_of_the_wrong_type_is_refused_in_a_sentence(tmp_path: Path) -> None:
+    (tmp_path / "cluster.json").write_text('{"bootstrap_servers": 5}')
+    assert "cannot be read" in list_topics("--dir", str(tmp_path))[1]

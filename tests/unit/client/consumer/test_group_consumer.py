@@ -1,0 +1,241 @@
+"""Claims about a consumer in a group: what it reads, what it commits, what its listener hears."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+import pytest
+
+from client import Admin, Consumer, OffsetAndMetadata, RebalanceListener
+from client.admin.groups import GroupDescription
+from client.config import Setting
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+from cluster.wire.messages.groups import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, HeartbeatResponse, JoinGroupResponse
+from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_FETCH
+from tests.unit.client.consumer.test_consumer import fill
+from tests.unit.client.fake_cluster import FakeCluster, Mishap
+
+A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
+
+
+class Listener(RebalanceListener):
+    def __init__(self) -> None:
+        self.heard: list[tuple[str, list[TopicPartition]]] = []
+
+    def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
+        self.heard.append(("assigned", partitions))
+
+    async def on_partitions_revoked(self, partitions: list[TopicPartition]) -> None:
+        self.heard.append(("revoked", partitions))
+
+    async def on_partitions_lost(self, partitions: list[TopicPartition]) -> None:
+        self.heard.append(("lost", partitions))
+
+
+def settings(fake: FakeCluster, **more: Setting) -> dict[str, Setting]:
+    given = {name.replace("_", "."): value for name, value in more.items()}
+    defaults: dict[str, Setting] = {
+        "bootstrap.servers": fake.bootstrap_servers,
+        "group.id": "billing",
+        "auto.offset.reset": "earliest",
+        "retry.backoff.ms": 1,
+        "retry.backoff.max.ms": 2,
+        "fetch.max.wait.ms": 20,
+        "heartbeat.interval.ms": 5,
+        "session.timeout.ms": 1000,
+    }
+    return defaults | given
+
+
+def run(scenario: Callable[[FakeCluster], Awaitable[None]]) -> None:
+    async def main() -> None:
+        async with FakeCluster(2) as fake, asyncio.timeout(20):
+            topic = fake.add_topic("orders", 2)
+            fill(topic.logs[0], "a", "b", "c")
+            fill(topic.logs[1], "d", "e", "f")
+            await scenario(fake)
+
+    asyncio.run(main())
+
+
+async def take(consumer: Consumer, count: int) -> list[str]:
+    found: list[str] = []
+    while len(found) < count:
+        found += [(record.value or b"").decode() for record in await consumer.poll(5000)]
+    return found
+
+
+def test_a_group_reads_everything_and_goes_on_where_it_stopped() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"])
+            assert sorted(await take(consumer, 6)) == list("abcdef")
+        group = fake.groups.groups["billing"]
+        assert {partition: offset for partition, (offset, _) in group.committed.items()} == {A: 3, B: 3}
+        assert len(fake.asked(LEAVE_GROUP)) == 1
+        fill(fake.topics["orders"].logs[1], "g")
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"])
+            assert await take(consumer, 1) == ["g"]
+
+    run(scenario)
+
+
+def test_an_iteration_hands_out_records_that_came_with_the_first_assignment() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"])
+            found = [(await anext(consumer)).value for _ in range(4)]
+            assert len(set(found)) == 4
+        committed = fake.groups.groups["billing"].committed
+        assert sum(offset for offset, _ in committed.values()) == 4
+
+    run(scenario)
+
+
+def test_what_was_read_is_committed_before_it_is_revoked() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        listener = Listener()
+        async with Consumer(settings(fake, partition_assignment_strategy="range")) as consumer:
+            consumer.subscribe(["orders"], listener)
+            await take(consumer, 6)
+            fake.script(HEARTBEAT, lambda broker, request: HeartbeatResponse(error_code=27))
+            while len(listener.heard) < 3:
+                await consumer.poll(50)
+        assert listener.heard[:3] == [("assigned", [A, B]), ("revoked", [A, B]), ("assigned", [A, B])]
+        order = [request.api for _, request in fake.requests if request.api in (JOIN_GROUP, OFFSET_COMMIT)]
+        # Closing commits, too, when there was time to read again.
+        assert order[:4] == [JOIN_GROUP, JOIN_GROUP, OFFSET_COMMIT, JOIN_GROUP]
+
+    run(scenario)
+
+
+def test_a_forgotten_member_hears_of_its_loss_and_joins_again() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        listener = Listener()
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"], listener)
+            await take(consumer, 6)
+            fake.script(HEARTBEAT, lambda broker, request: HeartbeatResponse(error_code=25))
+            while len(listener.heard) < 3:
+                await consumer.poll(50)
+        assert listener.heard[:3] == [("assigned", [A, B]), ("lost", [A, B]), ("assigned", [A, B])]
+
+    run(scenario)
+
+
+def test_a_listener_may_seek_and_what_it_raises_is_raised_by_poll() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        class Seeks(RebalanceListener):
+            def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
+                consumer.seek(A, 2)
+                consumer.seek(B, 3)
+                raise ValueError("the user's")
+
+        consumer = Consumer(settings(fake))
+        async with consumer:
+            consumer.subscribe(["orders"], Seeks())
+            with pytest.raises(ValueError, match="the user's"):
+                await consumer.poll(5000)
+            assert await take(consumer, 1) == ["c"]
+
+    run(scenario)
+
+
+def test_offsets_are_committed_and_read_back_by_hand() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        fake.script(OFFSET_COMMIT, Mishap.CLOSE)
+        async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
+            consumer.assign([A])
+            await consumer.commit({A: 2, B: OffsetAndMetadata(1, "note")})
+            assert await consumer.committed([A, B]) == {A: OffsetAndMetadata(2), B: OffsetAndMetadata(1, "note")}
+            told: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
+            consumer.commit_async({A: 3}, lambda offsets, error: told.set_result(error))
+            assert await told is None
+            assert await consumer.committed([TopicPartition("orders", 7)]) == {TopicPartition("orders", 7): None}
+
+    run(scenario)
+
+
+def test_an_assignment_with_a_group_begins_at_what_the_group_committed() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake)) as consumer:
+            await consumer.commit({A: 2})
+            fake.script(OFFSET_FETCH, Mishap.CLOSE)
+            consumer.assign([A, B])
+            assert sorted(await take(consumer, 4)) == ["c", "d", "e", "f"]
+
+    run(scenario)
+
+
+def test_what_was_read_in_vain_is_read_again_from_what_the_group_committed() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
+            consumer.assign([A])
+            assert await take(consumer, 3) == ["a", "b", "c"]
+            assert {partition: each.offset for partition, each in consumer.consumed().items()} == {A: 3}
+            await consumer.commit({A: 1})
+            consumer.seek_to_committed()
+            assert await take(consumer, 2) == ["b", "c"]
+
+    run(scenario)
+
+
+def test_a_group_that_does_not_take_the_member_is_told_by_poll() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        fake.script(JOIN_GROUP, lambda broker, request: JoinGroupResponse(error_code=30, protocol_name=None))
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"])
+            with pytest.raises(KafkaError) as refusal:
+                await consumer.poll(5000)
+        assert refusal.value.code is ErrorCode.GROUP_AUTHORIZATION_FAILED
+
+    run(scenario)
+
+
+def test_a_poll_that_waits_is_woken() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake)) as consumer:
+            consumer.subscribe(["orders"])
+            await take(consumer, 6)
+            polling = asyncio.create_task(consumer.poll(60_000))
+            await asyncio.sleep(0)
+            consumer.wakeup()
+            assert await polling == []
+
+    run(scenario)
+
+
+def test_what_needs_a_group_is_refused_without_one() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(bootstrap_servers=fake.bootstrap_servers) as consumer:
+            with pytest.raises(ConfigError, match=r"group\.id"):
+                consumer.subscribe(["orders"])
+            with pytest.raises(KafkaError, match="INVALID_GROUP_ID"):
+                await consumer.commit({A: 1})
+
+    run(scenario)
+
+
+def test_groups_are_listed_described_and_deleted() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Admin(bootstrap_servers=fake.bootstrap_servers) as admin:
+            async with Consumer(settings(fake)) as consumer:
+                consumer.subscribe(["orders"])
+                await take(consumer, 6)
+                await consumer.commit({A: 1})
+                (listed,) = await admin.list_groups()
+                assert (listed.group_id, listed.state) == ("billing", "Stable")
+                described = (await admin.describe_groups(["billing", "absent"]))["billing"]
+                assert isinstance(described, GroupDescription)
+                assert [(each.host, each.assignment) for each in described.members] == [("10.0.0.1", frozenset({A, B}))]
+                assert [(each.partition, each.lag) for each in await admin.group_lag("billing")] == [(A, 2), (B, None)]
+                refused = (await admin.delete_groups(["billing"]))["billing"]
+                assert refused is not None
+                assert refused.code is ErrorCode.NON_EMPTY_GROUP
+            assert await admin.alter_group_offsets("billing", {B: OffsetAndMetadata(2)}) == {B: None}
+            assert (await admin.list_group_offsets("billing"))[B].offset == 2
+            assert await admin.delete_groups(["billing"]) == {"billing": None}
+
+    run(scenario)

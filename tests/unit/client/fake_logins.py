@@ -1,0 +1,121 @@
+"""The broker's side of SASL, for tests: who may log in, by what, and for how long."""
+
+import base64
+import hashlib
+import hmac
+from dataclasses import dataclass, field
+from typing import Any
+
+from cluster.errors import ErrorCode
+from cluster.security.scram import ScramCredential, ScramMechanism, credential, keyed, salted_password
+from cluster.wire.messages.api_versions import API_VERSIONS
+from cluster.wire.messages.sasl import (
+    SASL_AUTHENTICATE,
+    SASL_HANDSHAKE,
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+    SaslHandshakeRequest,
+    SaslHandshakeResponse,
+)
+from cluster.wire.schema import Api, Response
+
+SALT = b"a salt for everybody"
+
+
+class ScramServer:
+    """What RFC 5802 has a server say. Its proof that it knows the password is `lie` if there is one."""
+
+    def __init__(self, mechanism: ScramMechanism, passwords: dict[str, str], lie: bytes | None = None) -> None:
+        self._mechanism = mechanism
+        self._passwords = passwords
+        self._lie = lie
+        self._told = b""
+        self._kept: ScramCredential | None = None
+
+    def answer(self, message: bytes) -> bytes | None:
+        """None for a refusal."""
+        if self._kept is None:
+            assert message.startswith(b"n,,")
+            bare = message.removeprefix(b"n,,")
+            fields = dict(part.split("=", 1) for part in bare.decode().split(","))
+            user = fields["n"].replace("=2C", ",").replace("=3D", "=")
+            if user not in self._passwords:
+                return None
+            salted = salted_password(self._mechanism, self._passwords[user], SALT, 4096)
+            self._kept = credential(self._mechanism, salted, SALT, 4096)
+            first = f"r={fields['r']}server,s={base64.b64encode(SALT).decode()},i=4096".encode()
+            self._told = bare + b"," + first
+            return first
+        final, _, proof = message.rpartition(b",p=")
+        self._told += b"," + final
+        signature = keyed(self._mechanism, self._kept.stored_key, self._told)
+        client_key = bytes(one ^ other for one, other in zip(base64.b64decode(proof), signature, strict=True))
+        if hashlib.new(self._mechanism.hash_name, client_key).digest() != self._kept.stored_key:
+            return None
+        shown = hmac.digest(self._kept.server_key, self._told, self._mechanism.hash_name)
+        return b"v=" + base64.b64encode(self._lie or shown)
+
+
+@dataclass
+class FakeLogins:
+    """Of one cluster. Tokens are as good as passwords here: whose user is `token`."""
+
+    passwords: dict[str, str]
+    mechanisms: tuple[str, ...] = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
+    #: How long a login is good for; 0 for ever.
+    lifetime_ms: int = 0
+    lie: bytes | None = None
+    #: Each login that succeeded, by its mechanism.
+    succeeded: list[str] = field(default_factory=list)
+
+
+class FakeLogin:
+    """Of one connection."""
+
+    def __init__(self, logins: FakeLogins) -> None:
+        self._logins = logins
+        self._mechanism = ""
+        self._scram: ScramServer | None = None
+        self.is_in = False
+        #: The broker has forgotten who it is.
+        self.is_expired = False
+
+    def admits(self, api: Api) -> bool:
+        """Whether the connection goes on after a request."""
+        if self._mechanism:
+            return api is SASL_AUTHENTICATE
+        if self.is_in and not self.is_expired:
+            return api is not SASL_AUTHENTICATE
+        return api in (API_VERSIONS, SASL_HANDSHAKE)
+
+    def answer(self, request: Any) -> Response:
+        if isinstance(request, SaslHandshakeRequest):
+            if request.mechanism not in self._logins.mechanisms:
+                return SaslHandshakeResponse(
+                    error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=self._logins.mechanisms
+                )
+            self._mechanism, self._scram = request.mechanism, None
+            if "SCRAM" in request.mechanism:
+                mechanism = ScramMechanism[request.mechanism.replace("-", "_")]
+                self._scram = ScramServer(mechanism, self._logins.passwords, self._logins.lie)
+            return SaslHandshakeResponse(mechanisms=self._logins.mechanisms)
+        assert isinstance(request, SaslAuthenticateRequest)
+        message = bytes(request.auth_bytes)
+        answer: bytes | None
+        if self._scram is not None:
+            answer = self._scram.answer(message)
+            is_done = answer is not None and answer.startswith(b"v=")
+        elif self._mechanism == "PLAIN":
+            _, user, password = message.decode().split("\0")
+            is_done = self._logins.passwords.get(user) == password
+            answer = b"" if is_done else None
+        else:
+            is_done = message == f"n,,\1auth=Bearer {self._logins.passwords['token']}\1\1".encode()
+            # The reason is a challenge, which the client has to answer.
+            answer = b"" if is_done else None if message == b"\1" else b'{"status":"invalid_token"}'
+        if answer is None:
+            return SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED)
+        if is_done:
+            self._logins.succeeded.append(self._mechanism)
+            self._mechanism, self.is_in, self.is_expired = "", True, False
+        return SaslAuthenticateResponse(auth_bytes=answer, session_lifetime_ms=self._logins.lifetime_ms * is_done)

@@ -1,0 +1,298 @@
+"""Claims about a producer with a transactional id, against fake brokers: all of a transaction counts, or nothing."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+import pytest
+
+from client import sync
+from client.config import Setting, producer_config
+from client.errors import AbortableError, ClientError, FatalError
+from client.group.membership import Identity
+from client.network.client import Cluster
+from client.producer.producer import Producer
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.wire.messages.produce import PRODUCE
+from cluster.wire.messages.transactions import END_TXN, INIT_PRODUCER_ID, TXN_OFFSET_COMMIT
+from tests.unit.client.fake_cluster import FakeCluster, Mishap, answer_produce, answer_transaction
+from tests.unit.client.producer.test_producer import refusal, values
+
+BOTH = pytest.mark.parametrize("version", [1, 2])
+
+
+def run(
+    scenario: Callable[[FakeCluster, Producer], Awaitable[None]], version: int = 2, **settings: Setting
+) -> FakeCluster:
+    """The cluster, as the scenario and the end of its producer left it."""
+
+    async def main() -> FakeCluster:
+        async with FakeCluster(3) as fake, asyncio.timeout(10):
+            fake.transactions.version = version
+            fake.add_topic("orders", 3)
+            defaults: dict[str, Setting] = {"linger.ms": 0, "retry.backoff.ms": 1, "retry.backoff.max.ms": 2}
+            given = {name.replace("_", "."): value for name, value in settings.items()}
+            config = {"bootstrap.servers": fake.bootstrap_servers, "transactional.id": "t"} | defaults | given
+            cluster = Cluster(producer_config(config), auto_create=True)
+            async with Producer(config, cluster=cluster) as producer:
+                await scenario(fake, producer)
+            return fake
+
+    return asyncio.run(main())
+
+
+def outcomes(fake: FakeCluster) -> list[bool]:
+    return [ended.is_committed for ended in fake.transactions.ended]
+
+
+async def send_in_transaction(producer: Producer, *sent: bytes) -> None:
+    async with producer.transaction():
+        for partition, value in enumerate(sent):
+            await producer.send("orders", value, partition=partition)
+
+
+async def fail(producer: Producer) -> None:
+    async with producer.transaction():
+        await producer.send_and_wait("orders", b"w", partition=0)
+        raise ZeroDivisionError
+
+
+def interrupt(producer: sync.Producer) -> None:
+    with producer.transaction():
+        producer.send_and_wait("orders", b"w", partition=0)
+        raise KeyboardInterrupt
+
+
+@BOTH
+def test_a_block_is_committed_at_its_end_and_aborted_by_an_exception(version: int) -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        async with producer.transaction():
+            for partition in range(3):
+                await producer.send("orders", b"v", partition=partition)
+        with pytest.raises(ZeroDivisionError):
+            await fail(producer)
+        async with producer.transaction():
+            await producer.send("orders", b"x", partition=0)
+        assert outcomes(fake) == [True, False, True]
+        assert fake.transactions.ended[0].partitions == {TopicPartition("orders", number) for number in range(3)}
+        assert values(fake) == [b"v", b"w", b"x"]
+
+    run(scenario, version)
+
+
+@BOTH
+def test_lost_connections_at_every_step_neither_double_a_record_nor_a_commit(version: int) -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.script(INIT_PRODUCER_ID, Mishap.CLOSE)
+        fake.script(PRODUCE, Mishap.CLOSE_AFTER, Mishap.CLOSE, answer_produce, Mishap.CLOSE_AFTER)
+        fake.script(END_TXN, Mishap.CLOSE_AFTER, Mishap.CLOSE, answer_transaction, Mishap.CLOSE_AFTER)
+        fake.script(TXN_OFFSET_COMMIT, Mishap.CLOSE_AFTER, Mishap.CLOSE)
+        for number in range(5):
+            async with producer.transaction():
+                await producer.send("orders", b"%d" % number, partition=0)
+                await producer.send_offsets({TopicPartition("in", 0): number}, Identity("g"))
+        assert outcomes(fake) == [True] * 5
+        assert values(fake) == [b"%d" % number for number in range(5)]
+        assert [list(ended.offsets.values()) for ended in fake.transactions.ended] == [[n] for n in range(5)]
+
+    run(scenario, version)
+
+
+@BOTH
+def test_a_transaction_that_lacks_a_record_is_not_committed_though_nobody_looked(version: int) -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD))
+        with pytest.raises(AbortableError) as caught:
+            await send_in_transaction(producer, b"v", b"w")
+        assert caught.value.code is ErrorCode.INVALID_RECORD
+        assert True not in outcomes(fake)
+        async with producer.transaction():
+            await producer.send("orders", b"x", partition=0)
+        assert outcomes(fake)[-1:] == [True]
+
+    run(scenario, version)
+
+
+def test_a_send_that_raises_spoils_the_transaction_also_for_those_who_ignore_it() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send("orders", b"v", partition=0)
+        with pytest.raises(ClientError, match="MESSAGE_TOO_LARGE"):
+            await producer.send("orders", b"x" * 2000)
+        with pytest.raises(AbortableError, match="MESSAGE_TOO_LARGE"):
+            await producer.commit()
+        await producer.abort()
+        assert True not in outcomes(fake)
+
+    run(scenario, max_request_size=1000)
+
+
+def test_outside_of_a_transaction_nothing_is_sent() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        for attempt in (producer.send("orders", b"v"), producer.commit(), producer.abort()):
+            with pytest.raises(
+                ClientError, match=r"INVALID_TXN_STATE t: no transaction is open -> call begin\(\) first"
+            ):
+                await attempt
+        async with producer.transaction():
+            with pytest.raises(ClientError, match="a transaction is open already"):
+                await producer.begin()
+        assert values(fake) == []
+
+    run(scenario)
+
+
+def test_a_record_that_waited_for_its_topic_never_joins_the_next_transaction() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        waiting = asyncio.ensure_future(producer.send("late", b"v"))
+        await asyncio.sleep(0)
+        await producer.abort()
+        await producer.begin()
+        fake.add_topic("late")
+        with pytest.raises(ClientError, match="ended before"):
+            await waiting
+        await producer.send("late", b"w")
+        await producer.commit()
+        assert values(fake, "late") == [b"w"]
+
+    run(scenario)
+
+
+def test_a_record_that_comes_too_late_for_a_commit_does_not_spoil_it() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send("orders", b"v", partition=0)
+        waiting = asyncio.ensure_future(producer.send("late", b"v"))
+        await asyncio.sleep(0)
+        fake.script(END_TXN, Mishap.CLOSE_AFTER)
+        committing = asyncio.ensure_future(producer.commit())
+        fake.add_topic("late")
+        with pytest.raises(ClientError, match="INVALID_TXN_STATE"):
+            await waiting
+        await committing
+        assert outcomes(fake) == [True]
+        assert values(fake, "late") == []
+
+    run(scenario)
+
+
+def test_an_abort_drops_what_was_not_sent_and_tells_its_deliveries() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        delivery = await producer.send("orders", b"v", partition=0)
+        await producer.abort()
+        with pytest.raises(ClientError, match="aborted before the record was sent"):
+            await delivery
+        assert values(fake) == []
+
+    run(scenario, linger_ms=60_000)
+
+
+def test_a_commit_that_takes_too_long_can_be_asked_about_again() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send("orders", b"v", partition=0)
+        fake.script(END_TXN, Mishap.SILENCE)
+        with pytest.raises(ClientError, match=r"REQUEST_TIMED_OUT t: it is not known yet .* -> call commit\(\) again"):
+            await producer.commit(timeout_ms=100)
+        with pytest.raises(ClientError, match="INVALID_TXN_STATE"):
+            await producer.begin()
+        await producer.commit()
+        assert outcomes(fake) == [True]
+
+    run(scenario, request_timeout_ms=500)
+
+
+def test_a_commit_that_nobody_waited_for_is_told_before_anything_else_begins() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send("orders", b"v", partition=0)
+        committing = asyncio.ensure_future(producer.commit())
+        await asyncio.sleep(0)
+        committing.cancel()
+        with pytest.raises(ClientError, match=r"call commit\(\) again"):
+            await producer.begin()
+        await producer.commit()
+        await producer.begin()
+        assert outcomes(fake) == [True]
+
+    run(scenario)
+
+
+def test_an_abort_from_elsewhere_is_told_to_who_waits_for_the_commit() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send("orders", b"v", partition=0)
+        fake.script(PRODUCE, Mishap.SILENCE)
+        committing = asyncio.ensure_future(producer.commit())
+        await asyncio.sleep(0.01)
+        await producer.abort()
+        with pytest.raises(ClientError, match="aborted before it could be committed"):
+            await committing
+        assert True not in outcomes(fake)
+
+    run(scenario, request_timeout_ms=100)
+
+
+def test_a_producer_that_goes_aborts_what_is_open() -> None:
+    """Readers of committed records would wait for its timeout."""
+
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        await producer.begin()
+        await producer.send_and_wait("orders", b"v")
+
+    assert outcomes(run(scenario)) == [False]
+
+
+@BOTH
+def test_a_fenced_producer_says_so_to_everybody(version: int) -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        async with Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="t") as successor:
+            await producer.begin()
+            await producer.send_and_wait("orders", b"old", partition=0)
+            async with successor.transaction():
+                await successor.send("orders", b"new", partition=0)
+            await producer.send("orders", b"older", partition=0)
+            with pytest.raises(ClientError):
+                await producer.commit()
+            with pytest.raises(FatalError, match="PRODUCER_FENCED"):
+                await producer.abort()
+            with pytest.raises(FatalError, match="PRODUCER_FENCED"):
+                await producer.begin()
+        assert outcomes(fake) == [False, True]
+
+    run(scenario, version)
+
+
+def test_transactions_need_an_id_and_idempotence() -> None:
+    server = "127.0.0.1:1"
+    with pytest.raises(ConfigError, match=r"transactional\.id needs acks=all"):
+        Producer(bootstrap_servers=server, transactional_id="t", acks=1)
+    with pytest.raises(ConfigError, match=r"transactional\.id needs enable\.idempotence=true"):
+        Producer(bootstrap_servers=server, transactional_id="t", enable_idempotence=False)
+
+    async def begin() -> None:
+        async with Producer(bootstrap_servers=server) as producer:
+            await producer.begin()
+
+    with pytest.raises(ConfigError, match=r"transactions need transactional\.id"):
+        asyncio.run(begin())
+
+
+def test_programs_without_an_event_loop_have_the_same_block() -> None:
+    async def scenario(fake: FakeCluster, _: Producer) -> None:
+        def program() -> None:
+            with sync.Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="s", linger_ms=0) as producer:
+                with producer.transaction():
+                    producer.send("orders", b"v", partition=0)
+                with pytest.raises(KeyboardInterrupt):
+                    interrupt(producer)
+                with producer.transaction():
+                    producer.send("orders", b"x", partition=0)
+
+        await asyncio.to_thread(program)
+        assert outcomes(fake) == [True, False, True]
+
+    run(scenario)

@@ -1,0 +1,482 @@
+"""Claims about a producer's transactions: what is committed counts as a whole, and nothing is ever guessed."""
+
+from collections import deque
+from enum import Enum, auto
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from client.errors import AbortableError, ClientError, FatalError, disconnected, failure
+from client.group.membership import Identity
+from client.offsets import OffsetAndMetadata
+from client.producer.transactions import OffsetsToSend, Phase, Transactions, TransactionSettings
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.wire.messages.transactions import (
+    AddOffsetsToTxnRequest,
+    AddPartitionsToTxnRequest,
+    EndTxnRequest,
+    InitProducerIdRequest,
+    TxnOffsetCommitRequest,
+)
+from tests.unit.client.fake_transactions import FakeTransactions, refused
+
+A0, A1, B0 = TopicPartition("a", 0), TopicPartition("a", 1), TopicPartition("b", 0)
+GROUP = Identity("g", 7, "me")
+BACKOFF_MS = 100
+LOST = disconnected("broker 1", "the connection was lost")
+BOTH = pytest.mark.parametrize("version", [1, 2])
+
+
+class Fault(Enum):
+    """What may happen to a request on its way."""
+
+    NONE = auto()
+    NEVER_ARRIVED = auto()
+    ANSWER_LOST = auto()
+    BUSY = auto()
+    MOVED = auto()
+    #: It arrives behind the one that takes its place.
+    LATE = auto()
+
+
+class Producer:
+    """Transactions, their coordinator, and a clock."""
+
+    def __init__(self, version: int) -> None:
+        self.version = version
+        self.now_ms = 1000
+        self.coordinator = FakeTransactions(version)
+        self.it = Transactions(
+            TransactionSettings(transactional_id="t", transaction_timeout_ms=60_000, retry_backoff_ms=BACKOFF_MS)
+        )
+        self.late: deque[Any] = deque()
+        self.asked: list[Any] = []
+
+    def ask(self, *, is_drained: bool = True) -> Any:
+        """The next request, after whatever pause it takes; None when there is none."""
+        request = self.it.next_request(self.now_ms, is_drained=is_drained)
+        wake_ms = self.it.wake_ms(self.now_ms)
+        if request is None and wake_ms is not None:
+            self.now_ms = wake_ms
+            request = self.it.next_request(self.now_ms, is_drained=is_drained)
+        if request is not None:
+            self.asked.append(request)
+        return request
+
+    def settle(self, faults: deque[Fault] | None = None) -> None:
+        """Ask until there is nothing to be asked, under `faults` as long as there are any."""
+        for _ in range(200):
+            request = self.ask()
+            if request is None:
+                return
+            self.answer(request, faults.popleft() if faults else Fault.NONE)
+        raise AssertionError("it never stops asking")
+
+    def answer(self, request: Any, fault: Fault = Fault.NONE) -> None:
+        match fault:
+            case Fault.NONE:
+                self.it.on_answer(self.coordinator.answer(request), self.now_ms)
+            case Fault.NEVER_ARRIVED:
+                self.it.on_answer(LOST, self.now_ms)
+            case Fault.ANSWER_LOST:
+                self.coordinator.answer(request)
+                self.it.on_answer(LOST, self.now_ms)
+            case Fault.BUSY:
+                self.it.on_answer(refused(request, ErrorCode.CONCURRENT_TRANSACTIONS), self.now_ms)
+            case Fault.MOVED:
+                self.it.on_answer(refused(request, ErrorCode.NOT_COORDINATOR), self.now_ms)
+            case Fault.LATE:
+                # A first request that comes late fences its own producer, as it would any other.
+                if not isinstance(request, InitProducerIdRequest):
+                    self.late.append(request)
+                self.it.on_answer(LOST, self.now_ms)
+                return
+        while self.late:
+            self.coordinator.answer(self.late.popleft())
+
+    def begin(self, faults: deque[Fault] | None = None) -> None:
+        if self.it.committed and self.it.committed == self.it.number:
+            self.it.on_committed_told(self.it.number)
+        for _ in range(5):
+            if self.it.begin(self.version):
+                return
+            self.settle(faults)
+        raise AssertionError("no transaction can be begun")
+
+    def write(self, *partitions: TopicPartition) -> None:
+        """Send records, and have them acknowledged."""
+        for partition in partitions:
+            self.it.enlist(partition)
+        self.settle()
+        self.deliver(*partitions)
+
+    def deliver(self, *partitions: TopicPartition) -> None:
+        assert self.it.producer is not None
+        for partition in partitions:
+            assert self.it.may_send(partition)
+            self.it.on_records_sent()
+            assert self.coordinator.produce("t", self.it.producer, partition) is ErrorCode.NONE
+
+    def send_offsets(self, **offsets: int) -> OffsetsToSend:
+        return self.it.send_offsets(
+            GROUP, {TopicPartition(topic, 0): OffsetAndMetadata(offset) for topic, offset in offsets.items()}
+        )
+
+
+@BOTH
+def test_what_is_committed_counts_as_a_whole(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0, B0)
+    offsets = producer.send_offsets(orders=7)
+    producer.settle()
+    assert offsets.is_done
+    producer.it.commit()
+    producer.settle()
+    assert producer.it.phase is Phase.IDLE
+    (ended,) = producer.coordinator.ended
+    assert ended.is_committed
+    assert ended.partitions == {A0, B0}
+    assert ended.offsets == {("g", TopicPartition("orders", 0)): 7}
+
+
+def test_version_1_adds_partitions_and_groups_before_anything_is_sent_for_them() -> None:
+    """KIP-98."""
+    producer = Producer(1)
+    producer.begin()
+    producer.it.enlist(A0)
+    assert not producer.it.may_send(A0)
+    producer.write(A0, A1)
+    producer.send_offsets(orders=7)
+    producer.it.commit()
+    producer.settle()
+    kinds = [type(request) for request in producer.asked]
+    assert kinds == [
+        InitProducerIdRequest,
+        AddPartitionsToTxnRequest,
+        AddOffsetsToTxnRequest,
+        TxnOffsetCommitRequest,
+        EndTxnRequest,
+    ]
+    assert [producer.it.version_max(request) for request in producer.asked] == [5, 3, 4, 4, 4]
+
+
+def test_version_2_asks_nobody_before_it_sends_and_gets_a_new_epoch_at_the_end() -> None:
+    """KIP-890."""
+    producer = Producer(2)
+    producer.begin()
+    before = producer.it.producer
+    assert before is not None
+    producer.write(A0)
+    producer.send_offsets(orders=7)
+    producer.it.commit()
+    producer.settle()
+    assert [type(request) for request in producer.asked] == [
+        InitProducerIdRequest,
+        TxnOffsetCommitRequest,
+        EndTxnRequest,
+    ]
+    assert [producer.it.version_max(request) for request in producer.asked] == [5, 5, 5]
+    assert producer.it.producer == before._replace(epoch=before.epoch + 1)
+
+
+@BOTH
+def test_the_end_waits_for_the_last_record(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    assert producer.ask(is_drained=False) is None
+    assert isinstance(producer.ask(is_drained=True), EndTxnRequest)
+
+
+@BOTH
+def test_a_transaction_with_nothing_in_it_ends_without_a_word(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    asked = len(producer.asked)
+    for end in (producer.it.commit, producer.it.abort):
+        end()
+        producer.settle()
+        assert producer.it.phase is Phase.IDLE
+        producer.begin()
+    assert len(producer.asked) == asked
+
+
+@BOTH
+def test_records_that_never_left_are_aborted_without_a_word(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.it.enlist(A0)
+    producer.it.abort()
+    producer.settle()
+    assert producer.it.phase is Phase.IDLE
+    assert [type(request) for request in producer.asked] == [InitProducerIdRequest]
+
+
+@BOTH
+def test_who_starts_under_the_same_id_fences_the_one_before(version: int) -> None:
+    old, new = Producer(version), Producer(version)
+    new.coordinator = old.coordinator
+    old.begin()
+    old.write(A0)
+    new.begin()
+    assert [ended.is_committed for ended in old.coordinator.ended] == [False]
+    old.it.commit()
+    old.settle()
+    assert old.it.fatal is not None
+    assert old.it.fatal.code is ErrorCode.PRODUCER_FENCED
+    for attempt in (old.it.commit, old.it.abort, old.it.check_open, lambda: old.it.begin(version)):
+        with pytest.raises(FatalError):
+            attempt()
+
+
+@BOTH
+def test_records_that_were_given_up_leave_nothing_but_an_abort_and_then_a_new_epoch(version: int) -> None:
+    """KIP-360: they may still arrive, and must not count for the next transaction."""
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    before = producer.it.producer
+    producer.it.on_records_failed(failure(ErrorCode.REQUEST_TIMED_OUT, "a/0"), were_sent=True)
+    for attempt in (producer.it.commit, producer.it.check_open, lambda: producer.it.enlist(A1)):
+        with pytest.raises(AbortableError, match="a/0"):
+            attempt()
+    assert producer.ask() is None
+    producer.it.abort()
+    producer.settle()
+    producer.begin()
+    assert producer.it.producer != before
+    assert [ended.is_committed for ended in producer.coordinator.ended] == [False]
+
+
+def test_records_that_never_left_cost_no_epoch() -> None:
+    producer = Producer(1)
+    producer.begin()
+    producer.write(A0)
+    before = producer.it.producer
+    producer.it.on_records_failed(failure(ErrorCode.MESSAGE_TOO_LARGE, "a/0"), were_sent=False)
+    producer.it.abort()
+    producer.settle()
+    producer.begin()
+    assert producer.it.producer == before
+
+
+@BOTH
+def test_a_commit_without_an_answer_is_asked_about_until_there_is_one(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    producer.answer(producer.ask(), Fault.ANSWER_LOST)
+    assert producer.it.phase is Phase.COMMITTING
+    with pytest.raises(ClientError, match=r"commit\(\) again"):
+        producer.it.abort()
+    with pytest.raises(ClientError, match=r"commit\(\) again"):
+        producer.it.begin(version)
+    producer.it.commit()
+    producer.settle()
+    assert producer.it.phase is Phase.IDLE
+    assert [ended.is_committed for ended in producer.coordinator.ended] == [True]
+
+
+@BOTH
+def test_who_did_not_hear_of_a_commit_cannot_do_the_same_work_again(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    producer.settle()
+    assert producer.it.phase is Phase.IDLE
+    with pytest.raises(ClientError, match=r"commit\(\) again"):
+        producer.it.begin(version)
+    producer.it.commit()
+    producer.it.on_committed_told(1)
+    assert producer.it.begin(version)
+
+
+@BOTH
+def test_a_commit_that_never_left_can_still_be_aborted(version: int) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    producer.ask()
+    assert not producer.it.can_abort
+    producer.it.on_answer(LOST, producer.now_ms, was_sent=False)
+    producer.it.abort()
+    producer.settle()
+    assert [ended.is_committed for ended in producer.coordinator.ended] == [False]
+
+
+@BOTH
+@pytest.mark.parametrize("code", [ErrorCode.PRODUCER_FENCED, ErrorCode.TRANSACTION_ABORTABLE])
+def test_a_refusal_after_a_commit_without_an_answer_proves_nothing(version: int, code: ErrorCode) -> None:
+    producer = Producer(version)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    producer.answer(producer.ask(), Fault.ANSWER_LOST)
+    producer.it.on_answer(refused(producer.ask(), code), producer.now_ms)
+    with pytest.raises(FatalError, match="may or may not have happened"):
+        producer.it.commit()
+
+
+def test_a_cluster_that_moves_to_version_2_gets_a_new_epoch_first() -> None:
+    """KIP-890: what was sent by the old rules must not join by the new ones."""
+    producer = Producer(1)
+    producer.begin()
+    producer.write(A0)
+    producer.it.commit()
+    producer.settle()
+    before = producer.it.producer
+    producer.version = producer.coordinator.version = 2
+    producer.begin()
+    assert producer.it.producer != before
+    producer.write(A0)
+    producer.it.commit()
+    producer.settle()
+    assert [ended.is_committed for ended in producer.coordinator.ended] == [True, True]
+
+
+def test_offsets_are_repeated_only_for_partitions_that_lack_them() -> None:
+    producer = Producer(2)
+    producer.begin()
+    producer.send_offsets(a=1, b=2)
+    request = producer.ask()
+    answer: Any = refused(request, ErrorCode.NONE)
+    answer.topics[1].partitions[0].error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    producer.it.on_answer(answer, producer.now_ms)
+    assert [topic.name for topic in producer.ask().topics] == ["b"]
+
+
+@pytest.mark.parametrize(
+    "code", [ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID]
+)
+def test_who_has_lost_its_partitions_cannot_commit_their_offsets(code: ErrorCode) -> None:
+    """KIP-447."""
+    producer = Producer(2)
+    producer.begin()
+    offsets = producer.send_offsets(a=1)
+    producer.it.on_answer(refused(producer.ask(), code), producer.now_ms)
+    with pytest.raises(AbortableError) as caught:
+        producer.it.commit()
+    assert caught.value.code is code
+    assert not offsets.is_done
+    producer.it.abort()
+    producer.settle()
+    producer.begin()
+
+
+@BOTH
+def test_a_forgotten_producer_gets_another_id_and_ends_nothing(version: int) -> None:
+    """Its id has expired: the coordinator would refuse every end of the transaction."""
+    producer = Producer(version)
+    producer.begin()
+    producer.send_offsets(a=1)
+    producer.it.on_answer(refused(producer.ask(), ErrorCode.INVALID_PRODUCER_ID_MAPPING), producer.now_ms)
+    producer.coordinator.known.clear()
+    producer.it.abort()
+    producer.settle()
+    assert not any(isinstance(request, EndTxnRequest) for request in producer.asked)
+    producer.begin()
+    producer.write(A0)
+
+
+STEPS = {
+    1: [
+        InitProducerIdRequest,
+        AddPartitionsToTxnRequest,
+        AddOffsetsToTxnRequest,
+        TxnOffsetCommitRequest,
+        EndTxnRequest,
+    ],
+    2: [InitProducerIdRequest, TxnOffsetCommitRequest, EndTxnRequest],
+}
+
+
+@pytest.mark.parametrize(("version", "step"), [(version, step) for version, steps in STEPS.items() for step in steps])
+@pytest.mark.parametrize("commits", [True, False])
+def test_after_any_error_at_any_step_it_goes_on_or_is_aborted_or_says_that_it_is_over(
+    version: int, step: type, commits: bool
+) -> None:
+    for code in ErrorCode:
+        producer = Producer(version)
+        strikes = 1
+        it = producer.it
+        for _ in range(20):
+            if it.fatal is not None or (it.phase is Phase.IDLE and it.number):
+                break
+            if it.phase is Phase.IDLE:
+                it.begin(version)
+                if it.phase is Phase.OPEN:
+                    it.enlist(A0)
+                    producer.send_offsets(a=1)
+            elif it.phase is Phase.OPEN and it.may_send(A0) and it.broken is None and not it._offsets:
+                producer.deliver(A0)
+                (it.commit if commits else it.abort)()
+            elif it.broken is not None:
+                it.abort()
+            request = producer.ask()
+            if request is None:
+                continue
+            if isinstance(request, step) and strikes and code is not ErrorCode.NONE:
+                strikes -= 1
+                it.on_answer(refused(request, code), producer.now_ms)
+            else:
+                producer.answer(request)
+        if it.fatal is not None:
+            assert not code.retriable, code
+            continue
+        assert it.phase is Phase.IDLE, code
+        # Whoever has heard no error has everything committed; an abort leaves nothing.
+        ended = [each.is_committed for each in producer.coordinator.ended]
+        assert ended.count(True) <= 1, code
+        if commits and (code is ErrorCode.NONE or code.retriable):
+            assert ended == [True], code
+        if not commits:
+            assert True not in ended, code
+        producer.begin()
+        producer.write(A1)
+        it.commit()
+        producer.settle()
+        assert producer.coordinator.ended[-1].partitions == {A1}
+
+
+faults = st.lists(st.sampled_from(Fault), max_size=12)
+work = st.tuples(st.frozensets(st.sampled_from([A0, A1, B0])), st.booleans(), st.booleans(), faults)
+
+
+@BOTH
+@given(transactions=st.lists(work, min_size=1, max_size=5))
+def test_what_the_user_hears_is_what_the_coordinator_did(
+    version: int, transactions: list[tuple[frozenset[TopicPartition], bool, bool, list[Fault]]]
+) -> None:
+    """Requests and answers are lost, repeated and, where epochs guard against it, late."""
+    producer = Producer(version)
+    for number, (partitions, has_offsets, commits, drawn) in enumerate(transactions):
+        # In version 1 nothing tells a late request of one transaction from those of the next (KIP-890).
+        due = deque(fault for fault in drawn if version == 2 or fault is not Fault.LATE)
+        producer.begin(due)
+        before = len(producer.coordinator.ended)
+        for partition in sorted(partitions):
+            producer.it.enlist(partition)
+        if has_offsets:
+            producer.send_offsets(a=number)
+        producer.settle(due)
+        producer.deliver(*sorted(partitions))
+        (producer.it.commit if commits else producer.it.abort)()
+        producer.settle(due)
+        assert producer.it.phase is Phase.IDLE
+        ended = producer.coordinator.ended[before:]
+        if commits and (partitions or has_offsets):
+            (only,) = ended
+            assert only.is_committed
+            assert only.partitions == partitions
+            assert only.offsets == ({("g", A0): number} if has_offsets else {})
+        else:
+            assert not any(each.is_committed for each in ended)
+        assert producer.coordinator.known["t"].state != "Ongoing"

@@ -1,0 +1,383 @@
+"""Claims about connections that log in: who gets in, what is told to who does not, and logins that end."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+
+from client.admin.admin import Admin
+from client.config import client_config
+from client.consumer.consumer import Consumer
+from client.errors import AuthenticationError, ClientError
+from client.network.connection import Connection, ConnectionSettings
+from client.producer.producer import Producer
+from client.security.login import PasswordCredentials, credentials_of
+from client.security.mechanisms import Exchange
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode
+from cluster.host.clock import SystemClock
+from cluster.ids import TopicPartition
+from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
+from tests.unit.client.fake_cluster import FakeCluster, Mishap
+from tests.unit.client.fake_logins import FakeLogins
+from tests.unit.client.manual_clocks import HandClock
+
+PASSWORDS = {"alice": "s3cret", "token": "t0ken"}
+ALICE = {"sasl.username": "alice", "sasl.password": "s3cret"}
+QUICK = {"retry.backoff.ms": 1, "retry.backoff.max.ms": 2, "default.api.timeout.ms": 10_000}
+
+
+def ask(logins: FakeLogins | None, settings: dict[str, Any], brokers: int = 1) -> FakeCluster:
+    """One question of a client; raises what it gets to hear."""
+
+    async def main() -> FakeCluster:
+        async with FakeCluster(brokers, logins=logins) as fake:
+            config = {"bootstrap.servers": fake.bootstrap_servers, "security.protocol": "SASL_PLAINTEXT", **QUICK}
+            async with Admin({**config, **settings}) as admin:
+                await admin.describe_cluster()
+            return fake
+
+    return asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"sasl.mechanism": "PLAIN", **ALICE},
+        {"sasl.mechanism": "SCRAM-SHA-256", **ALICE},
+        {"sasl.mechanisms": "SCRAM-SHA-512", **ALICE},
+        {"sasl_mechanism": "OAUTHBEARER", "sasl_oauthbearer_token": "t0ken\n"},
+        {"sasl.mechanism": "OAUTHBEARER", "sasl.oauthbearer.token": lambda: "t0ken"},
+        {
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required "
+            'username="alice" password="s3cret";',
+        },
+    ],
+)
+def test_a_client_logs_in_before_it_asks(settings: dict[str, Any]) -> None:
+    logins = FakeLogins(PASSWORDS)
+    ask(logins, settings)
+    assert logins.succeeded == [settings.get("sasl.mechanism") or settings.get("sasl.mechanisms") or "OAUTHBEARER"]
+
+
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
+def test_a_wrong_password_is_tried_once_whoever_else_could_be_asked(mechanism: str) -> None:
+    logins = FakeLogins(PASSWORDS)
+    fake: list[FakeCluster] = []
+
+    async def main() -> None:
+        async with FakeCluster(3, logins=logins) as cluster:
+            fake.append(cluster)
+            config = {"bootstrap.servers": cluster.bootstrap_servers, "security.protocol": "SASL_PLAINTEXT", **QUICK}
+            async with Admin({**config, **ALICE, "sasl.password": "wr0ng", "sasl.mechanism": mechanism}) as admin:
+                await admin.list_topics()
+
+    with pytest.raises(AuthenticationError, match="check user and password") as refused:
+        asyncio.run(main())
+    assert refused.value.code is ErrorCode.SASL_AUTHENTICATION_FAILED
+    assert "wr0ng" not in str(refused.value)
+    assert len(fake[0].asked(SASL_HANDSHAKE)) == 1
+
+
+@pytest.mark.parametrize(
+    ("logins", "settings", "told"),
+    [
+        (
+            FakeLogins(PASSWORDS, mechanisms=("GSSAPI", "SCRAM-SHA-512")),
+            {"sasl.mechanism": "PLAIN", **ALICE},
+            "it does not take PLAIN, only GSSAPI, SCRAM-SHA-512 -> set sasl.mechanism=SCRAM-SHA-512",
+        ),
+        (FakeLogins(PASSWORDS, mechanisms=("GSSAPI",)), {"sasl.mechanism": "PLAIN", **ALICE}, "that both know"),
+        (None, {"sasl.mechanism": "PLAIN", **ALICE}, "nobody logs in at this port -> set security.protocol=PLAINTEXT"),
+        (
+            FakeLogins(PASSWORDS, lie=b"x" * 32),
+            {"sasl.mechanism": "SCRAM-SHA-256", **ALICE},
+            "it could not prove that it knows the password",
+        ),
+        (
+            FakeLogins(PASSWORDS),
+            {"sasl.mechanism": "OAUTHBEARER", "sasl.oauthbearer.token": "other"},
+            "the broker did not accept the token",
+        ),
+        (
+            FakeLogins(PASSWORDS),
+            {"sasl.mechanism": "OAUTHBEARER", "sasl.oauthbearer.token": "two words"},
+            "the token cannot be sent",
+        ),
+    ],
+)
+def test_what_keeps_somebody_out_is_said_at_once(
+    logins: FakeLogins | None, settings: dict[str, Any], told: str
+) -> None:
+    with pytest.raises(AuthenticationError, match=told):
+        ask(logins, settings)
+
+
+def test_who_does_not_log_in_is_told_to() -> None:
+    with pytest.raises(ClientError, match=r"perhaps it wants a login .* -> set security.protocol=SASL_PLAINTEXT"):
+        ask(FakeLogins(PASSWORDS), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
+
+
+@pytest.mark.parametrize(
+    ("settings", "told"),
+    [
+        ({}, "sasl.mechanism is missing: it takes one of PLAIN"),
+        ({"sasl.mechanism": "GSSAPI"}, "one of PLAIN, SCRAM-SHA-256"),
+        ({"sasl.mechanism": "PLAIN"}, "needs sasl.username"),
+        ({"sasl.mechanism": "PLAIN", "sasl.username": "alice"}, "needs sasl.password"),
+        ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.username": "a\0b"}, "null character"),
+        ({"sasl.mechanism": "PLAIN", "sasl.jaas.config": "s3cret"}, "sasl.jaas.config does not begin with the class"),
+        ({"sasl.mechanism": "OAUTHBEARER"}, "needs sasl.oauthbearer.token"),
+        ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.login.callback.handler.class": "com.example.Own"}, "class of Java"),
+        ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username is a function"),
+    ],
+)
+def test_credentials_that_lack_something_are_refused_by_the_constructor(settings: dict[str, Any], told: str) -> None:
+    with pytest.raises(ConfigError, match=told) as refused:
+        Admin({"bootstrap.servers": "a:1", "security.protocol": "SASL_SSL", **settings})
+    assert "s3cret" not in str(refused.value)
+
+
+def test_what_is_given_by_itself_counts_more_than_what_was_pasted() -> None:
+    jaas = 'PlainLoginModule required username="bob" password="other";'
+    logins = FakeLogins(PASSWORDS)
+    ask(logins, {"sasl.mechanism": "PLAIN", "sasl.jaas.config": jaas, **ALICE})
+    assert logins.succeeded == ["PLAIN"]
+
+
+# Logins that end.
+
+LIFETIME_MS = 100_000
+
+
+def on_connection(
+    scenario: Callable[[FakeCluster, Connection, HandClock], Awaitable[None]],
+    credentials: Any = None,
+    lifetime_ms: int = LIFETIME_MS,
+) -> FakeLogins:
+    """A connection whose login ends after `lifetime_ms`, by a clock that stands still."""
+    logins = FakeLogins(PASSWORDS, lifetime_ms=lifetime_ms)
+
+    async def main() -> None:
+        async with FakeCluster(logins=logins) as fake, asyncio.timeout(10):
+            clock = HandClock()
+            settings = ConnectionSettings(
+                client_id="test",
+                connect_timeout_ms=5000,
+                request_timeout_ms=5000,
+                frame_size_max=1_000_000,
+                credentials=credentials or PasswordCredentials("SCRAM-SHA-256", "alice", "s3cret"),
+            )
+            connection = await Connection.open(fake.brokers[1].endpoint, settings, clock)
+            try:
+                await scenario(fake, connection, clock)
+            finally:
+                connection.abort()
+
+    asyncio.run(main())
+    return logins
+
+
+def question(name: str) -> MetadataRequest:
+    return MetadataRequest(topics=[MetadataRequestTopic(name=name)])
+
+
+def test_a_login_is_renewed_before_it_ends_and_nothing_that_is_sent_meanwhile_is_lost() -> None:
+    """KIP-368."""
+
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        before = [connection.start(question(f"before-{number}")) for number in range(3)]
+        clock.now += LIFETIME_MS + 1
+        after = [connection.start(question(f"after-{number}")) for number in range(5)]
+        assert connection.in_flight == 8
+        assert not connection.is_writable
+        answers = [(await answer).topics[0].name for answer in (*before, *after)]
+        assert answers == [*(f"before-{number}" for number in range(3)), *(f"after-{number}" for number in range(5))]
+        assert connection.is_writable
+        sent = [request.api for _, request in fake.requests]
+        assert sent[-10:] == [*[METADATA] * 2, SASL_HANDSHAKE, *[SASL_AUTHENTICATE] * 2, *[METADATA] * 5]
+
+    assert len(on_connection(scenario).succeeded) == 2
+
+
+def test_there_is_time_to_renew_a_login_while_requests_go_on() -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        clock.now += int(LIFETIME_MS * 0.8)
+        await connection.call(question("early"))
+        assert len(fake.asked(SASL_HANDSHAKE)) == 1
+        clock.now += int(LIFETIME_MS * 0.16)
+        await connection.call(question("in time"))
+        await connection.call(question("behind it"))
+        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+
+    on_connection(scenario)
+
+
+def test_a_connection_that_is_not_used_is_left_alone() -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        clock.now += 100 * LIFETIME_MS
+        fake.brokers[1].logins[0].is_expired = True
+        assert (await connection.call(question("late"))).topics
+        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+
+    on_connection(scenario)
+
+
+@pytest.mark.parametrize("lifetime_ms", [1, 200, 1000])
+def test_a_login_of_a_moment_is_renewed_once_a_second_and_still_loses_nothing(lifetime_ms: int) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        for number in range(3):
+            begun = clock.now
+            clock.now += lifetime_ms
+            assert (await connection.call(question(str(number)))).topics
+            # Kafka refuses who comes back sooner.
+            assert clock.now - begun >= 1000
+
+    on_connection(scenario, lifetime_ms=lifetime_ms)
+
+
+def test_who_is_not_let_in_again_is_told_so_with_everything_that_waited() -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        assert fake.logins is not None
+        fake.logins.passwords = {"alice": "changed"}
+        clock.now += LIFETIME_MS
+        answers = [connection.start(question("a")), connection.start(question("b"))]
+        for answer in answers:
+            with pytest.raises(AuthenticationError, match="the login could not be renewed: the broker did not accept"):
+                await answer
+        assert not connection.is_open
+        with pytest.raises(AuthenticationError):
+            connection.start(question("c"))
+
+    on_connection(scenario)
+
+
+def test_a_connection_that_is_lost_while_the_login_is_renewed_fails_as_any_other() -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
+        clock.now += LIFETIME_MS
+        with pytest.raises(ClientError, match=r"Metadata v\d+ has no answer") as lost:
+            await connection.call(question("a"))
+        assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
+
+    on_connection(scenario)
+
+
+class Flaky(PasswordCredentials):
+    """Whose token server is away now and then."""
+
+    def __init__(self) -> None:
+        super().__init__("PLAIN", "alice", "s3cret")
+        self.failures = 0
+
+    async def begin(self) -> Exchange:
+        if self.failures:
+            self.failures -= 1
+            raise ClientError(ErrorCode.NETWORK_EXCEPTION, "no token server")
+        return await super().begin()
+
+
+def test_as_long_as_there_is_time_a_missing_token_is_asked_for_again() -> None:
+    credentials = Flaky()
+
+    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+        credentials.failures = 1
+        clock.now += int(LIFETIME_MS * 0.96)
+        await connection.call(question("goes on"))
+        await asyncio.sleep(0)
+        assert credentials.failures == 0
+        clock.now += 1100
+        await connection.call(question("goes on"))
+        await connection.call(question("renewed"))
+        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+        credentials.failures = 1
+        clock.now += LIFETIME_MS
+        with pytest.raises(ClientError, match="could not be renewed: no token server") as lost:
+            await connection.call(question("too late"))
+        # Elsewhere, or later, it may be possible again.
+        assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
+
+    on_connection(scenario, credentials)
+
+
+# What works in the background.
+
+
+def quick(fake: FakeCluster) -> dict[str, Any]:
+    return {
+        "bootstrap.servers": fake.bootstrap_servers,
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "retry.backoff.ms": 1,
+        "retry.backoff.max.ms": 2,
+        **ALICE,
+    }
+
+
+def test_records_for_a_leader_that_does_not_let_us_in_fail_at_once() -> None:
+    async def main() -> None:
+        logins = FakeLogins(dict(PASSWORDS))
+        async with FakeCluster(2, logins=logins) as fake, asyncio.timeout(10):
+            fake.add_topic("orders", 2)
+            async with Producer(quick(fake), linger_ms=0) as producer:
+                known = await producer.partitions_for("orders")
+                open_to = next(
+                    node_id for node_id, broker in fake.brokers.items() if any(login.is_in for login in broker.logins)
+                )
+                here, there = sorted(known.partitions, key=lambda number: known.partitions[number].leader_id != open_to)
+                logins.passwords["alice"] = "changed"
+                assert (await producer.send_and_wait("orders", b"a", partition=here)).offset == 0
+                with pytest.raises(AuthenticationError, match="check user and password"):
+                    await producer.send_and_wait("orders", b"b", partition=there)
+                logins.passwords["alice"] = "s3cret"
+                assert (await producer.send_and_wait("orders", b"c", partition=there)).offset == 0
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("group", ["", "billing"])
+def test_poll_tells_of_a_refusal_and_goes_on_when_it_is_cured(group: str) -> None:
+    async def main() -> None:
+        logins = FakeLogins({"alice": "changed"})
+        async with FakeCluster(logins=logins) as fake, asyncio.timeout(10):
+            topic = fake.add_topic("orders")
+            async with Consumer(quick(fake), group_id=group, auto_offset_reset="earliest") as consumer:
+                if group:
+                    consumer.subscribe(["orders"])
+                else:
+                    consumer.assign([TopicPartition("orders", 0)])
+                for _ in range(2):
+                    with pytest.raises(AuthenticationError, match="check user and password"):
+                        await consumer.poll(10_000)
+                logins.passwords["alice"] = "s3cret"
+                async with Producer(quick(fake)) as producer:
+                    await producer.send_and_wait("orders", b"a")
+                records = []
+                while not records:
+                    try:
+                        records = await consumer.poll(10_000)
+                    except AuthenticationError:
+                        # Of an attempt before the cure.
+                        pass
+                assert [record.value for record in records] == [b"a"]
+                assert topic.logs[0].end == 1
+
+    asyncio.run(main())
+
+
+def test_credentials_are_made_of_librdkafka_s_names_as_well() -> None:
+    config = client_config(
+        {
+            "metadata.broker.list": "a:1",
+            "sasl.mechanisms": "OAUTHBEARER",
+            "sasl.oauthbearer.method": "oidc",
+            "sasl.oauthbearer.client.id": "me",
+            "sasl.oauthbearer.client.secret": "s3cret",
+            "sasl.oauthbearer.token.endpoint.url": "https://example.com/token",
+        }
+    )
+    assert credentials_of(config, 1000, SystemClock()).mechanism == "OAUTHBEARER"
+    assert "s3cret" not in repr(config)

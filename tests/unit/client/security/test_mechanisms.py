@@ -1,0 +1,143 @@
+"""Claims about what is said in each mechanism of SASL."""
+
+import base64
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from client.security.mechanisms import BearerExchange, ExchangeFailed, PlainExchange, SaltedPasswords, ScramExchange
+from cluster.security.scram import ScramMechanism
+from tests.unit.client.fake_logins import ScramServer
+
+SHA_256 = ScramMechanism.SCRAM_SHA_256
+PASSWORDS = SaltedPasswords(SHA_256, "pencil")
+#: The example of RFC 7677.
+NONCE = "rOprNGfwEbeRWgbNEkqO"
+FIRST = b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
+PROOF = b"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
+SIGNATURE = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
+
+
+def example() -> ScramExchange:
+    return ScramExchange(SHA_256, "user", PASSWORDS, NONCE)
+
+
+def test_scram_says_what_the_standard_says() -> None:
+    exchange = example()
+    assert exchange.first == b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO"
+    assert exchange.reply(FIRST) == PROOF
+    assert exchange.reply(SIGNATURE) is None
+
+
+@pytest.mark.parametrize(
+    ("challenge", "told"),
+    [
+        (b"", "not of this mechanism"),
+        (b"ok", "not of this mechanism"),
+        (SIGNATURE, "not of this mechanism"),
+        (b"m=extension," + FIRST, "not of this mechanism"),
+        (FIRST.replace(b"r=r", b"r=R"), "another question"),
+        (b"r=" + NONCE.encode() + b",s=QQ==,i=4096", "another question"),
+        (FIRST.replace(b"W22", b"W2"), "its salt cannot be read"),
+        (FIRST.replace(b"W22ZaJ0SNY7soEsUEjb6gQ==", b""), "its salt or its iterations are none"),
+        (FIRST.replace(b"4096", b"4095"), "hashed 4095 times"),
+        (FIRST.replace(b"4096", b"1000001"), "hashed 1000001 times"),
+        (FIRST.replace(b"4096", b"9" * 5000), "its salt or its iterations are none"),
+        (FIRST.replace(b"4096", "4096٣".encode()), "its salt or its iterations are none"),
+    ],
+)
+def test_a_broker_that_asks_for_something_else_is_told_nothing(challenge: bytes, told: str) -> None:
+    with pytest.raises(ExchangeFailed, match=told):
+        example().reply(challenge)
+
+
+@pytest.mark.parametrize(
+    ("challenge", "told"),
+    [
+        (b"v=" + base64.b64encode(b"guessed" * 4 + b"byte"), "could not prove that it knows the password"),
+        (b"", "not of this mechanism"),
+        (b"e=other-error", "it says other-error"),
+        (b"v=6rri", "could not prove"),
+    ],
+)
+def test_a_broker_that_only_says_yes_is_not_believed(challenge: bytes, told: str) -> None:
+    exchange = example()
+    exchange.reply(FIRST)
+    with pytest.raises(ExchangeFailed, match=told):
+        exchange.reply(challenge)
+
+
+@given(name=st.text(min_size=1), password=st.text(min_size=1), mechanism=st.sampled_from(ScramMechanism))
+def test_whoever_knows_the_password_gets_in(name: str, password: str, mechanism: ScramMechanism) -> None:
+    server = ScramServer(mechanism, {name: password})
+    exchange = ScramExchange(mechanism, name, SaltedPasswords(mechanism, password), "nonce")
+    first = server.answer(exchange.first)
+    assert first is not None
+    proof = exchange.reply(first)
+    assert proof is not None
+    signature = server.answer(proof)
+    assert signature is not None
+    assert exchange.reply(signature) is None
+
+
+def test_whoever_does_not_know_it_does_not() -> None:
+    server = ScramServer(SHA_256, {"user": "pen"})
+    exchange = example()
+    first = server.answer(exchange.first)
+    assert first is not None
+    assert server.answer(exchange.reply(first) or b"") is None
+
+
+@given(st.lists(st.binary() | st.sampled_from([FIRST, SIGNATURE]) | st.text().map(str.encode), max_size=3))
+def test_whatever_a_broker_says_is_answered_or_refused(challenges: list[bytes]) -> None:
+    exchange = example()
+    for challenge in challenges:
+        try:
+            if exchange.reply(challenge) is None:
+                assert challenge == SIGNATURE
+                return
+        except ExchangeFailed:
+            return
+
+
+def test_a_delegation_token_is_named_as_one() -> None:
+    """KIP-48."""
+    exchange = ScramExchange(SHA_256, "id", PASSWORDS, "nonce", is_token=True)
+    assert exchange.first == b"n,,n=id,r=nonce,tokenauth=true"
+
+
+def test_a_plain_password_is_sent_as_it_is() -> None:
+    exchange = PlainExchange("ann, a", "pä=ss ")
+    assert exchange.first == "\0ann, a\0pä=ss ".encode()
+    assert exchange.reply(b"") is None
+
+
+def test_a_token_is_sent_with_what_else_the_broker_is_told() -> None:
+    exchange = BearerExchange("a.b-c_d", {"logicalCluster": "lkc-1"})
+    assert exchange.first == b"n,,\1auth=Bearer a.b-c_d\1logicalCluster=lkc-1\1\1"
+    assert exchange.reply(b"") is None
+    assert exchange.reply(b'{"status":"invalid_token"}') == b"\1"
+
+
+@pytest.mark.parametrize(
+    ("token", "extensions"),
+    [
+        ("", {}),
+        ("two words", {}),
+        ("a\1auth=Bearer b", {}),
+        ("a\n", {}),
+        ("a", {"auth": "b"}),
+        ("a", {"": "b"}),
+        ("a", {"b": ""}),
+        ("a", {"b": "c\1auth=d"}),
+        ("a", {"b1": "c"}),
+    ],
+)
+def test_what_would_change_the_message_is_no_token(token: str, extensions: dict[str, str]) -> None:
+    with pytest.raises(ValueError):
+        BearerExchange(token, extensions)
+
+
+def test_no_password_is_shown() -> None:
+    assert "pencil" not in repr(example()) + repr(PASSWORDS)

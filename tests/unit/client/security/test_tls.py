@@ -1,0 +1,172 @@
+"""Claims about TLS with brokers: whom a client believes, what it shows, and what it says when that fails."""
+
+import asyncio
+import os
+import ssl
+from pathlib import Path
+from typing import Any
+
+import pytest
+import uvloop
+
+from client.admin.admin import Admin
+from client.config import client_config
+from client.errors import AuthenticationError, ClientError
+from client.security.tls import ClientTls, explain
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode
+from cluster.ids import Endpoint
+from cluster.net.key_stores import read_key_pair, trust
+from tests.unit.client.fake_cluster import FakeCluster
+from tests.unit.client.fake_logins import FakeLogins
+from tests.unit.cluster.security.certificate_authority import Authority, Issued, shake_hands
+
+AUTHORITY = Authority()
+ALICE = AUTHORITY.issue("alice", hosts=())
+QUICK = {"retry.backoff.ms": 1, "retry.backoff.max.ms": 2, "default.api.timeout.ms": 10_000}
+BELIEVING = {"ssl.truststore.certificates": AUTHORITY.pem.decode()}
+
+
+def server(own: Issued | None = None, *, wants_certificates: bool = False) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    pem = (own or AUTHORITY.issue("broker")).pem()
+    read_key_pair(pem, pem, "broker").load_into(context)
+    if wants_certificates:
+        context.verify_mode = ssl.CERT_REQUIRED
+        trust(context, AUTHORITY.pem, "authorities")
+    return context
+
+
+def ask(
+    tls: ssl.SSLContext | None, settings: dict[str, Any], logins: FakeLogins | None = None, loop: Any = None
+) -> None:
+    """One question of a client; raises what it gets to hear."""
+
+    async def main() -> None:
+        async with FakeCluster(tls=tls, logins=logins) as fake:
+            config = {"bootstrap.servers": fake.bootstrap_servers, "security.protocol": "SSL", **QUICK}
+            async with Admin({**config, **settings}) as admin:
+                await admin.describe_cluster()
+
+    with asyncio.Runner(loop_factory=loop) as runner:
+        runner.run(main())
+
+
+@pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
+def test_a_client_believes_whom_its_authority_vouches_for(loop: Any) -> None:
+    ask(server(), BELIEVING, loop=loop)
+    own = {"ssl.key.pem": ALICE.key_pem("p").decode(), "ssl.key.password": "p"}
+    own["ssl.certificate.pem"] = ALICE.chain.decode()
+    ask(server(wants_certificates=True), BELIEVING | own, loop=loop)
+    alice = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "p"}
+    ask(server(), BELIEVING | alice | {"security.protocol": "sasl_ssl"}, FakeLogins({"alice": "p"}), loop=loop)
+
+
+REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
+    (server, {}, "its certificate is from nobody whom this client believes .* -> name the authority"),
+    (
+        lambda: server(AUTHORITY.issue("broker", hosts=["kafka.example.com"])),
+        BELIEVING,
+        r"its certificate is not for 127\.0\.0\.1 -> use a name that stands in the certificate",
+    ),
+    (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "its certificate has expired"),
+    (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "its certificate is not valid yet"),
+    (lambda: None, BELIEVING, "it does not speak TLS on this port, and this client does -> set security.protocol"),
+]
+
+
+@pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
+@pytest.mark.parametrize("number", range(len(REFUSALS)))
+def test_who_is_not_believed_is_not_asked_again(number: int, loop: Any) -> None:
+    tls, settings, told = REFUSALS[number]
+    with pytest.raises(AuthenticationError, match=told) as refused:
+        ask(tls(), settings, loop=loop)
+    assert refused.value.code is ErrorCode.INVALID_CONFIG
+
+
+def test_any_host_will_do_for_who_says_so() -> None:
+    broker = server(AUTHORITY.issue("broker", hosts=["kafka.example.com"]))
+    ask(broker, {**BELIEVING, "ssl.endpoint.identification.algorithm": ""})
+    ask(broker, {**BELIEVING, "ssl_endpoint_identification_algorithm": "none"})
+
+
+@pytest.mark.parametrize(
+    ("alert", "own", "told"),
+    [
+        ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "it wants a certificate of clients"),
+        ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "it wants a certificate of clients"),
+        ("SSLV3_ALERT_CERTIFICATE_UNKNOWN", {"ssl.keystore.key": "x"}, "it does not believe the certificate"),
+        ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "it does not believe the certificate"),
+        ("TLSV1_ALERT_PROTOCOL_VERSION", {}, "no version of TLS or no cipher in common"),
+        ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
+    ],
+)
+def test_what_a_broker_objects_to_is_told(alert: str, own: dict[str, str], told: str | None) -> None:
+    """Java sends an alert when TLS 1.3 has begun already; other servers close."""
+    error = ssl.SSLError(1, "[SSL] ...")
+    error.reason = alert
+    refused = explain(client_config({"bootstrap.servers": "a:1", **own}), error, Endpoint("a", 1))
+    assert (told is None and refused is None) or (told or "") in str(refused)
+    assert str(refused).count("that it believes") <= 1
+
+
+def test_a_broker_that_wants_certificates_may_close_without_a_word() -> None:
+    with pytest.raises(ClientError, match="perhaps it does not believe this client's certificate, or wants one"):
+        ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
+
+
+def test_a_port_for_tls_may_close_without_a_word() -> None:
+    with pytest.raises(ClientError, match=r"perhaps it speaks TLS on this port.* -> set security.protocol=SSL"):
+        ask(server(), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
+
+
+def test_a_port_for_tls_may_say_what_it_is_as_java_does() -> None:
+    async def main() -> None:
+        async def alert(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            writer.write(b"\x15\x03\x03\x00\x02\x02P")
+            writer.close()
+
+        listener = await asyncio.start_server(alert, "127.0.0.1", 0)
+        async with Admin(bootstrap_servers=f"127.0.0.1:{listener.sockets[0].getsockname()[1]}") as admin:
+            await admin.list_topics()
+
+    with pytest.raises(AuthenticationError, match=r"it speaks TLS on this port.* -> set security.protocol=SSL"):
+        asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("settings", "told"),
+    [
+        ({"ssl.truststore.location": "/no/such"}, "ssl.truststore.location=/no/such cannot be read"),
+        ({"ssl.ca.location": "/no/such", **BELIEVING}, "two trust stores"),
+        ({"ssl.keystore.location": "/no/such"}, "ssl.keystore.location=/no/such cannot be read"),
+        ({"ssl.keystore.location": "a", "ssl.key.location": "b"}, "two private keys"),
+        ({"ssl.certificate.location": "a"}, "without its private key"),
+        ({"ssl.keystore.key": "s3cret"}, "ssl.keystore.key is no PEM"),
+        ({"ssl.keystore.key": ALICE.pem("s3cret").decode()}, "is encrypted, and ssl.key.password does not"),
+        ({"ssl.enabled.protocols": "TLSv1.1"}, "one of TLSv1.2, TLSv1.3"),
+        ({"ssl.enabled.protocols": ""}, "ssl.enabled.protocols is empty"),
+    ],
+)
+def test_certificates_that_cannot_be_used_are_refused_by_the_constructor(settings: dict[str, Any], told: str) -> None:
+    with pytest.raises(ConfigError, match=told) as refused:
+        Admin({"bootstrap.servers": "a:1", "security.protocol": "SSL", **settings})
+    assert "s3cret" not in str(refused.value)
+
+
+def test_renewed_files_count_from_the_next_connection_on(tmp_path: Path) -> None:
+    own, authorities = tmp_path / "own.pem", tmp_path / "authorities.pem"
+    own.write_bytes(ALICE.pem())
+    authorities.write_bytes(AUTHORITY.pem)
+    settings = {"ssl.keystore.location": str(own), "ssl.ca.location": str(authorities), "bootstrap.servers": "a:1"}
+    tls = ClientTls(client_config(settings))
+    broker = server(wants_certificates=True)
+    assert shake_hands(tls.context(), broker) == ALICE.certificate
+    assert tls.context() is tls.context()
+    # Whoever writes the new one may not be done with it.
+    own.write_bytes(ALICE.pem()[:100])
+    assert shake_hands(tls.context(), broker) == ALICE.certificate
+    renewed = AUTHORITY.issue("alice")
+    (tmp_path / "new.pem").write_bytes(renewed.pem())
+    os.replace(tmp_path / "new.pem", own)
+    assert shake_hands(tls.context(), broker) == renewed.certificate

@@ -1,0 +1,280 @@
+"""Claims about tokens: where they come from, how long they are used, and what is told when there is none."""
+
+import asyncio
+import base64
+import json
+import math
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from client.config import client_config
+from client.errors import AuthenticationError, ClientError
+from client.security.login import credentials_of
+from client.security.tokens import GivenToken, TokenEndpoint, TokenFile, token_in
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode
+from tests.unit.client.manual_clocks import HandClock
+
+Answer = tuple[int, dict[str, str], bytes]
+
+
+class Issuer:
+    """An authorization server; `answers` are (status, headers, body), the last one for ever."""
+
+    def __init__(self, *answers: Answer) -> None:
+        self.answers = list(answers)
+        #: (head, body) of each request.
+        self.asked: list[tuple[str, str]] = []
+        self.port = 0
+
+    async def __aenter__(self) -> "Issuer":
+        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
+        self.port = self._server.sockets[0].getsockname()[1]
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._server.close()
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        head = (await reader.readuntil(b"\r\n\r\n")).decode()
+        size = next(int(line.split(":")[1]) for line in head.splitlines() if line.lower().startswith("content-length"))
+        self.asked.append((head, (await reader.readexactly(size)).decode()))
+        status, headers, body = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
+        lines = [f"HTTP/1.1 {status} X", f"Content-Length: {len(body)}", "Connection: close"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        writer.write("\r\n".join([*lines, "", ""]).encode() + body)
+        await writer.drain()
+        writer.close()
+
+
+def issued(token: str, **more: Any) -> Answer:
+    return 200, {}, json.dumps({"access_token": token, **more}).encode()
+
+
+def source(issuer: Issuer, clock: HandClock, **more: Any) -> TokenEndpoint:
+    return TokenEndpoint(f"http://127.0.0.1:{issuer.port}/token", "me", "s3cret:/", "", 5000, clock, **more)
+
+
+def test_a_token_is_asked_for_with_id_secret_and_scope() -> None:
+    async def main() -> None:
+        async with Issuer(issued("a")) as issuer:
+            url = f"http://127.0.0.1:{issuer.port}/token"
+            for quotes, sent in ((False, "me:s3cret:/"), (True, "me:s3cret%3A%2F")):
+                endpoint = TokenEndpoint(url, "me", "s3cret:/", "read all", 5000, HandClock(), quotes=quotes)
+                assert await endpoint.token() == "a"
+                head, body = issuer.asked[-1]
+                assert head.startswith("POST /token HTTP/1.1\r\n")
+                assert f"Authorization: Basic {base64.b64encode(sent.encode()).decode()}\r\n" in head
+                assert body == "grant_type=client_credentials&scope=read+all"
+
+    asyncio.run(main())
+
+
+def jwt(claims: dict[str, Any]) -> str:
+    return f"e30.{base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip('=')}.c2ln"
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        issued("a", expires_in=100),
+        issued("a", expires_in="100"),
+        issued(jwt({"exp": 100})),
+        issued(jwt({"exp": 100}), expires_in=None),
+    ],
+    ids=range(4),
+)
+def test_a_token_is_used_for_four_fifths_of_its_life(answer: Answer) -> None:
+    async def main() -> None:
+        clock = HandClock()
+        async with Issuer(answer, issued("b", expires_in=100)) as issuer:
+            tokens = source(issuer, clock)
+            first = await tokens.token()
+            # Connections that open at the same time share one.
+            assert set(await asyncio.gather(*(tokens.token() for _ in range(5)))) == {first}
+            clock.now = 79_999
+            assert await tokens.token() == first
+            clock.now = 80_000
+            assert await tokens.token() == "b"
+            assert len(issuer.asked) == 2
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("answer", "told", "is_final"),
+    [
+        (
+            (401, {}, b'{"error": "invalid_client", "error_description": "no such client"}'),
+            r"answered 401 X: invalid_client, no such client -> check the client id",
+            True,
+        ),
+        ((400, {}, b"<html>"), r"answered 400 X -> check the client id", True),
+        ((503, {}, b""), "answered 503", False),
+        ((429, {}, b"[]"), "answered 429", False),
+        # Whoever follows would show the secret to somebody else.
+        ((307, {"Location": "http://127.0.0.1:1/"}, b""), "answered 307", True),
+        ((302, {"Location": "http://127.0.0.1:1/"}, b""), "answered 302", True),
+        ((200, {}, b"{}"), "without an access_token", True),
+        ((200, {}, b'{"access_token": 5}'), "without an access_token", True),
+        ((200, {}, b"[" * 100_000), "without an access_token", True),
+        ((200, {}, b"x" * 2_000_000), "more than 1048576 bytes", False),
+    ],
+    ids=range(10),
+)
+def test_why_there_is_no_token_is_told(answer: Answer, told: str, is_final: bool) -> None:
+    async def main() -> None:
+        async with Issuer(answer) as issuer:
+            await source(issuer, HandClock()).token()
+
+    with pytest.raises(ClientError, match=told) as refused:
+        asyncio.run(main())
+    assert isinstance(refused.value, AuthenticationError) is is_final
+    assert "s3cret" not in str(refused.value)
+
+
+VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(),
+    lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
+)
+
+
+@given(
+    st.binary()
+    | st.fixed_dictionaries(
+        {},
+        optional={"access_token": st.text() | st.builds(jwt, st.just({"exp": 1e400})) | VALUES, "expires_in": VALUES},
+    ).map(lambda answer: json.dumps(answer).encode())
+)
+def test_whatever_is_answered_is_a_token_with_a_life_or_none(answer: bytes) -> None:
+    try:
+        token, life_s = token_in(answer, "https://example.com", 1000)
+    except AuthenticationError:
+        return
+    assert token
+    assert 0 <= life_s < math.inf
+
+
+def test_an_issuer_that_is_away_may_come_back() -> None:
+    async def main() -> None:
+        async with Issuer(issued("a")) as issuer:
+            pass
+        await source(issuer, HandClock()).token()
+
+    with pytest.raises(ClientError, match="Connection refused") as refused:
+        asyncio.run(main())
+    assert refused.value.code is ErrorCode.NETWORK_EXCEPTION
+
+
+def test_a_file_is_read_each_time(tmp_path: Path) -> None:
+    file = tmp_path / "a token"
+    config = client_config(
+        {
+            "bootstrap.servers": "a:1",
+            "sasl.mechanism": "OAUTHBEARER",
+            "sasl.oauthbearer.token.endpoint.url": file.as_uri(),
+        }
+    )
+    credentials = credentials_of(config, 1000, HandClock())
+    with pytest.raises(AuthenticationError, match="a token cannot be read: No such file"):
+        asyncio.run(credentials.begin())  # type: ignore[arg-type]
+    for token in ("one", "two"):
+        file.write_text(f"{token}\n")
+        assert token.encode() in asyncio.run(credentials.begin()).first  # type: ignore[arg-type]
+    file.write_bytes(b"\xff")
+    with pytest.raises(AuthenticationError, match="it is no text"):
+        asyncio.run(TokenFile(file).token())
+
+
+async def later() -> str:
+    await asyncio.sleep(0)
+    return "t0ken"
+
+
+class Provider:
+    async def __call__(self) -> str:
+        return "t0ken"
+
+
+@pytest.mark.parametrize("given", ["t0ken", " t0ken\n", lambda: "t0ken", later, lambda: later(), Provider()])
+def test_a_program_gives_a_token_in_its_own_way(given: Any) -> None:
+    assert asyncio.run(GivenToken(given).token()) == "t0ken"
+
+
+def test_a_function_that_waits_holds_nobody_up() -> None:
+    async def main() -> None:
+        may_end = threading.Event()
+
+        def slow() -> str:
+            assert may_end.wait(10)
+            return "t0ken"
+
+        asking = asyncio.create_task(GivenToken(slow).token())
+        await asyncio.sleep(0)
+        may_end.set()
+        assert await asking == "t0ken"
+
+    asyncio.run(main())
+
+
+def failing(error: Exception) -> Callable[[], str]:
+    def provider() -> str:
+        raise error
+
+    return provider
+
+
+@pytest.mark.parametrize(
+    ("provider", "told", "is_final"),
+    [
+        (failing(ConnectionRefusedError("no issuer")), "sasl.oauthbearer.token failed: ConnectionRefusedError", False),
+        (failing(KeyError("x")), "sasl.oauthbearer.token failed: KeyError", True),
+        (lambda: 5, "returned int and no text", True),
+    ],
+)
+def test_a_function_that_fails_is_told_of(provider: Any, told: str, is_final: bool) -> None:
+    with pytest.raises(ClientError, match=told) as refused:
+        asyncio.run(GivenToken(provider).token())
+    assert isinstance(refused.value, AuthenticationError) is is_final
+
+
+@pytest.mark.parametrize(
+    ("settings", "told"),
+    [
+        ({"sasl.oauthbearer.token.endpoint.url": "example.com/token"}, "is no URL that begins with https://"),
+        ({"sasl.oauthbearer.token.endpoint.url": "ftp://example.com/token"}, "is no URL that begins with https://"),
+        ({"sasl.oauthbearer.token.endpoint.url": "https://example.com"}, "needs sasl.oauthbearer.client.credentials"),
+        ({"sasl.oauthbearer.token": "a", "sasl.oauthbearer.extensions": "b"}, "'b' is no name=value"),
+    ],
+)
+def test_where_no_token_can_come_from_is_refused(settings: dict[str, str], told: str) -> None:
+    config = client_config({"bootstrap.servers": "a:1", "sasl.mechanism": "OAUTHBEARER", **settings})
+    with pytest.raises(ConfigError, match=told):
+        credentials_of(config, 1000, HandClock())
+
+
+def test_what_java_programs_paste_is_enough() -> None:
+    async def main() -> None:
+        async with Issuer(issued("a")) as issuer:
+            config = client_config(
+                {
+                    "bootstrap.servers": "a:1",
+                    "sasl.mechanism": "OAUTHBEARER",
+                    "sasl.oauthbearer.token.endpoint.url": f"http://127.0.0.1:{issuer.port}/",
+                    "sasl.login.callback.handler.class": "org.apache.kafka.common.security.oauthbearer."
+                    "OAuthBearerLoginCallbackHandler",
+                    "sasl.jaas.config": "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "
+                    'clientId="me" clientSecret="s3cret" scope="all" extension_logicalCluster="lkc-1";',
+                }
+            )
+            exchange = await credentials_of(config, 1000, HandClock()).begin()
+            assert exchange.first == b"n,,\1auth=Bearer a\1logicalCluster=lkc-1\1\1"
+            assert "scope=all" in issuer.asked[0][1]
+
+    asyncio.run(main())

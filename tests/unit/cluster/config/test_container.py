@@ -1,0 +1,193 @@
+"""What a container fills in for those who wrote their file for an image of Kafka, and what it refuses."""
+
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from cluster.config.container import SHIPPED, WantedTopic, additions, config_file, wanted_topics
+from cluster.config.environment import read_environment
+from cluster.config.keys import BROKER_KEYS
+from cluster.config.node import NodeConfig, node_config
+from cluster.config.properties import BrokerProperties, parse_properties
+from cluster.config.values import ConfigError
+
+ROOT = Path(__file__).parents[4]
+
+APACHE = {
+    "KAFKA_NODE_ID": "2",
+    "KAFKA_PROCESS_ROLES": "broker,controller",
+    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
+    "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9093,2@b:9093,3@c:9093",
+    "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+    "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw",
+}
+BITNAMI = {
+    "KAFKA_CFG_NODE_ID": "0",
+    "KAFKA_CFG_PROCESS_ROLES": "controller,broker",
+    "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "0@one:9093,1@two:9093",
+    "KAFKA_CFG_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+    "KAFKA_KRAFT_CLUSTER_ID": "abcdefghijklmnopqrstuv",
+    "ALLOW_PLAINTEXT_LISTENER": "yes",
+}
+
+
+def node(*volumes: str, **environment: str) -> NodeConfig:
+    """What a container runs that is given these variables and has these volumes."""
+    told = read_environment(environment)
+    added = additions(environment, {}, hostname="c0ffee", volumes=volumes)
+    return node_config(BrokerProperties.of({**told.values, **added.values}))
+
+
+def listeners(config: NodeConfig) -> list[str]:
+    return [
+        f"{each.advertised.name} {each.bind} {each.advertised.host}:{each.advertised.port}" for each in config.listeners
+    ]
+
+
+def test_a_container_that_is_told_nothing_serves_this_machine() -> None:
+    config = node()
+    assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:9092"]
+    assert str(config.controller_bind) == "127.0.0.1:9093"
+    assert config.log_dir == "/var/lib/blumfeld"
+
+
+def test_the_file_in_the_image_says_the_same() -> None:
+    file = ROOT / "deploy" / "server.properties"
+    assert parse_properties(file.read_bytes(), str(file)) == SHIPPED
+
+
+def test_listeners_are_those_that_are_advertised() -> None:
+    """As in the images of Apache and Confluent."""
+    config = node(**APACHE, KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://b:19092,PLAINTEXT_HOST://localhost:29092")
+    assert listeners(config) == ["PLAINTEXT 0.0.0.0:19092 b:19092", "PLAINTEXT_HOST 0.0.0.0:29092 localhost:29092"]
+    assert str(config.controller_bind) == "0.0.0.0:9093"
+
+
+def test_a_port_that_docker_publishes_elsewhere_stays_where_it_is() -> None:
+    config = node(KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://localhost:19092")
+    assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:19092"]
+
+
+def test_listeners_of_bitnami_have_its_defaults() -> None:
+    config = node(**BITNAMI, KAFKA_CFG_ADVERTISED_LISTENERS="PLAINTEXT://localhost:29092")
+    assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:29092"]
+    assert str(config.controller_bind) == "0.0.0.0:9093"
+
+
+@pytest.mark.parametrize("variable", ["KAFKA_CFG_ADVERTISED_LISTENERS", "KAFKA_CFG_LISTENERS"])
+def test_an_empty_host_is_this_container(variable: str) -> None:
+    text = "PLAINTEXT://:9092" + ",CONTROLLER://:9093" * (variable == "KAFKA_CFG_LISTENERS")
+    assert listeners(node(**BITNAMI, **{variable: text}))[0].endswith(" one:9092")
+    alone = {**BITNAMI, "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "0@localhost:9093"}
+    assert listeners(node(**alone, **{variable: text}))[0].endswith(" c0ffee:9092")
+
+
+def test_a_controller_has_no_listener_for_clients() -> None:
+    config = node(**{**APACHE, "KAFKA_PROCESS_ROLES": "controller"})
+    assert not config.listeners
+    assert str(config.controller_bind) == "0.0.0.0:9093"
+
+
+@pytest.mark.parametrize(
+    ("volume", "folder"),
+    [
+        ("/var/lib/kafka/data", "/var/lib/kafka/data"),
+        ("/bitnami", "/bitnami/kafka/data"),
+        ("/bitnami/kafka", "/bitnami/kafka/data"),
+    ],
+)
+def test_data_goes_where_a_volume_is(volume: str, folder: str) -> None:
+    """Otherwise it would be gone with the container, though its owner mounted a volume for it."""
+    assert node(volume).log_dir == folder
+    assert node(volume, KAFKA_LOG_DIRS="/tmp/logs").log_dir == "/tmp/logs"
+
+
+def test_encryption_that_would_not_be_there_is_refused() -> None:
+    protocols = {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT"}
+    with pytest.raises(ConfigError, match="listener CONTROLLER speaks SASL_SSL and has no certificate"):
+        node(**{**APACHE, **protocols})
+
+
+def test_options_of_java_are_told_in_one_line() -> None:
+    environment = {"KAFKA_HEAP_OPTS": "-Xmx1G", "KAFKA_JVM_PERFORMANCE_OPTS": "-server", "KAFKA_OPTS": ""}
+    (note,) = additions(environment, {}, hostname="h", volumes=()).notes
+    assert note.endswith(": KAFKA_HEAP_OPTS, KAFKA_JVM_PERFORMANCE_OPTS")
+
+
+def test_one_file_is_read() -> None:
+    mounted = "/mnt/shared/config/server.properties"
+    own = "/etc/blumfeld/server.properties"
+    assert config_file([]) is None
+    assert config_file([own]) == own
+    assert config_file([own, mounted]) == mounted
+    with pytest.raises(ConfigError, match="mount one of them"):
+        config_file([mounted, "/bitnami/kafka/config/server.properties"])
+
+
+def test_topics_with_all_that_can_be_said_of_them() -> None:
+    assert wanted_topics("a:3:2, b:1:1:compact,c:1:1:retention.ms=5:cleanup.policy=delete,\nd,") == (
+        WantedTopic("a", 3, 2),
+        WantedTopic("b", 1, 1, {"cleanup.policy": "compact"}),
+        WantedTopic("c", 1, 1, {"retention.ms": "5", "cleanup.policy": "delete"}),
+        WantedTopic("d"),
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("a b:1:1", "name:partitions:replicas"),
+        ("a:x:1", "'x' is no number of partitions for a"),
+        ("a:1:0", "'0' is no number of replicas for a"),
+        ("a:1:1:retention.m=5", r"did you mean retention\.ms"),
+        ("a:1:1:retention.ms=soon", "a whole number"),
+        ("a:1:1,a:2:1", "names a twice"),
+    ],
+)
+def test_topics_that_cannot_be_are_refused(text: str, words: str) -> None:
+    with pytest.raises(ConfigError, match=words):
+        wanted_topics(text)
+
+
+@given(st.text(max_size=60) | st.text(alphabet="ab:,=. 1", max_size=40))
+def test_any_wish_for_topics_is_understood_or_refused(text: str) -> None:
+    try:
+        topics = wanted_topics(text)
+    except ConfigError:
+        return
+    assert len({topic.name for topic in topics}) == len(topics)
+
+
+_VALUES = st.sampled_from(
+    ["", ":", "PLAINTEXT://:9092", "PLAINTEXT://:9092,CONTROLLER://:9093", "A://h:1,B://:2", "1@a:9093,2@b:9093",
+     "2@:1", "broker", "controller", "A:SSL", "CONTROLLER", "1", "2", "x"]
+)  # fmt: skip
+_VARIABLES = st.sampled_from(
+    [f"{prefix}{key.upper().replace('.', '_')}"
+     for prefix in ("KAFKA_", "KAFKA_CFG_")
+     for key in ("listeners", "advertised.listeners", "controller.quorum.voters", "process.roles", "node.id",
+                 "controller.listener.names", "listener.security.protocol.map", "log.dirs")]
+)  # fmt: skip
+
+
+@given(st.dictionaries(_VARIABLES, _VALUES))
+def test_what_is_added_takes_nothing_away(environment: dict[str, str]) -> None:
+    """Only an empty host is replaced; all else that was said stays as it was said."""
+    try:
+        told = read_environment(environment).values
+        added = additions(environment, {}, hostname="h", volumes=()).values
+    except ConfigError:
+        return
+    assert added.keys() <= BROKER_KEYS.keys()
+    for key in added.keys() & {key for key, value in told.items() if value.strip()}:
+        assert key == "advertised.listeners"
+        assert added[key].replace("://h:", "://:") == told[key].replace("://h:", "://:")
+
+
+@given(st.lists(st.tuples(st.sampled_from(["a", "b-1", "c_2", "d.e"]), st.integers(1, 99), st.integers(1, 9)),
+                unique_by=lambda each: each[0]))  # fmt: skip
+def test_topics_are_read_as_they_are_written(wanted: list[tuple[str, int, int]]) -> None:
+    text = ",".join(f"{name}:{partitions}:{replicas}" for name, partitions, replicas in wanted)
+    assert wanted_topics(text) == tuple(WantedTopic(*each) for each in wanted)

@@ -1,0 +1,333 @@
+"""Nodes reach each other whatever the environment, the distance, the names and the age of their certificates."""
+
+import asyncio
+import logging
+import shutil
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import grpc
+import pytest
+
+import node.authority
+from cluster.ids import Endpoint
+from cluster.net import channels
+from cluster.net.certificates import RenewableCertificates
+from cluster.net.channels import Channels
+from cluster.net.grpc_net import GrpcNet, Renewals
+from cluster.seams import Stream, StreamBroken, Unavailable
+from tests.unit.cluster.net.node_certificates import files_of, key_file
+
+PATIENCE_MS = 10_000
+
+
+async def echo(_peer: str, request: bytes) -> bytes:
+    return request
+
+
+async def hold(_peer: str, stream: Stream) -> None:
+    try:
+        while True:
+            await stream.send(await stream.recv())
+    except StreamBroken:
+        pass
+
+
+@asynccontextmanager
+async def serving(server: GrpcNet, host: str = "127.0.0.1") -> AsyncIterator[Endpoint]:
+    server.serve_call("t.T/Echo", echo)
+    server.serve_stream("t.T/Hold", hold)
+    try:
+        yield await server.start(Endpoint(host, 0))
+    finally:
+        await server.stop()
+
+
+def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("http_proxy", "https_proxy", "grpc_proxy"):
+        monkeypatch.setenv(name, "http://127.0.0.1:9")
+    for name in ("no_proxy", "no_grpc_proxy"):
+        monkeypatch.delenv(name, raising=False)
+
+    async def main() -> None:
+        client = GrpcNet("broker-2")
+        async with serving(GrpcNet("broker-1")) as endpoint:
+            assert await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            await client.stop()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("tls", [False, True])
+def test_nodes_that_are_far_apart_connect(tmp_path: Path, tls: bool) -> None:
+    """Whatever is sent arrives a quarter of a second later."""
+
+    async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        loop = asyncio.get_running_loop()
+        while data := await reader.read(1 << 16):
+            loop.call_later(0.25, writer.write, data)
+
+    async def main() -> None:
+        files = files_of(tmp_path, 1, 2)
+        server, client = (
+            GrpcNet(f"broker-{node}", RenewableCertificates(files[node], node) if tls else None) for node in (1, 2)
+        )
+        async with serving(server) as endpoint:
+            carriers: list[asyncio.Task[None]] = []
+
+            async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+                far_reader, far_writer = await asyncio.open_connection(endpoint.host, endpoint.port)
+                carriers.append(asyncio.ensure_future(carry(reader, far_writer)))
+                carriers.append(asyncio.ensure_future(carry(far_reader, writer)))
+
+            link = await asyncio.start_server(accept, "127.0.0.1", 0)
+            distant = Endpoint("127.0.0.1", link.sockets[0].getsockname()[1])
+            assert await client.call(distant, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            await client.stop()
+            link.close()
+            for carrier in carriers:
+                carrier.cancel()
+            await asyncio.wait(carriers)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(("listens", "dialled"), [("", "::1"), ("", "127.0.0.1"), ("::", "::1"), ("::1", "::1")])
+def test_ipv6_alone_is_enough(listens: str, dialled: str) -> None:
+    async def main() -> None:
+        client = GrpcNet("broker-2")
+        async with serving(GrpcNet("broker-1"), listens) as endpoint:
+            assert await client.call(Endpoint(dialled, endpoint.port), "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            await client.stop()
+
+    asyncio.run(main())
+
+
+#: A node that stops while it is asked twenty questions.
+STOP_WHILE_ASKED = """
+import asyncio
+from cluster.ids import Endpoint
+from cluster.net.grpc_net import GrpcNet
+
+async def main():
+    asked = asyncio.Semaphore(0)
+
+    async def think(_peer, request):
+        asked.release()
+        await asyncio.sleep(60)
+        return request
+
+    server, client = GrpcNet("broker-1"), GrpcNet("broker-2")
+    server.serve_call("t.T/Think", think)
+    endpoint = await server.start(Endpoint("127.0.0.1", 0))
+    for _ in range(20):
+        question = asyncio.ensure_future(client.call(endpoint, "t.T/Think", b"x", 10_000))
+        question.add_done_callback(lambda done: done.cancelled() or done.exception())
+        await asked.acquire()
+    await server.stop()
+
+asyncio.run(main())
+print("stopped")
+"""
+
+
+def test_who_stops_while_it_is_asked_says_nothing_of_it() -> None:
+    """gRPC's library writes a traceback for each question that it is still busy with when the event loop ends.
+
+    Each time in a process of its own, as nodes are: of several loops in one, gRPC tells one about the end of another.
+    """
+    for _ in range(5):
+        node = subprocess.run(
+            [sys.executable, "-c", STOP_WHILE_ASKED], capture_output=True, text=True, timeout=60, check=True
+        )
+        assert node.stdout == "stopped\n"
+        assert "Traceback" not in node.stderr
+
+
+class FakeChannel:
+    """Fails, like one whose name nobody knows."""
+
+    state = grpc.ChannelConnectivity.TRANSIENT_FAILURE
+    closed = False
+
+    def get_state(self) -> grpc.ChannelConnectivity:
+        return self.state
+
+    async def close(self) -> None:
+        self.closed = True
+
+
+def test_a_connection_that_failed_is_made_anew_after_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A name that was unknown is looked up again: gRPC itself would wait for up to two minutes."""
+
+    async def main() -> None:
+        made: list[FakeChannel] = []
+
+        def dial(_address: str) -> FakeChannel:
+            made.append(FakeChannel())
+            return made[-1]
+
+        peer = Endpoint("late.example", 1)
+        known = Channels(dial)
+        for _ in range(3):
+            known.give_back(peer, known.take(peer))
+        assert len(made) == 1
+        monkeypatch.setattr(channels, "FAILED_AGE_S", 0.0)
+        known.give_back(peer, known.take(peer))
+        assert len(made) == 2
+        made[1].state = grpc.ChannelConnectivity.READY
+        known.give_back(peer, known.take(peer))
+        assert len(made) == 2
+        await known.close()
+        assert all(channel.closed for channel in made)
+
+    asyncio.run(main())
+
+
+def test_renewed_certificates_are_used_without_a_restart_and_break_nothing(tmp_path: Path) -> None:
+    """Here even the authority is another one, so that neither side could connect with what it had at first."""
+    files = files_of(tmp_path, 1, 2)
+
+    async def main() -> None:
+        server, client = (GrpcNet(f"broker-{node}", RenewableCertificates(files[node], node)) for node in (1, 2))
+        stranger_files = files_of(tmp_path / "new", 1, 2)
+        stranger = GrpcNet("broker-2", RenewableCertificates(stranger_files[2], 2))
+        async with serving(server) as endpoint:
+            stream = await client.open(endpoint, "t.T/Hold", PATIENCE_MS)
+            with pytest.raises(Unavailable):
+                await stranger.call(endpoint, "t.T/Echo", b"x", 1000)
+            for name in ("1.pem", "2.pem", "ca.pem"):
+                shutil.move(tmp_path / "new" / name, tmp_path / name)
+            assert await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            await stream.send(b"still here")
+            assert await stream.recv() == b"still here"
+            assert len(client._channels._replaced) == 1
+            stream.abort()
+            with pytest.raises(StreamBroken):
+                await stream.recv()
+            await asyncio.sleep(0.1)
+            assert not client._channels._replaced
+            await client.stop()
+            await stranger.stop()
+
+    (tmp_path / "new").mkdir()
+    asyncio.run(main())
+
+
+def test_nodes_whose_certificates_expired_find_each_other_as_soon_as_they_are_renewed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Also while they try again and again: nobody restarts them."""
+    long_ago = datetime.now(UTC) - timedelta(days=2)
+
+    class LongAgo(datetime):
+        @classmethod
+        def now(cls, tz: object = None) -> datetime:
+            return long_ago
+
+    with monkeypatch.context() as patched:
+        patched.setattr(node.authority, "datetime", LongAgo)
+        patched.setattr(node.authority, "VALID_DAYS", 1)
+        files = files_of(tmp_path, 1, 2)
+    now = long_ago
+
+    async def main() -> None:
+        nonlocal now
+        server, client = (
+            GrpcNet(f"broker-{number}", RenewableCertificates(files[number], number, lambda: now)) for number in (1, 2)
+        )
+        async with serving(server) as endpoint:
+            refused: asyncio.Queue[str] = asyncio.Queue()
+
+            async def reconnect() -> None:
+                while True:
+                    try:
+                        stream = await client.open(endpoint, "t.T/Hold", PATIENCE_MS)
+                    except Unavailable as error:
+                        refused.put_nowait(str(error))
+                    else:
+                        stream.abort()
+                        return
+
+            reconnecting = asyncio.ensure_future(reconnect())
+            for _ in range(3):
+                assert "certificate has expired" in await refused.get()
+            now = datetime.now(UTC)
+            files_of(tmp_path, 1, 2)
+            async with asyncio.timeout(PATIENCE_MS / 1000):
+                await reconnecting
+            await client.stop()
+
+    asyncio.run(main())
+
+
+def test_a_server_is_given_certificates_only_when_they_were_renewed(tmp_path: Path) -> None:
+    """Given the same ones for each connection, gRPC crashed when two came at once."""
+    files = files_of(tmp_path, 1)
+    renewals = Renewals(RenewableCertificates(files[1], 1))
+    assert renewals() is renewals() is None
+    files_of(tmp_path, 1)
+    assert renewals() is not None
+    assert renewals() is None
+
+
+def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
+    """This used to end the process, and with it the run of the tests."""
+    files = files_of(tmp_path, 1, 2)
+
+    async def connect(endpoint: Endpoint) -> bytes:
+        client = GrpcNet("broker-2", RenewableCertificates(files[2], 2))
+        try:
+            return await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS)
+        finally:
+            await client.stop()
+
+    async def main() -> None:
+        async with serving(GrpcNet("broker-1", RenewableCertificates(files[1], 1))) as endpoint:
+            for _ in range(5):
+                assert await asyncio.gather(*(connect(endpoint) for _ in range(20))) == [b"x"] * 20
+
+    asyncio.run(main())
+
+
+def test_a_certificate_file_that_proves_nothing_is_told_of_once_and_the_earlier_one_stays(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    files = files_of(tmp_path, 1)[1]
+    source = RenewableCertificates(files, 1)
+    before = source.current()
+    good = key_file(files).read_bytes()
+    key_file(files).write_bytes(good[: len(good) // 2])
+    assert source.current() is source.current() is before
+    assert [record.levelname for record in caplog.records] == ["ERROR"]
+    key_file(files).unlink()
+    assert source.current() is before
+    key_file(files).write_bytes(good)
+    assert source.current() is before
+
+
+def test_a_certificate_that_is_about_to_expire_is_told_of_by_name_once_a_day(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
+    now = datetime.now(UTC)
+    source = RenewableCertificates(files_of(tmp_path, 7)[7], 7, lambda: now)
+    source.current()
+    assert not caplog.records
+    ends_in = timedelta(days=3650)
+    for before_end, words in ((timedelta(days=20), "expires at"), (timedelta(days=-1), "expired at")):
+        caplog.clear()
+        now = datetime.now(UTC) + ends_in - before_end
+        source.current()
+        now += timedelta(hours=23)
+        source.current()
+        told = [record.getMessage() for record in caplog.records]
+        assert len(told) == 2, "the node's and the authority's"
+        assert f"the certificate of node-7, localhost in {tmp_path}/7.pem {words}" in told[0]
+        now += timedelta(hours=2)
+        source.current()
+        assert len(caplog.records) == 4

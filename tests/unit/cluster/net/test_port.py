@@ -1,0 +1,97 @@
+"""A port that clients share with nodes."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+import uvloop
+
+from cluster.ids import Endpoint
+from cluster.net import port as port_module
+from cluster.net.grpc_net import GrpcNet
+from cluster.net.loop_net import LoopNet
+from cluster.net.port import Port
+from tests.unit.cluster.net.test_tls_port import Guests
+
+
+class Greeter(asyncio.Protocol):
+    def connection_made(self, transport):
+        transport.write(b"client\n")
+
+
+@asynccontextmanager
+async def shared_port(host="127.0.0.1"):
+    async def echo(_, request):
+        return request
+
+    server, caller, clients = LoopNet("broker-1", (), GrpcNet("broker-1")), GrpcNet("broker-2"), Guests()
+    server.serve_call("t.T/Echo", echo)
+    port = Port("PLAINTEXT", server)
+    number = await port.bind(Endpoint(host, 0), 10)
+    port.start(Greeter, clients)
+
+    async def ask_as_node(host="127.0.0.1"):
+        return await caller.call(Endpoint(host, number), "t.T/Echo", b"node", 10_000)
+
+    async def ask_as_client(first=b"\0\0\0\x17"):
+        reader, writer = await asyncio.open_connection("127.0.0.1", number)
+        writer.write(first)
+        try:
+            return await reader.readline()
+        except ConnectionResetError:
+            return b""
+        finally:
+            writer.close()
+
+    try:
+        yield clients, ask_as_node, ask_as_client
+    finally:
+        port.stop()
+        await caller.stop()
+        await server.stop()
+
+
+def run(scenario):
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.run(scenario())
+
+
+def test_nodes_and_clients_are_both_served_and_only_clients_are_counted():
+    async def scenario():
+        async with shared_port() as (clients, ask_as_node, ask_as_client):
+            assert (await ask_as_node(), await ask_as_client()) == (b"node", b"client\n")
+            assert clients.count == 1
+
+    run(scenario)
+
+
+def test_a_node_gets_in_when_no_more_clients_do(monkeypatch):
+    monkeypatch.setattr(port_module, "_FIRST_BYTES_WHEN_FULL_S", 10.0)
+
+    async def scenario():
+        async with shared_port() as (clients, ask_as_node, ask_as_client):
+            clients.full = True
+            assert (await ask_as_node(), await ask_as_client()) == (b"node", b"")
+            assert clients.count == 0
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("first", [b"", b"PR", b"\x16\x03\x01\x02\0"])
+def test_a_connection_that_stays_undecided_is_a_clients(monkeypatch, first):
+    """Then the timeouts for clients end it."""
+    monkeypatch.setattr(port_module, "FIRST_BYTES_S", 0.02)
+
+    async def scenario():
+        async with shared_port() as (_, _, ask_as_client):
+            assert await ask_as_client(first) == b"client\n"
+
+    run(scenario)
+
+
+def test_any_free_port_on_all_addresses_is_one_port_for_ipv4_and_ipv6():
+    async def scenario():
+        async with shared_port("") as (_, ask_as_node, _):
+            assert await ask_as_node("127.0.0.1") == await ask_as_node("::1") == b"node"
+
+    run(scenario)

@@ -1,0 +1,125 @@
+"""An authority for tests, certificates that it signs, and a TLS handshake without a network."""
+
+import ipaddress
+import ssl
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import pkcs12
+from cryptography.x509.oid import NameOID
+
+from node.local.certificate_authority import key_usage
+
+
+def _name(text: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
+
+
+@dataclass(frozen=True)
+class Issued:
+    """A private key with its certificate."""
+
+    key: ec.EllipticCurvePrivateKey
+    certificate: x509.Certificate
+
+    @property
+    def chain(self) -> bytes:
+        return self.certificate.public_bytes(serialization.Encoding.PEM)
+
+    def key_pem(self, password: str = "") -> bytes:
+        return self.key.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, _encryption(password)
+        )
+
+    def pem(self, password: str = "") -> bytes:
+        """Both in one, as Kafka's key stores have them."""
+        return self.key_pem(password) + self.chain
+
+    def p12(self, password: str = "") -> bytes:
+        return pkcs12.serialize_key_and_certificates(b"own", self.key, self.certificate, None, _encryption(password))
+
+
+class Authority:
+    def __init__(self, name: str = "authority") -> None:
+        self._name = _name(name)
+
+    @cached_property
+    def own(self) -> Issued:
+        key = ec.generate_private_key(ec.SECP256R1())
+        return Issued(key, self._sign(key, self._name, key, is_authority=True, days=(-1, 1)))
+
+    @property
+    def pem(self) -> bytes:
+        return self.own.chain
+
+    def p12(self, password: str = "") -> bytes:
+        """A trust store: certificates without a key."""
+        entry = pkcs12.PKCS12Certificate(self.own.certificate, b"authority")
+        return pkcs12.serialize_java_truststore([entry], _encryption(password))
+
+    def issue(
+        self, name: str, hosts: Iterable[str] = ("localhost", "127.0.0.1"), days: tuple[int, int] = (-1, 1)
+    ) -> Issued:
+        """Valid from `days[0]` to `days[1]`, in days from now."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        return Issued(key, self._sign(key, _name(name), self.own.key, is_authority=False, days=days, hosts=hosts))
+
+    def _sign(
+        self,
+        key: ec.EllipticCurvePrivateKey,
+        subject: x509.Name,
+        signer: ec.EllipticCurvePrivateKey,
+        *,
+        is_authority: bool,
+        days: tuple[int, int],
+        hosts: Iterable[str] = (),
+    ) -> x509.Certificate:
+        now = datetime.now(UTC)
+        builder = (
+            x509.CertificateBuilder()
+            .subject_name(subject)
+            .issuer_name(self._name)
+            .public_key(key.public_key())
+            .serial_number(x509.random_serial_number())
+            .not_valid_before(now + timedelta(days=days[0]))
+            .not_valid_after(now + timedelta(days=days[1]))
+            .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
+            .add_extension(key_usage(signs_certificates=is_authority), critical=True)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            # Python 3.13 does not believe certificates without it.
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
+        )
+        names = [_alternative(host) for host in hosts]
+        if names:
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+        return builder.sign(signer, hashes.SHA256())
+
+
+def _alternative(host: str) -> x509.GeneralName:
+    return x509.IPAddress(ipaddress.ip_address(host)) if host[:1].isdigit() else x509.DNSName(host)
+
+
+def _encryption(password: str) -> serialization.KeySerializationEncryption:
+    return serialization.BestAvailableEncryption(password.encode()) if password else serialization.NoEncryption()
+
+
+def shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, host: str = "localhost") -> x509.Certificate | None:
+    """The client's certificate as the server got it. Raises what either side objects to."""
+    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    sides = [
+        client.wrap_bio(to_client, to_server, server_hostname=host),
+        server.wrap_bio(to_server, to_client, server_side=True),
+    ]
+    # The last message of TLS 1.3 has the client's certificate, so that both have two turns.
+    for side in sides * 2:
+        try:
+            side.do_handshake()
+        except ssl.SSLWantReadError:
+            pass
+    shown = sides[1].getpeercert(binary_form=True)
+    return None if shown is None else x509.load_der_x509_certificate(shown)

@@ -1,0 +1,43 @@
+"""The commands as a whole: their reference, and how shells complete them."""
+
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from node.main import COMMANDS, load_command, main
+from node.reference import reference
+
+ROOT = Path(__file__).parents[4]
+
+
+def test_the_reference_is_what_the_commands_say() -> None:
+    """If not: make docs."""
+    assert (ROOT / "docs" / "cli.md").read_text() == reference()
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_of_the_overview_is_there(name: str) -> None:
+    assert load_command(name).name == name
+
+
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+def test_shells_complete_commands(shell: str) -> None:
+    assert "_BLUMFELD_COMPLETE" in CliRunner().invoke(main, ["completion", shell]).stdout
+
+
+def test_files_may_have_names_that_are_no_text(tmp_path: Path) -> None:
+    file = tmp_path / "gr\udcfcn.properties"
+    file.write_text("node.id=1\n")
+    assert "ok: node 1" in CliRunner().invoke(main, ["config", "check", str(file)]).stdout
+
+
+def test_a_program_gets_its_arguments_as_they_are() -> None:
+    told = CliRunner().invoke(main, ["run", "--", "no-such-program", "gr\udcfcn"])
+    assert told.exit_code == 127
+
+
+def test_salvage_names_a_file_that_it_cannot_read(tmp_path: Path) -> None:
+    journal = tmp_path / "__cluster_metadata" / "raft" / "journal"
+    journal.mkdir(parents=True)
+    assert f"{journal}: Is a directory" in CliRunner().invoke(main, ["salvage", "show", str(tmp_path)]).stderr

@@ -1,0 +1,89 @@
+"""The manifest for Kubernetes is what its API takes, and makes of its three pods one cluster."""
+
+import re
+from pathlib import Path
+
+import kubernetes_validate
+import pytest
+import yaml
+
+from cluster.config.container import additions
+from cluster.config.environment import read_environment
+from cluster.config.node import NodeConfig, node_config
+from cluster.config.properties import BrokerProperties
+
+TEXT = (Path(__file__).parents[4] / "deploy" / "kubernetes.yaml").read_text()
+DOCUMENTS = {document["kind"]: document for document in yaml.safe_load_all(TEXT)}
+STATEFUL_SET = DOCUMENTS["StatefulSet"]
+POD = STATEFUL_SET["spec"]["template"]
+(CONTAINER,) = POD["spec"]["containers"]
+REPLICAS = STATEFUL_SET["spec"]["replicas"]
+
+
+@pytest.mark.parametrize("version", ["1.28", "1.37"])
+@pytest.mark.parametrize("kind", DOCUMENTS)
+def test_the_api_takes_it(kind: str, version: str) -> None:
+    kubernetes_validate.validate(DOCUMENTS[kind], version, strict=True)
+
+
+def environment(index: int) -> dict[str, str]:
+    """The variables of a pod, as Kubernetes would fill them in."""
+    name = f"{STATEFUL_SET['metadata']['name']}-{index}"
+    fields = {
+        "metadata.name": name,
+        "metadata.namespace": "events",
+        "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
+    }
+    values = {}
+    for variable in CONTAINER["env"]:
+        if "value" in variable:
+            # Only variables that come earlier in the list are expanded.
+            values[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda match: values[match[1]], variable["value"])
+        else:
+            values[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+    return values
+
+
+def config(index: int) -> NodeConfig:
+    told = read_environment(environment(index))
+    assert not told.warnings
+    added = additions(environment(index), {}, hostname="pod", volumes=())
+    return node_config(BrokerProperties.of({**told.values, **added.values}))
+
+
+def test_every_pod_is_a_node_of_the_same_cluster() -> None:
+    pods = [config(index) for index in range(REPLICAS)]
+    assert [pod.node_id for pod in pods] == [0, 1, 2]
+    assert all(pod.voters == pods[0].voters and not pod.properties.warnings for pod in pods)
+    service = DOCUMENTS["Service"]["metadata"]["name"]
+    for pod in pods:
+        host = f"blumfeld-{pod.node_id}.{service}"
+        assert pod.voters[pod.node_id].host == host
+        assert [listener.advertised.host for listener in pod.listeners] == [f"{host}.events.svc"]
+
+
+def test_data_is_on_the_volume() -> None:
+    (mount,) = CONTAINER["volumeMounts"]
+    assert config(0).log_dir == mount["mountPath"]
+    assert mount["name"] == STATEFUL_SET["spec"]["volumeClaimTemplates"][0]["metadata"]["name"]
+
+
+def test_what_may_be_stopped_leaves_a_majority_and_the_acknowledged() -> None:
+    left = REPLICAS - DOCUMENTS["PodDisruptionBudget"]["spec"]["maxUnavailable"]
+    assert left > REPLICAS / 2
+    assert left >= config(0).properties.integer("min.insync.replicas")
+
+
+def test_everything_means_the_same_pods() -> None:
+    labels = POD["metadata"]["labels"]
+    assert DOCUMENTS["Service"]["spec"]["selector"] == labels
+    assert DOCUMENTS["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"] == labels
+    assert STATEFUL_SET["spec"]["selector"]["matchLabels"] == labels
+    assert STATEFUL_SET["spec"]["serviceName"] == DOCUMENTS["Service"]["metadata"]["name"]
+
+
+def test_a_cold_start_does_not_wait_for_readiness():
+    """No node is ready before a majority runs and has found each other."""
+    assert CONTAINER["readinessProbe"]["exec"]["command"] == ["blumfeld-health"]
+    assert STATEFUL_SET["spec"]["podManagementPolicy"] == "Parallel"
+    assert DOCUMENTS["Service"]["spec"]["publishNotReadyAddresses"]

@@ -1,0 +1,74 @@
+"""The folder of a local cluster is whole in itself and can be moved, copied and opened later; nodes can be stopped."""
+
+import json
+import shutil
+import subprocess
+import sys
+
+from cluster.config.properties import parse_properties, render_properties
+from node.local.cluster import create, load, secure, stop_all
+
+#: Owns the data of a node, and takes no notice of being asked to stop.
+STUBBORN = """
+import signal, sys
+from pathlib import Path
+from node import node_lock
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+lock = node_lock.take(Path(sys.argv[1]))
+print("up", flush=True)
+signal.pause()
+"""
+CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"
+
+
+def log_dirs(cluster):
+    return [node.config().log_dir for node in cluster.nodes]
+
+
+def texts(folder):
+    return [path.read_text() for path in folder.rglob("*") if path.suffix in (".json", ".properties")]
+
+
+def test_no_file_of_a_cluster_says_where_it_is(tmp_path):
+    lab = tmp_path / "lab"
+    secure(create(lab, 3, 19092, CLUSTER_ID, {}))
+    assert not [text for text in texts(lab) if str(tmp_path) in text]
+    assert log_dirs(load(lab)) == [str(lab / f"node-{number}/data") for number in (1, 2, 3)]
+
+
+def test_a_moved_cluster_takes_its_data_with_it(tmp_path):
+    secure(create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {}))
+    (tmp_path / "lab").rename(tmp_path / "moved")
+    config = load(tmp_path / "moved").node(1).config()
+    assert config.log_dir == str(tmp_path / "moved/node-1/data")
+    assert str(config.certificates.trust_store) == str(tmp_path / "moved/ca.pem")
+
+
+def test_a_path_that_the_user_chose_elsewhere_stays(tmp_path):
+    create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {"log.dir": str(tmp_path / "disk")})
+    (tmp_path / "lab").rename(tmp_path / "moved")
+    assert log_dirs(load(tmp_path / "moved")) == [str(tmp_path / "disk")]
+
+
+def test_a_copy_of_a_cluster_that_an_earlier_release_made_works_on_its_own_data(tmp_path):
+    """That release wrote absolute paths into both files."""
+    lab, copy = tmp_path / "lab", tmp_path / "copy"
+    node = create(lab, 1, 19092, CLUSTER_ID, {}).node(1)
+    values = parse_properties(node.properties_file.read_text(), "")
+    del values["blumfeld.base.dir"]
+    node.properties_file.write_text(render_properties({**values, "log.dir": str(lab / "node-1/data")}))
+    content = json.loads((lab / "cluster.json").read_text())
+    content["nodes"][0]["dir"] = str(lab / "node-1")
+    (lab / "cluster.json").write_text(json.dumps(content))
+    shutil.copytree(lab, copy)
+    assert log_dirs(load(copy)) == [str(copy / "node-1/data")]
+    assert log_dirs(load(lab)) == [str(lab / "node-1/data")]
+
+
+def test_a_node_that_does_not_stop_is_killed_and_gone(tmp_path):
+    cluster = create(tmp_path / "lab", 2, 19092, CLUSTER_ID, {})
+    program = [sys.executable, "-c", STUBBORN, str(cluster.node(2).folder / "data")]
+    with subprocess.Popen(program, stdout=subprocess.PIPE, start_new_session=True) as stubborn:
+        assert stubborn.stdout.readline() == b"up\n"
+        assert stop_all(cluster, timeout_s=0.1) == [2]
+        assert cluster.node(2).pid is None

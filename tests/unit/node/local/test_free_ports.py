@@ -1,0 +1,29 @@
+"""Ports for clusters that run beside each other."""
+
+import socket
+
+import pytest
+
+from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError
+from node.local.free_ports import free_ports
+
+
+def test_ports_are_not_given_out_twice_before_anything_listens_on_them():
+    ports = []
+    for nodes in (1, 1, 3, 5, 1):
+        first = free_ports(nodes)
+        ports += range(first, first + nodes)
+    assert len(set(ports)) == len(ports)
+
+
+@pytest.mark.parametrize("offset", [0, CONTROLLER_PORT_OFFSET])
+def test_ports_are_used_again_later_unless_something_listens(offset):
+    busy = free_ports(1)
+    with socket.create_server((HOST, busy + offset)):
+        assert busy not in [free_ports(1) for _ in range(CONTROLLER_PORT_OFFSET)]
+    assert busy in [free_ports(1) for _ in range(CONTROLLER_PORT_OFFSET)]
+
+
+def test_more_nodes_than_fit_are_refused():
+    with pytest.raises(ClusterError, match="ports in a row"):
+        free_ports(CONTROLLER_PORT_OFFSET)

@@ -1,0 +1,108 @@
+"""What `blumfeld up --secure` lays out: who may read it, what a client makes of it, and what is not there for long."""
+
+import json
+import os
+import stat
+
+import pytest
+from click.testing import CliRunner
+
+from client.cli.local import temporary_cluster
+from client.cli.options import read_client_file
+from client.cli.topic.command import topic
+from client.config import client_config
+from client.security.login import credentials_of
+from client.security.tls import ClientTls
+from cluster.config.properties import BrokerProperties
+from cluster.host.clock import SystemClock
+from cluster.security.first_users import first_users
+from node.local.cluster import ClusterError, create, load
+from node.local.secure_clients import check_possible, on_founded, renew_client_files, secure_clients
+from node.runtime import node_lock
+
+CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"
+
+
+@pytest.fixture
+def lab(tmp_path):
+    cluster = create(tmp_path / "lab", 2, 19092, CLUSTER_ID, {"num.partitions": "6"})
+    secure_clients(cluster, {"num.partitions": "6"})
+    return cluster
+
+
+def password_of(lab):
+    return json.loads((lab.folder / "client.json").read_text())["sasl.password"]
+
+
+def files_with(lab, text):
+    return {path.name for path in lab.folder.rglob("*") if path.is_file() and text in path.read_text()}
+
+
+def test_clients_log_in_over_tls_and_nowhere_else(lab):
+    for node in lab.nodes:
+        (listener,) = node.config().listeners
+        assert listener.advertised.security_protocol == "SASL_SSL"
+        assert listener.tls is not None
+        properties = BrokerProperties.of(node.settings())
+        assert properties.integer("num.partitions") == 6
+        (user,) = first_users(properties.string("blumfeld.first.users"), lambda: b"salt")
+        assert f"User:{user.name}" in properties.list("super.users")
+
+
+def test_the_password_is_for_its_owner_and_leaves_the_nodes_when_the_cluster_knows_it(lab):
+    password = password_of(lab)
+    own = {"client.properties", "librdkafka.conf", "client.json"}
+    assert files_with(lab, password) == {*own, "server.properties"}
+    for path in lab.folder.rglob("*"):
+        if path.is_file() and password in path.read_text():
+            assert stat.S_IMODE(path.stat().st_mode) == 0o600, path
+    on_founded(lab)
+    assert files_with(lab, password) == own
+    assert load(lab.folder).node(1).config().listeners
+
+
+def test_every_form_means_the_same_wherever_the_cluster_is_moved_to(lab):
+    password = password_of(lab)
+    moved = lab.folder.rename(lab.folder.with_name("moved"))
+    java = client_config(read_client_file(moved / "client.properties"))
+    told = renew_client_files(load(moved))
+    lines = dict(line.split("=", 1) for line in (moved / "librdkafka.conf").read_text().splitlines())
+    assert lines == json.loads((moved / "client.json").read_text()) == told
+    assert told["ssl.ca.location"] == str(moved / "ca.pem")
+    assert told["sasl.password"] == password
+    for config in (java, client_config(told)):
+        assert credentials_of(config, 1000, SystemClock()).mechanism == "SCRAM-SHA-512"
+        assert ClientTls(config).context().get_ca_certs()
+
+
+def test_what_cannot_be_secure_is_left_as_it_was(tmp_path):
+    with pytest.raises(ClusterError, match="--secure decides about listeners"):
+        check_possible(tmp_path / "new", {"listeners": "PLAINTEXT://:1"})
+    create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {})
+    with pytest.raises(ClusterError, match="a cluster without users"):
+        check_possible(tmp_path / "lab", {})
+    assert not (tmp_path / "new").exists()
+
+
+def refusal(*arguments):
+    """Why a command fails at a server that nobody has; its configuration is read before."""
+    return CliRunner().invoke(topic, ["list", *arguments], env={"KAFKA_BOOTSTRAP_SERVERS": None}).stderr
+
+
+def test_commands_take_what_the_folder_of_their_cluster_says(lab):
+    file = lab.folder / "client.properties"
+    file.write_text("security.protocol=SSL\nssl.truststore.location=/no/such\n")
+    assert "/no/such cannot be read" in refusal("--dir", str(lab.folder))
+    other = lab.folder / "other.properties"
+    other.write_text("security.protocol=SSL\nssl.truststore.location=/nor/this\n")
+    assert "/nor/this cannot be read" in refusal("--dir", str(lab.folder), "-F", str(other))
+
+
+def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path, request):
+    folder = lab.folder.rename(tmp_path / "blumfeld-abc")
+    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
+    lock = node_lock.take(folder / "node-1/data")
+    request.addfinalizer(lambda: os.close(lock))
+    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == folder
+    assert temporary_cluster("127.0.0.1:19094", tmp_path, os.getuid()) is None
+    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid() + 1) is None, "it is somebody else's"

@@ -1,0 +1,306 @@
+"""Who is accepted as a node, for each protocol between nodes, over real sockets."""
+
+import asyncio
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+
+import pytest
+import uvloop
+
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from cluster.ids import Endpoint
+from cluster.metadata.features import NODE_KEY_KNOWN_FROM, SECURITY_KNOWN_FROM
+from cluster.metadata.image import BrokerImage, MetadataImage
+from cluster.metadata.messages import PROBE
+from cluster.net import loop_net
+from cluster.net.grpc_net import GrpcNet
+from cluster.net.http2 import PREFACE
+from cluster.net.loop_net import LoopNet
+from cluster.seams import Unavailable
+from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
+from cluster.security.scram import ScramMechanism, credential, salted_password
+from node.runtime.node_auth import NodeAuth
+from tests.unit.cluster.security.certificate_authority import Authority
+
+ECHO, TALK = "t.T/Echo", "t.T/Talk"
+PATIENCE_MS = 10_000
+AUTHORITY, FOREIGN = Authority(), Authority("foreign")
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+MODULES = {"PLAIN": "plain.PlainLoginModule", "SCRAM-SHA-512": "scram.ScramLoginModule"}
+
+
+def login(mechanism="PLAIN", user="node", password="secret"):
+    options = f'username="{user}" password="{password}" user_alice="tea"'
+    return {
+        "sasl.enabled.mechanisms": mechanism,
+        "sasl.jaas.config": f"org.apache.kafka.common.security.{MODULES[mechanism]} required {options};",
+        "connection.failed.authentication.delay.ms": "0",
+    }
+
+
+def certificate(name="broker", hosts=("127.0.0.1",), authority=AUTHORITY):
+    issued = authority.issue(name, hosts=hosts)
+    return {
+        "ssl.keystore.key": issued.key_pem().decode(),
+        "ssl.keystore.certificate.chain": issued.chain.decode(),
+        "ssl.truststore.certificates": AUTHORITY.pem.decode(),
+    }
+
+
+def speaking(protocol):
+    return {"listener.security.protocol.map": f"IN:{protocol}", "inter.broker.listener.name": "IN"}
+
+
+def registered(broker_id, endpoint, level=NODE_KEY_KNOWN_FROM, fenced=False):
+    return BrokerImage(
+        broker_id=broker_id,
+        incarnation_id=bytes([broker_id]) * 16,
+        broker_epoch=broker_id,
+        listeners=(),
+        node_endpoint=endpoint,
+        rack=None,
+        feature_level_max=level,
+        fenced=fenced,
+        in_controlled_shutdown=False,
+    )
+
+
+class Cluster:
+    """Broker 1 serves; `node` makes its callers."""
+
+    def __init__(self):
+        self.image = MetadataImage()
+        self.nets = []
+
+    def node(self, name, values, knows_metadata=True):
+        role, _, node_id = name.partition("-")
+        base = {"node.id": node_id, "listeners": "IN://127.0.0.1:1,CONTROLLER://127.0.0.1:2"}
+        auth = NodeAuth(node_config(BrokerProperties.of(base | values)), role)
+        if knows_metadata:
+            auth.image = lambda: self.image
+        self.nets.append(LoopNet(name, (), GrpcNet(name), auth))
+        return self.nets[-1]
+
+    def stranger(self, name="broker-2"):
+        """Speaks as a release without logins and keys does."""
+        self.nets.append(GrpcNet(name))
+        return self.nets[-1]
+
+    async def refusal(self, caller, method=ECHO):
+        """Why the broker refuses both calls and streams of `caller`; None if it accepts both."""
+        try:
+            await caller.call(self.endpoint, method, b"x", PATIENCE_MS)
+        except Unavailable as error:
+            with pytest.raises(Unavailable):
+                await caller.open(self.endpoint, TALK, PATIENCE_MS)
+            return str(error)
+        if method == ECHO:
+            stream = await caller.open(self.endpoint, TALK, PATIENCE_MS)
+            await stream.send(bytes(1 << 20))
+            assert await stream.recv() == bytes(1 << 20)
+        return None
+
+
+@asynccontextmanager
+async def serving(values):
+    async def echo(_, request):
+        return request
+
+    async def talk(_, stream):
+        await stream.send(await stream.recv())
+        await stream.recv()
+
+    cluster = Cluster()
+    server = cluster.node("broker-1", values)
+    server.serve_call(ECHO, echo)
+    server.serve_call(PROBE, echo)
+    server.serve_stream(TALK, talk)
+    cluster.endpoint = await server.start(Endpoint("127.0.0.1", 0))
+    cluster.image = replace(cluster.image, cluster_id="c", brokers={1: registered(1, cluster.endpoint)})
+    try:
+        yield cluster
+    finally:
+        for net in reversed(cluster.nets):
+            await net.stop()
+
+
+def run(scenario):
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.run(scenario())
+
+
+SECURED = {
+    "plain": speaking("SASL_PLAINTEXT") | login(),
+    "scram": speaking("SASL_PLAINTEXT") | login("SCRAM-SHA-512"),
+    "sasl-ssl": speaking("SASL_SSL") | login("SCRAM-SHA-512") | certificate(),
+    "ssl": speaking("SSL") | certificate(),
+    "key-beside-logins": {"listener.security.protocol.map": "IN:SASL_PLAINTEXT"} | login(),
+    "key-beside-acls": AUTHORIZER,
+}
+
+
+@pytest.mark.parametrize("values", SECURED.values(), ids=SECURED)
+def test_nodes_are_accepted_and_strangers_are_not(values):
+    async def scenario():
+        async with serving(values | AUTHORIZER) as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", values)) is None
+            for method in (ECHO, PROBE):
+                assert await cluster.refusal(cluster.stranger(), method)
+                assert await cluster.refusal(cluster.node("broker-2", {}, knows_metadata=False), method)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("name", ["plain", "scram", "sasl-ssl", "ssl"])
+def test_the_key_lets_a_controller_without_credentials_probe_and_nothing_else(name):
+    async def scenario():
+        async with serving(SECURED[name]) as cluster:
+            controller = cluster.node("controller-9", {})
+            assert await cluster.refusal(controller, PROBE) is None
+            assert "this node expects" in await cluster.refusal(controller)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("mechanism", MODULES)
+def test_a_wrong_password_is_refused_and_never_logged(mechanism, caplog):
+    async def scenario():
+        values = speaking("SASL_PLAINTEXT")
+        async with serving(values | login(mechanism)) as cluster:
+            caller = cluster.node("broker-2", values | login(mechanism, password="guess"))
+            assert "the login failed: Authentication failed" in await cluster.refusal(caller)
+
+    run(scenario)
+    assert "wrong password for user 'node'" in caplog.text
+    assert "guess" not in caplog.text
+
+
+def test_a_login_is_refused_without_the_tls_that_the_listener_asks_for():
+    async def scenario():
+        async with serving(SECURED["sasl-ssl"]) as cluster:
+            assert "expects SASL_SSL" in await cluster.refusal(cluster.node("broker-2", SECURED["scram"]))
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("own", "alice", "principal"),
+    [
+        (SECURED["plain"], speaking("SASL_PLAINTEXT") | login(user="alice", password="tea"), "User:alice"),
+        (SECURED["ssl"], speaking("SSL") | certificate("alice"), "User:CN=alice"),
+    ],
+    ids=["login", "certificate"],
+)
+def test_another_user_is_a_node_only_where_kafka_would_allow_it(own, alice, principal):
+    def may_act_from(host):
+        entry = Acl(
+            resource_type=AclResourceType.CLUSTER,
+            resource_name="kafka-cluster",
+            pattern_type=PatternType.LITERAL,
+            principal=principal,
+            host=host,
+            operation=AclOperation.CLUSTER_ACTION,
+            permission=Permission.ALLOW,
+        )
+        return frozenset({entry})
+
+    async def refusal(values, acls=frozenset()):
+        async with serving(own | values) as cluster:
+            cluster.image = replace(cluster.image, acls=acls)
+            return await cluster.refusal(cluster.node("broker-2", alice))
+
+    async def scenario():
+        assert f"{principal} may not act as a node" in await refusal(AUTHORIZER)
+        assert await refusal(AUTHORIZER, may_act_from("10.0.0.1"))
+        assert await refusal(AUTHORIZER, may_act_from("127.0.0.1")) is None
+        assert await refusal(AUTHORIZER | {"super.users": principal}) is None
+        assert await refusal({}) is None
+
+    run(scenario)
+
+
+def test_a_scram_password_that_was_changed_in_the_metadata_replaces_the_configured_one():
+    mechanism = ScramMechanism.SCRAM_SHA_512
+    changed = credential(mechanism, salted_password(mechanism, "new", b"salt", 4096), b"salt", 4096)
+
+    async def scenario():
+        async with serving(SECURED["scram"]) as cluster:
+            cluster.image = replace(cluster.image, scram_credentials={("node", mechanism): changed})
+            assert await cluster.refusal(cluster.node("broker-2", SECURED["scram"]))
+            renewed = SECURED["scram"] | login("SCRAM-SHA-512", password="new")
+            assert await cluster.refusal(cluster.node("broker-2", renewed)) is None
+
+    run(scenario)
+
+
+def test_where_certificates_name_nodes_the_name_must_be_the_callers():
+    def of(name, authority=AUTHORITY):
+        return {"security.inter.broker.protocol": "SSL"} | certificate(name, (name, "127.0.0.1"), authority)
+
+    async def scenario():
+        async with serving(of("node-1")) as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", of("node-2"))) is None
+            assert "of alice is not broker-2's" in await cluster.refusal(cluster.node("broker-2", of("alice")))
+            assert "UNKNOWN_CA" in await cluster.refusal(cluster.node("broker-2", of("node-2", FOREIGN)))
+
+    run(scenario)
+
+
+def test_the_host_in_a_certificate_is_checked_unless_that_is_switched_off():
+    values = speaking("SSL") | certificate(hosts=("elsewhere.example",))
+
+    async def scenario():
+        async with serving(values) as cluster:
+            assert "not believed" in await cluster.refusal(cluster.node("broker-2", values))
+            unchecked = values | {"ssl.endpoint.identification.algorithm": ""}
+            assert await cluster.refusal(cluster.node("broker-2", unchecked)) is None
+
+    run(scenario)
+
+
+def test_a_broker_of_an_earlier_release_needs_no_key_while_it_is_in_service():
+    async def scenario():
+        async with serving(SECURED["key-beside-logins"]) as cluster:
+
+            def register(**state):
+                brokers = {**cluster.image.brokers, 2: registered(2, Endpoint("b", 2), **state)}
+                cluster.image = replace(cluster.image, brokers=brokers)
+
+            register(level=SECURITY_KNOWN_FROM)
+            assert await cluster.refusal(cluster.stranger("broker-2")) is None
+            assert await cluster.refusal(cluster.stranger("controller-2"), PROBE) is None
+            assert await cluster.refusal(cluster.stranger("broker-3"))
+            for state in ({"level": SECURITY_KNOWN_FROM, "fenced": True}, {}):
+                register(**state)
+                assert await cluster.refusal(cluster.stranger("broker-2"))
+                assert await cluster.refusal(cluster.stranger("controller-2"), PROBE)
+
+    run(scenario)
+
+
+def test_connections_that_prove_nothing_are_bounded_in_number_and_size(monkeypatch):
+    monkeypatch.setattr(loop_net, "UNPROVEN_MAX", 3)
+
+    async def connect(cluster):
+        reader, writer = await asyncio.open_connection(cluster.endpoint.host, cluster.endpoint.port)
+        writer.write(PREFACE)
+        await reader.readexactly(9)
+        return reader, writer
+
+    async def scenario():
+        async with serving(SECURED["plain"]) as cluster:
+            server = cluster.nets[0]
+            connections = [await connect(cluster) for _ in range(5)]
+            assert len(server._connections) == 3
+            assert await cluster.refusal(cluster.node("broker-2", SECURED["plain"])) is None
+            reader, writer = connections[-1]
+            talkative = next(reversed(server._unproven))
+            writer.write(b"\xff\xff\xff\0\0\0\0\0\1" + bytes(2 * loop_net.UNPROVEN_BYTES_MAX))
+            with suppress(ConnectionError):
+                await reader.read()
+            assert talkative._end_reason == "it sent too much before it proved itself"
+            for _, each in connections:
+                each.close()
+
+    run(scenario)

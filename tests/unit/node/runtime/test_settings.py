@@ -1,0 +1,114 @@
+"""Where the settings of a node come from, and what is said about them without starting it."""
+
+from pathlib import Path
+
+import pytest
+
+from cluster.config.values import ConfigError
+from node.cli.config_check import check_settings
+from node.runtime.serving import Settings, read_settings
+
+FILE = "node.id=1\nbroker.rack=a\nnum.partitions=1\n"
+
+
+def settings(folder: Path, text: str = FILE, *assignments: str, **environment: str) -> Settings:
+    file = folder / "server.properties"
+    file.write_text(text)
+    return read_settings(file, assignments, environment)
+
+
+def test_a_flag_counts_more_than_the_environment_and_that_more_than_the_file(tmp_path: Path) -> None:
+    found = settings(
+        tmp_path, FILE, "num.partitions=3", KAFKA_BROKER_RACK="b", KAFKA_NUM_PARTITIONS="2", KAFKA_HEAP_OPTS="-Xmx1G"
+    )
+    assert found.values == {"node.id": "1", "broker.rack": "b", "num.partitions": "3"}
+    assert found.origins == (
+        f"from {tmp_path}/server.properties: node.id",
+        "from the environment: broker.rack (KAFKA_BROKER_RACK)",
+        "from --set: num.partitions",
+    )
+
+
+def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"none\.properties cannot be read: No such file"):
+        read_settings(tmp_path / "none.properties", (), {})
+
+
+def test_every_bad_value_is_told(tmp_path: Path) -> None:
+    errors, _ = check_settings(settings(tmp_path, "node.id=x\nnum.partitions=0\n"))
+    assert [error.split("=")[0] for error in errors] == ["error: node.id", "error: num.partitions"]
+
+
+def test_what_contradicts_itself_is_told(tmp_path: Path) -> None:
+    errors, _ = check_settings(settings(tmp_path, "node.id=1\nbroker.id=2\n"))
+    assert "contradict" in errors[0]
+
+
+def test_a_node_that_can_run_is_described(tmp_path: Path) -> None:
+    errors, lines = check_settings(settings(tmp_path, "node.id=7\nnum.partition=2\n"))
+    assert not errors
+    assert lines[0] == "ok: node 7, controller and broker, with its data in blumfeld-data"
+    assert "did you mean num.partitions?" in lines[-1]
+
+
+def test_an_empty_file_is_told(tmp_path: Path) -> None:
+    assert "server.properties sets no keys at all" in settings(tmp_path, "").warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("content", "reason"),
+    [
+        (b"", "sets no keys at all"),
+        (b" \n# node.id=1\n! listeners=\n", "sets no keys at all"),
+        ("# nothing\n".encode("utf-16"), "sets no keys at all"),
+        (b"KAFKA_NODE_ID=1\n", "sets no key of a node"),
+        ("name=value\n".encode("utf-16"), "sets no key of a node"),
+        (b'{"node.id": 1}', "sets no key of a node"),
+        (b"services:\n  kafka:\n    image: apache/kafka\n", "is YAML"),
+        (b"config:\n  # three\n  num.partitions: 3\n", "is YAML"),
+        (b"log.dirs:\n- /data\n", "is YAML"),
+        (b"security.protocol=SSL\nssl.truststore.location=ca.pem\n", "is the configuration of a client"),
+    ],
+)
+def test_a_file_that_configures_no_node_does_not_pass(tmp_path, content, reason):
+    file = tmp_path / "server.properties"
+    file.write_bytes(content)
+    errors, lines = check_settings(read_settings(file, (), {}))
+    assert f"server.properties {reason}" in errors[0]
+    assert not lines
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"node.id: 7\nbroker.rack:\nnum.partitions: 2\n",
+        "node.id=7\n".encode("utf-16"),
+        b"node.id=7\nsecurity.protocol=SSL",
+    ],
+)
+def test_unusual_files_of_a_node_pass(tmp_path, content):
+    file = tmp_path / "server.properties"
+    file.write_bytes(content)
+    assert check_settings(read_settings(file, (), {}))[1][0].startswith("ok: node 7")
+
+
+def test_an_empty_file_passes_beside_variables(tmp_path):
+    errors, lines = check_settings(settings(tmp_path, "", KAFKA_NODE_ID="7"))
+    assert not errors
+    assert any("sets no keys at all" in line for line in lines)
+
+
+@pytest.mark.parametrize(
+    ("line", "is_changed"),
+    [
+        ('blumfeld.first.users=SCRAM-SHA-256=[name=a,password="SECRET"]', True),
+        ("blumfeld.first.users=SCRAM-SHA-256=[name=a,password=SECRET,salt=c2FsdA==]", True),
+        ("blumfeld.first.users=SCRAM-SHA-256=[name=a,password=SECRET]", False),
+        (r"listener.name.a.ssl.principal.mapping.rules=RULE:^CN=(\\w+)$/$1/", True),
+        ("ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/", False),
+    ],
+)
+def test_a_value_that_earlier_releases_read_otherwise_is_told(tmp_path, line, is_changed):
+    warnings = " ".join(settings(tmp_path, line).warnings)
+    assert ("before 0.3.0" in warnings) == is_changed
+    assert "SECRET" not in warnings
