@@ -130,8 +130,8 @@ proto: $(PROTOC)/ready         ## generate cluster/rpc from proto/
 		$(patsubst proto/%,blumfeld/cluster/rpc/%,$(wildcard proto/*.proto))
 	mv $(PROTOC)/blumfeld/cluster/rpc/* cluster/rpc/
 
-docs: $(VENV)/development      ## write docs/cli.md anew, after a change of commands or their help
-	$(BIN)/python -P -m node.reference > docs/cli.md
+docs: $(VENV)/development      ## regenerate the pages about commands, APIs and the Python client
+	$(BIN)/python docs/generate.py
 
 format: $(VENV)/development    ## put every line where it belongs
 	$(BIN)/ruff check --fix .

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from node.local_cluster import load
+from node.local.cluster import load
 from tests.e2e.harness import Cluster, blumfeld, free_ports, read_all
 
 STORED = Path(__file__).parent / "format1" / "lab"

@@ -14,7 +14,7 @@ from cluster.ids import ZERO_UUID, Endpoint
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
 from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse
 from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 

@@ -8,7 +8,7 @@ from client.cli.records import deleted_topics
 from cluster.errors import ErrorCode
 from cluster.records.record import Headers, NewRecord, build_batch
 from cluster.wire.messages.fetch import FETCH, FetchRequest, FetchResponse
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, FakeTopic
 
 FROM_BEGINNING = ("--from", "beginning", "-e")

@@ -4,7 +4,7 @@ import json
 
 from cluster.errors import ErrorCode
 from cluster.wire.messages.features import UPDATE_FEATURES, FeatureUpdateKey, UpdateFeaturesResponse
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 

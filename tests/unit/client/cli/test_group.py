@@ -10,7 +10,7 @@ from client.admin.groups import GroupDescription, GroupHappening, GroupMember, P
 from client.cli.group.view import age, described, group_json, in_words
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.fake_groups import FakeGroup

@@ -10,7 +10,7 @@ from cluster.records.batch import parse_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import decode_records
 from cluster.wire.messages.produce import PRODUCE, ProduceRequest, ProduceResponse
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster
 from tests.unit.client.producer.test_producer import refusal
 

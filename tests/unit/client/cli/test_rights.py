@@ -7,7 +7,7 @@ import pytest
 
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.scram import ScramMechanism, salted_password
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 BOTH = set(ScramMechanism)

@@ -14,7 +14,7 @@ from client.cli.local import holds_own_cluster
 from client.cli.options import DEFAULT_SERVER, ENVIRONMENT, duration_ms
 from client.cli.topic.command import topic
 from node.runtime import node_lock
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 

@@ -8,7 +8,7 @@ from client.cli.topic.view import listed
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.ids import ZERO_UUID, format_uuid
 from cluster.records.record import NewRecord, build_batch
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 

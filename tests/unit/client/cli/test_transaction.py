@@ -11,7 +11,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.messages.transactions import ProducerState
-from tests.unit.cli.conftest import Run
+from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster, answer_produce
 from tests.unit.client.fake_transactions import FakeTransaction
 from tests.unit.client.producer.test_producer import refusal, values

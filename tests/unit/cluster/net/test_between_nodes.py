@@ -13,13 +13,13 @@ from pathlib import Path
 import grpc
 import pytest
 
-import node.authority
 from cluster.ids import Endpoint
 from cluster.net import channels
 from cluster.net.certificates import RenewableCertificates
 from cluster.net.channels import Channels
 from cluster.net.grpc_net import GrpcNet, Renewals
 from cluster.seams import Stream, StreamBroken, Unavailable
+from node.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import files_of, key_file
 
 PATIENCE_MS = 10_000
@@ -230,8 +230,8 @@ def test_nodes_whose_certificates_expired_find_each_other_as_soon_as_they_are_re
             return long_ago
 
     with monkeypatch.context() as patched:
-        patched.setattr(node.authority, "datetime", LongAgo)
-        patched.setattr(node.authority, "VALID_DAYS", 1)
+        patched.setattr(certificate_authority, "datetime", LongAgo)
+        patched.setattr(certificate_authority, "VALID_DAYS", 1)
         files = files_of(tmp_path, 1, 2)
     now = long_ago
 

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-import node.authority
 from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
@@ -18,6 +17,7 @@ from cluster.net.certificates import CertificateRefused, load_certificates
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.identity import NodeCertificates, proves
 from cluster.seams import Stream, Unavailable
+from node.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import certificates, files_of, key_file, trust_file
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
@@ -161,8 +161,8 @@ def test_an_expired_certificate_is_refused(tmp_path: Path, monkeypatch: pytest.M
         def now(cls, tz: object = None) -> "LongAgo":
             return cls.fromtimestamp((datetime.now(UTC) - timedelta(days=2)).timestamp(), UTC)
 
-    monkeypatch.setattr(node.authority, "datetime", LongAgo)
-    monkeypatch.setattr(node.authority, "VALID_DAYS", 1)
+    monkeypatch.setattr(certificate_authority, "datetime", LongAgo)
+    monkeypatch.setattr(certificate_authority, "VALID_DAYS", 1)
     files = files_of(tmp_path, 1)[1]
     with pytest.raises(CertificateRefused, match="renew it"):
         load_certificates(files, 1)

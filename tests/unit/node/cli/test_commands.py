@@ -1,4 +1,4 @@
-"""The commands as a whole: their reference, and how shells complete them."""
+"""The commands as a whole: the overview, and how shells complete them."""
 
 from pathlib import Path
 
@@ -6,14 +6,6 @@ import pytest
 from click.testing import CliRunner
 
 from node.main import COMMANDS, load_command, main
-from node.reference import reference
-
-ROOT = Path(__file__).parents[4]
-
-
-def test_the_reference_is_what_the_commands_say() -> None:
-    """If not: make docs."""
-    assert (ROOT / "docs" / "cli.md").read_text() == reference()
 
 
 @pytest.mark.parametrize("name", COMMANDS)
