@@ -1,36 +1,19 @@
-"""What release 0.1.0 stored opens whole, for ever.
+"""What release 66422b8 stored opens whole, for ever.
 
 `format1` is the folder of a local cluster that it wrote: a topic with 100 records, a compacted one, a deleted one whose
 files were still there, a group that has read 40 records. Never write it anew: make another folder for another format.
 """
 
-import shutil
-from pathlib import Path
-
 import pytest
 
-from node.local.cluster import load
-from tests.e2e.harness import Cluster, blumfeld, free_ports, read_all
-
-STORED = Path(__file__).parent / "format1" / "lab"
+from tests.e2e.harness import read_all
+from tests.e2e.stored import say, stored_cluster
 
 
 @pytest.fixture(scope="module")
 def opened(tmp_path_factory):
-    """The cluster, on ports that are free; also moved, as it was written in /srv/format1."""
-    folder = tmp_path_factory.mktemp("format1") / "moved"
-    shutil.copytree(STORED, folder)
-    port = free_ports(1)
-    for file in (folder / "cluster.json", folder / "node-1" / "server.properties"):
-        file.write_text(file.read_text().replace("26092", str(port)).replace("26192", str(port + 100)))
-    started = blumfeld("up", "--dir", str(folder), "--detach", check=False)
-    assert started.returncode == 0, started.stderr
-    yield Cluster(load(folder))
-    blumfeld("down", "--dir", str(folder))
-
-
-def say(opened, *words):
-    return blumfeld(*words, "--dir", str(opened.local.folder)).stdout
+    with stored_cluster("format1", tmp_path_factory.mktemp("format1")) as cluster:
+        yield cluster
 
 
 def test_every_record_is_there(opened):

@@ -1,0 +1,29 @@
+"""Starts the clusters that earlier releases have written."""
+
+import shutil
+from contextlib import contextmanager
+from pathlib import Path
+
+from node.local.cluster import load
+from tests.e2e.harness import Cluster, blumfeld, free_ports
+
+
+@contextmanager
+def stored_cluster(name, scratch):
+    """A copy of the one-node cluster in the directory `name`, running on free ports."""
+    folder = scratch / "moved"
+    shutil.copytree(Path(__file__).parent / name / "lab", folder)
+    port = free_ports(1)
+    for file in (folder / "cluster.json", folder / "node-1" / "server.properties"):
+        file.write_text(file.read_text().replace("26092", str(port)).replace("26192", str(port + 100)))
+    started = blumfeld("up", "--dir", str(folder), "--detach", check=False)
+    try:
+        assert started.returncode == 0, started.stderr
+        yield Cluster(load(folder))
+    finally:
+        blumfeld("down", "--dir", str(folder))
+
+
+def say(cluster, *words):
+    """The output of a command."""
+    return blumfeld(*words, "--dir", str(cluster.local.folder)).stdout
