@@ -233,12 +233,17 @@ def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
 
 
 def _guess_zstd_size(data: Buffer) -> int:
-    """What the blocks of a frame hold if they are full; 0 where there are too many. Source: RFC 8878."""
+    """The size that a frame declares, or else what its blocks hold if they are full; 0 where there are too many.
+
+    Source: RFC 8878.
+    """
     flags = data[4] if len(data) > 4 else 0
     has_window = not flags & 0x20
     dictionary_id_size = (0, 1, 2, 4)[flags & 0x03]
     content_size_size = (0 if has_window else 1, 2, 4, 8)[flags >> 6]
     position = 5 + has_window + dictionary_id_size + content_size_size
+    if content_size_size >= 4:
+        return int.from_bytes(data[position - content_size_size : position], "little")
     guess = 0
     for _ in range(_GUESS_MAX // _ZSTD_BLOCK_SIZE):
         header = int.from_bytes(data[position : position + 3], "little")
