@@ -23,6 +23,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
+from statistics import mean
 
 import clusters
 import confluent_kafka
@@ -36,7 +37,7 @@ from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
 from results import Figures, Results
 from run_order import turns
-from workloads import ORDINARY, OTHERS, START, WITH_TLS, Application, ApplicationReading, Workload
+from workloads import COMPILING, ORDINARY, OTHERS, START, WITH_TLS, Application, Workload
 
 OURS, THEIRS = OPENERS
 FOLDER = tools.ROOT / "build" / "bench"
@@ -44,17 +45,20 @@ RESULTS = FOLDER / "results.json"
 
 #: How long a run takes; shorter ones are for a quick look.
 FULL_S, QUICK_S = 2.5, 1.5
-ROUNDS, ROUNDS_OF_ORDINARY = 3, 5
+ROUNDS = 3
 _ORDINARY = tuple(workload.name for workload in (*ORDINARY, *WITH_TLS))
 
-#: Java compiles its code while it runs: nothing counts before it has seen each kind of work for a while. These are
-#: (workload, runs); small requests need longest.
+#: Java compiles its code while it runs. Small requests call every function most often, and so warm it up fastest.
 _WARM_UPS = (
-    (Application("batches", ""), 3),
-    (Application("uncompressed", "", ("-codec=none",)), 2),
-    (Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")), 3),
-    (ApplicationReading("reading", ""), 1),
+    Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")),
+    Application("single requests", "", ("-callers=1", f"-seconds={2 * FULL_S}")),
+    Application("batches", ""),
+    Application("zstd", "", ("-codec=zstd",)),
 )
+#: A cluster is warm when compiling takes less than this share of its processor time.
+_COMPILING_MAX = 0.1
+#: No pass of warming up begins after so many times the length of a run.
+_WARM_UP_RUNS_MAX = 72
 
 
 class Arena:
@@ -84,20 +88,20 @@ class Arena:
         return cluster
 
     def warm_up(self, seconds: float) -> None:
-        """Blumfeld has no compiler that needs time, and does each kind of work once."""
+        """Let each cluster do every kind of work once, and again for as long as it compiles much."""
         for name in self._clusters:
-            say(f"{name}: warming up")
             cluster = self.turn_to(name)
-            for workload, runs in _WARM_UPS:
-                for _ in range(runs if name == THEIRS else 1):
-                    workload.run(cluster, seconds)
+            deadline = time.monotonic() + _WARM_UP_RUNS_MAX * seconds
+            compiling = 1.0
+            while compiling > _COMPILING_MAX and time.monotonic() < deadline:
+                compiling = mean(workload.run(cluster, seconds)[COMPILING] for workload in _WARM_UPS)
+                say(f"{name}: warming up, compiling took {compiling:.0%} of the nodes' processor time")
 
 
 class Session:
     """One call of this program: what is measured, and what was found so far."""
 
-    def __init__(self, names: Sequence[str], rounds: int | None, seconds: float) -> None:
-        """Without `rounds`, each workload gets its usual number."""
+    def __init__(self, names: Sequence[str], rounds: int, seconds: float) -> None:
         self._names = names
         self._rounds = rounds
         self._seconds = seconds
@@ -124,8 +128,7 @@ class Session:
 
     def _measure(self, workload: str, run: Callable[[str], Figures], awake: str = "") -> None:
         """All rounds on all clusters. A run that fails is told of, and the others go on."""
-        rounds = self._rounds or (ROUNDS_OF_ORDINARY if workload in _ORDINARY else ROUNDS)
-        for name in turns(self._names, rounds, awake):
+        for name in turns(self._names, self._rounds, awake):
             title = f"{workload:18} {name:14}"
             try:
                 figures = least_disturbed(partial(_watched, title, partial(run, name)))
@@ -143,6 +146,8 @@ def _watched(title: str, run: Callable[[], Figures]) -> Figures:
     after = usage.machine_ticks()
     stolen = (after.stolen - before.stolen) / max(1, after.wanted - before.wanted)
     remark = f" (disturbed: the host took {stolen:.0%} of the processor time)" if stolen > STOLEN_MAX else ""
+    if figures.get(COMPILING, 0) > _COMPILING_MAX:
+        remark += f" (compiling took {figures[COMPILING]:.0%} of the nodes' processor time)"
     say(f"{title} {results.glance(figures)}{remark}")
     return {**figures, STOLEN: stolen}
 
@@ -152,11 +157,9 @@ def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {text}", file=sys.stderr, flush=True)
 
 
-def made(rounds: int | None, seconds: float) -> str:
+def made(rounds: int, seconds: float) -> str:
     """How, on what, by what and when."""
-    usual = f"{ROUNDS} rounds ({ROUNDS_OF_ORDINARY} in the first table)"
-    how_often = usual if rounds is None else f"{rounds} round{'s' * (rounds > 1)}"
-    how = f"{how_often} of about {seconds:g} s"
+    how = f"{rounds} round{'s' * (rounds > 1)} of about {seconds:g} s"
     processor = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     cores = f"{os.cpu_count()} cores ({processor[1].strip() if processor else platform.machine()})"
     memory_gb = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
@@ -170,7 +173,7 @@ def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     """The options, with `picked`: the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS} or {ROUNDS_OF_ORDINARY})")
+    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS})")
     parser.add_argument("--quick", action="store_true", help="one short round of the ordinary ones, or of those picked")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
     parser.add_argument("--add", action="store_true", help="keep earlier results of what is not measured now")
@@ -216,7 +219,7 @@ def main() -> None:
         sys.exit(f"cannot measure: {missing}")
     os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
     began = time.monotonic()
-    rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds, FULL_S)
+    rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds or ROUNDS, FULL_S)
     session = Session(chosen, rounds, seconds)
     session.found.made = made(rounds, seconds)
     session.found.about = workloads

@@ -11,12 +11,14 @@ from typing import NamedTuple
 
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _PROC = Path("/proc")
+_JAVA_COMPILER = re.compile(r"C[12] Compiler")
 _PSS = re.compile(rb"^Pss:\s+(\d+) kB", re.MULTILINE)
 
 
 class Stat(NamedTuple):
     """Part of /proc/PID/stat."""
 
+    name: str
     process_group: int
     cpu_s: float
 
@@ -35,7 +37,7 @@ def processes_of(groups: Iterable[int]) -> tuple[int, ...]:
     found = []
     for path in _PROC.glob("[0-9]*"):
         pid = int(path.name)
-        stat = _stat(pid)
+        stat = _stat(path)
         if stat is not None and (pid in wanted or stat.process_group in wanted):
             found.append(pid)
     return tuple(sorted(found))
@@ -43,7 +45,17 @@ def processes_of(groups: Iterable[int]) -> tuple[int, ...]:
 
 def cpu_s(pids: Iterable[int]) -> float:
     """User and system time that the processes have used so far, in seconds."""
-    return sum(stat.cpu_s for stat in map(_stat, pids) if stat is not None)
+    return sum(stat.cpu_s for pid in pids if (stat := _stat(_PROC / str(pid))) is not None)
+
+
+def compiling_s(pids: Iterable[int]) -> float:
+    """The part of `cpu_s` that the compiler threads of Java have used."""
+    total_s = 0.0
+    for thread in (thread for pid in pids for thread in (_PROC / str(pid) / "task").glob("*")):
+        stat = _stat(thread)
+        if stat is not None and _JAVA_COMPILER.match(stat.name):
+            total_s += stat.cpu_s
+    return total_s
 
 
 def machine_ticks() -> Ticks:
@@ -65,12 +77,13 @@ def memory_mb(pids: Iterable[int]) -> float:
     return total_kb / 1024
 
 
-def _stat(pid: int) -> Stat | None:
-    """None for a process that is gone."""
+def _stat(folder: Path) -> Stat | None:
+    """Of a process or a thread, by its folder in /proc; None when it is gone."""
     try:
-        text = (_PROC / str(pid) / "stat").read_text()
+        text = (folder / "stat").read_text()
     except OSError:
         return None
     # The name of the program stands in parentheses and may hold anything.
-    fields = text.rpartition(")")[2].split()
-    return Stat(int(fields[2]), (int(fields[11]) + int(fields[12])) / _TICKS_PER_S)
+    head, _, tail = text.rpartition(")")
+    fields = tail.split()
+    return Stat(head.partition("(")[2], int(fields[2]), (int(fields[11]) + int(fields[12])) / _TICKS_PER_S)

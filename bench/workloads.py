@@ -37,6 +37,9 @@ UNBATCHED: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight":
 #: Whoever wants answers soon does not wait for company. Five requests at once are what idempotent producers allow.
 PROMPT: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 
+#: The figure that says which share of the nodes' processor time went into Java's compiler.
+COMPILING = "compiling_share"
+
 #: Shorter runs say little: a client that has to try again once loses half a second.
 _TELLING_S = 1.0
 #: Of values that are stored as they are. With three copies of more the system makes writers wait for the disk, and it
@@ -371,19 +374,25 @@ def _leader(cluster: Cluster, topic: str) -> int:
 
 
 class Used:
-    """Processor time since it was made, of the nodes and of the clients that have ended."""
+    """Processor time since it was made, of the nodes and of the clients that have ended.
+
+    What Java takes to compile is not charged to the nodes, as it ends some day. Its share tells how warm they are.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._pids = clusters.pids(cluster)
         self._nodes_s = usage.cpu_s(self._pids)
+        self._compiling_s = usage.compiling_s(self._pids)
         self._clients_s = _clients_s()
 
     def per(self, records: Records) -> dict[str, float]:
         """In seconds for a gigabyte of values, and in microseconds for a record."""
         time.sleep(_REST_S)
-        nodes_s = usage.cpu_s(self._pids) - self._nodes_s
+        compiling_s = max(usage.compiling_s(self._pids) - self._compiling_s, 0)
+        nodes_s = usage.cpu_s(self._pids) - self._nodes_s - compiling_s
         clients_s = _clients_s() - self._clients_s
         return {
+            COMPILING: compiling_s / (nodes_s + compiling_s) if compiling_s else 0,
             "nodes_cpu_s_gb": nodes_s / records.megabytes * 1e3,
             "clients_cpu_s_gb": clients_s / records.megabytes * 1e3,
             "nodes_cpu_us_record": nodes_s / records.count * 1e6,
