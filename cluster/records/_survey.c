@@ -1,4 +1,4 @@
-/* The walk of survey.py in C. That file is the reference: tests/unit/cluster/records/test_survey.py holds the two equal.
+/* The walk of survey.py in C. That file is the reference, and test_survey.py holds the two equal.
  *
  * This one only says whether the records are well-formed, and leaves it to the reference to say what is wrong.
  * The bytes come from clients: every read is checked against the end of the record first.
