@@ -13,7 +13,7 @@ MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs format clean
+.PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
 
 help:            ## this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -25,9 +25,9 @@ $(VENV)/runtime: pyproject.toml setup.py cluster/records/_survey.c
 	@$(BIN)/python -m compileall -q blumfeld broker client cluster controller node
 	@touch $@
 
-$(VENV)/development: $(VENV)/runtime
+$(VENV)/development: $(VENV)/runtime constraints.txt
 	@echo "installing the tools of development into $(VENV) ..."
-	@$(BIN)/pip install --quiet --disable-pip-version-check -e '.[dev]'
+	@$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev]'
 	@touch $@
 
 $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
@@ -132,6 +132,16 @@ proto: $(PROTOC)/ready         ## generate cluster/rpc from proto/
 
 docs: $(VENV)/development      ## regenerate the pages about commands, APIs and the Python client
 	$(BIN)/python docs/generate.py
+
+coverage: $(VENV)/development  ## branch coverage of the unit tests; PICK=tests/unit/broker/log for some of them
+	$(BIN)/coverage run -m pytest $(or $(PICK),tests/unit)
+	$(BIN)/coverage report --skip-covered --show-missing
+
+lock:                          ## pin the newest versions of all dependencies in constraints.txt
+	@$(PYTHON) -m venv --clear build/lock
+	@build/lock/bin/pip install --quiet --disable-pip-version-check '.[dev]'
+	@{ echo "# The versions that the tests and the image use. Written by: make lock"; \
+		build/lock/bin/pip freeze --exclude blumfeld; } > constraints.txt
 
 format: $(VENV)/development    ## put every line where it belongs
 	$(BIN)/ruff check --fix .

@@ -18,7 +18,7 @@ RUN if [ "$BLUMFELD_COMPILE" != 0 ]; then \
     fi
 COPY . /usr/src/blumfeld
 RUN python -m pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --root /installed \
-        '/usr/src/blumfeld[re2]'
+        -c /usr/src/blumfeld/constraints.txt '/usr/src/blumfeld[re2]'
 
 # The base stays whole: OpenSSL finds the certificate authorities, and scanners find the list of packages.
 FROM ${BASE}
