@@ -1,8 +1,8 @@
-"""A whole broker: log directory, replicas, link to the controllers, client listeners, put together and started.
+"""Assembles a broker from its parts, and starts and stops them in the right order.
 
-Owns the wiring and the order of starting and stopping, nothing else. On the way up: hear what the cluster is, wait for
-the node's own controller, take the log directory, recover it, register, act on the metadata, and only then let clients
-in. On the way down: move leaderships away, let clients go, write everything out, and say so.
+Startup: learn the cluster id, wait for the node's own controller, lock and recover the log directory, register, apply
+the metadata, then accept clients. Shutdown: hand over the leaderships, close the client connections, flush the logs,
+then write the clean-shutdown marker.
 """
 
 import logging
@@ -49,28 +49,28 @@ from cluster.storage import ROOM_BYTES
 
 log = logging.getLogger(__name__)
 
-#: Until the cluster has a quorum there is nothing that a broker could do.
+#: How long a starting broker waits to be unfenced. It can do nothing without a quorum, so it keeps waiting.
 ADMISSION_TIMEOUT_MS = 24 * 3600 * 1000
 CONTROLLED_SHUTDOWN_MS = 10_000
 CONNECTIONS_GRACE_MS = 2000
-#: How long a broker on a full disk waits for others to take its leaderships before it looks whether there is room.
+#: How long a broker with a full disk waits for a controlled shutdown before it checks for free space again.
 FULL_DISK_SHUTDOWN_MS = 2000
 FULL_DISK_RETRY_MS = 200
-#: Files that clients' connections leave to logs and to other nodes.
+#: File descriptors that are reserved for logs and for connections to other nodes.
 FILES_RESERVED = 1024
 
 
 class StartRefused(Exception):
-    """The broker must not start; the text says why and what to do."""
+    """The broker must not start. The message gives the cause and the remedy."""
 
 
 class BrokerServer:
-    """One broker process. Construct inside the running event loop; `start` once, `stop` once.
+    """One broker process. Construct it inside the running event loop, then call `start` once and `stop` once.
 
-    `fail_stop` ends the process at once, with a sentence. So does `await_room`, but the node starts the next one when
-    there is room on its disk. Of the `files_max` files that the process may open, clients get what logs and other nodes
-    leave. `secure_port` makes the port of a listener that has TLS or is shared with other nodes, and returns None for
-    any other. `read_stores` reads certificates, and `fetch` an address on the web.
+    `fail_stop` ends the process at once, with a message. So does `await_room`, but the node restarts the broker when
+    its disk has free space. `files_max` is the process's limit of open files. `secure_port` makes the port of a
+    listener that has TLS or is shared with other nodes, and returns None for any other. `read_stores` reads
+    certificates, and `fetch` reads a URL.
     """
 
     def __init__(
@@ -99,16 +99,16 @@ class BrokerServer:
         self._spawner = spawner
         self._fail_stop = fail_stop
         self._await_room = await_room
-        #: Its leaderships are being given away, because its disk is full.
-        self._is_leaving = False
+        #: Whether this broker is handing over its leaderships because its disk is full.
+        self._is_handing_over = False
         self._link_settings = LinkSettings(
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
-        self._live = LiveProperties(config.properties, self._altered)
+        self._live = LiveProperties(config.properties, self._dynamic_configs)
         self._configs = TopicConfigs(self._live, config.node_id)
         self._throttles = Throttles(config.node_id)
         self._allowances = Allowances()
-        #: None: everybody may do everything.
+        #: None when no authorizer is configured.
         self._gate = gate_of(self._properties, clock)
         connection_limits = ConnectionLimits(
             request_bytes=self._properties.integer("socket.request.max.bytes"),
@@ -142,7 +142,7 @@ class BrokerServer:
             )
             for listener in config.listeners
         ]
-        #: Made by `start`, in this order.
+        #: `start` creates these, in this order.
         self._logs: LogDir | None = None
         self._replicas: ReplicaManager | None = None
         self._link: ControllerLink | None = None
@@ -155,10 +155,10 @@ class BrokerServer:
         return MetadataImage() if self._link is None else self._link.image
 
     async def start(self) -> None:
-        """Return when clients are served. Raises StartRefused and OSError."""
+        """Return once the broker serves clients. Raises StartRefused and OSError."""
         advertised = [await self._bind(listener) for listener in self._listeners]
         node_endpoint = await self._node_endpoint(advertised)
-        # Before it registers: a broker that leads partitions must let their clients in.
+        # Read the OAuth keys before registering: a broker that leads partitions must be able to admit clients.
         await self._logins.start(self._spawner)
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
@@ -197,7 +197,7 @@ class BrokerServer:
         log.info("broker %d serves %s", identity.broker_id, ", ".join(f"{a.host}:{a.port}" for a in advertised))
 
     async def stop(self) -> None:
-        """Move leaderships away, let clients go, write everything out. Works at any point of `start`."""
+        """Hand over the leaderships, close the connections and flush the logs. Works at any point during `start`."""
         link, replicas, logs = self._link, self._replicas, self._logs
         wanted = self._properties.boolean("controlled.shutdown.enable")
         if link is not None and wanted and not link.is_fenced and not await link.shut_down(CONTROLLED_SHUTDOWN_MS):
@@ -216,7 +216,7 @@ class BrokerServer:
             logs.close(replicas.high_watermarks(), link.broker_epoch if link.broker_epoch >= 0 else None)
 
     def why_not_ready(self) -> str | None:
-        """Why no other node should be stopped now, for the sake of this broker; None when it serves and is in sync."""
+        """Return why it is not yet safe to stop another node; None when this broker serves and is in sync."""
         link = self._link
         if link is None or link.is_fenced:
             return "it has not joined the cluster"
@@ -225,13 +225,13 @@ class BrokerServer:
         return out_of_sync(link.image, self._config.node_id)
 
     async def _bind(self, listener: ClientListener) -> Listener:
-        """The listener as clients are to be told of it."""
+        """Bind the listener and return the address to advertise."""
         bound = await listener.bind()
         advertised = listener.advertised
         return replace(advertised, port=bound.port) if advertised.port == 0 else advertised
 
     async def _node_endpoint(self, advertised: list[Listener]) -> Endpoint:
-        """Where other nodes reach this broker. Starts to serve them if they have a port of their own."""
+        """Return the address at which other nodes reach this broker. If they have a separate port, start serving it."""
         config = self._config
         if config.node_bind is not None:
             return Endpoint(config.node_host, (await self._net.start(config.node_bind)).port)
@@ -327,8 +327,8 @@ class BrokerServer:
         ):
             self._spawner.spawn(task, name)
 
-    def _altered(self) -> Mapping[str, str]:
-        """The broker keys that were altered while the cluster ran."""
+    def _dynamic_configs(self) -> Mapping[str, str]:
+        """Return the dynamic configs of this broker."""
         return {} if self._link is None else self._link.image.broker_config(self._config.node_id)
 
     def _on_image(
@@ -340,9 +340,9 @@ class BrokerServer:
         departures: Departures,
         identity: BrokerIdentity,
     ) -> None:
-        """Act on an image that knows this incarnation.
+        """Apply a new metadata image, if it contains this incarnation's registration.
 
-        In an older one this broker may still lead in an epoch that its log has outlived.
+        An older image may still name this broker as leader in an epoch that is older than its log.
         """
         if self._gate is not None:
             self._gate.follow(image)
@@ -369,15 +369,16 @@ class BrokerServer:
         self._replicas.on_storage_error(error)
 
     def _on_disk_full(self, error: OSError) -> None:
-        if not self._is_leaving:
-            self._is_leaving = True
+        if not self._is_handing_over:
+            self._is_handing_over = True
             log.error("the disk of the log directory is full: appends are refused until there is space (%s)", error)
             self._spawner.spawn(self._leave_full_disk(), "full-disk")
 
     async def _leave_full_disk(self) -> None:
-        """Let brokers lead that have space. What nobody else can lead stays here, to be read, until there is some.
+        """Hand over the leaderships, then end the process. Partitions that no other broker can lead stay readable here
+        until the disk has free space.
 
-        Who has begun to leave comes back as another incarnation only: as the next process of this node.
+        A controlled shutdown cannot be cancelled, so the broker can only come back as a new process.
         """
         link, replicas = self._link, self._replicas
         assert link is not None, "assembled with everything that may fail"

@@ -1,8 +1,7 @@
-"""Asking the controller, for this broker or on a client's behalf: every broker takes every administrative request.
+"""Submits commands to the controller, for this broker or for a client's admin request.
 
-Owns what the link to the controllers looks like to everybody who needs it, and the mapping of what can go wrong on the
-way to the error that a client hears. Never decides anything itself.
-Source: KIP-590 (brokers forward to the controller).
+Defines the interface of the controller link, and turns its failures into the errors that clients receive. Source:
+KIP-590 (brokers forward to the controller).
 """
 
 from typing import Final, Protocol, TypeVar
@@ -15,44 +14,44 @@ from cluster.metadata.results import CommandFailed
 
 ResultT = TypeVar("ResultT")
 
-#: A client's own timeout counts within these bounds: with none at all nothing would ever be decided.
+#: The bounds for a client's timeout. With a timeout of zero no command could ever complete.
 TIMEOUT_MS_MIN: Final = 1000
 TIMEOUT_MS_MAX: Final = 300_000
 
 
 class Commands(Protocol):
-    """The way to the controller that decides."""
+    """Sends commands to the active controller."""
 
     async def submit(self, command: CommandOf[ResultT], timeout_ms: int, *, wait_applied: bool = False) -> ResultT:
-        """Have `command` decided. `wait_applied`: answer when every live broker, and this one, acts upon the outcome.
+        """Submit `command` and return its result. With `wait_applied`, wait until the live brokers have applied it.
 
-        Raises KafkaError when it failed as a whole, REQUEST_TIMED_OUT when the outcome is not known in time.
+        Raises KafkaError if the whole command failed, with REQUEST_TIMED_OUT if the outcome is unknown.
         """
         ...
 
 
 class Controller(Commands, Protocol):
-    """The link to the controllers, as far as requests and coordinators need it."""
+    """The part of the controller link that handlers and coordinators use."""
 
     @property
     def image(self) -> MetadataImage:
-        """The newest metadata that this broker acts upon."""
+        """The newest metadata image that this broker has applied."""
         ...
 
     @property
     def broker_epoch(self) -> int:
-        """Of this broker's registration; -1 before it has one."""
+        """The epoch of this broker's registration; -1 until it is registered."""
         ...
 
 
 async def decided(controller: Controller, command: CommandOf[ResultT], timeout_ms: int) -> ResultT | CommandFailed:
-    """What the controller answers, once the live brokers act upon it.
+    """Submit `command` and return its result once the live brokers have applied it.
 
-    After a failure by time it is unknown whether the command was carried out, or will be.
+    After a timeout, the command may or may not take effect.
     """
     brokers = controller.image.brokers.values()
     if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < SECURITY_KNOWN_FROM for b in brokers):
-        # The controller may be of that release, and could not even read the command.
+        # The controller may run the same old release as that broker, which cannot decode the command.
         return CommandFailed(error_code=ErrorCode.UNSUPPORTED_VERSION, message=SECURITY_UNKNOWN)
     try:
         return await controller.submit(command, min(max(timeout_ms, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX), wait_applied=True)

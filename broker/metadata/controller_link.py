@@ -1,8 +1,8 @@
-"""The broker's one connection to the controllers.
+"""The broker's connection to the controllers.
 
-Owns finding the active controller, the broker's registration, its session and its watch, and the image that the watch
-makes. Commands go through `submit`, which repeats them under one sequence number until their outcome is known. Answers
-the controllers' probes. Never acts on an image: that is for whoever was given as `on_image`.
+Finds the active controller, registers the broker, sends heartbeats, and builds metadata images from the watch stream.
+`submit` retries a command with the same sequence number until its outcome is known. Also responds to the controllers'
+liveness probes. Applying an image is left to the `on_image` callback.
 """
 
 import asyncio
@@ -47,23 +47,23 @@ log = logging.getLogger(__name__)
 
 R = TypeVar("R")
 
-#: An assembled WatchUpdate; a longer one is an error of the controller.
+#: The largest WatchUpdate after reassembly. A larger one is a fault of the controller.
 UPDATE_BYTES_MAX = 2**30
-#: From here on an update is of thousands of partitions.
+#: An update of this size has thousands of partitions, and is decoded in a thread.
 LARGE_UPDATE_BYTES = 2**17
-#: Searches for the active controller before their pauses grow: they span an ordinary election.
+#: The searches for the active controller before the backoff grows. They cover a normal election.
 _QUICK_SEARCHES = 10
-#: Of registering, after which the process gives up: waiting does not cure these.
-_HOPELESS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
+#: Registration errors that a retry cannot fix. They end the process.
+_FATAL_ERRORS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
 
 
 class RegistrationRefused(KafkaError, ForeseenFailure):
-    """The controller will never register this broker as it is."""
+    """The controller will never accept this broker's registration."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class BrokerIdentity:
-    """What the broker says of itself when it registers; see `RegisterBroker`."""
+    """The contents of the broker's registration; see `RegisterBroker`."""
 
     broker_id: int
     incarnation_id: Uuid
@@ -71,7 +71,7 @@ class BrokerIdentity:
     listeners: tuple[Listener, ...]
     node_endpoint: Endpoint
     rack: str | None = None
-    #: From 2 on: its controllers know the first, the second ... of the rules that `controller.machine` judges by this.
+    #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
     feature_level_max: int = LARGE_BATCHES_KNOWN_FROM
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
@@ -80,46 +80,46 @@ class BrokerIdentity:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class LinkSettings:
-    """Times in ms."""
+    """Timeouts and intervals of the link."""
 
     heartbeat_interval_ms: int = 500
-    #: A controller that does not answer a heartbeat for so long is left.
+    #: The session is closed if a heartbeat gets no response within this time.
     answer_timeout_ms: int = 1000
     open_timeout_ms: int = 500
-    #: More than a round trip to the other end of the world.
+    #: Longer than an intercontinental round trip.
     status_timeout_ms: int = 500
-    #: One attempt of a command.
+    #: The timeout of one attempt to submit a command.
     attempt_timeout_ms: int = 1500
-    #: Between attempts of anything; doubled up to the maximum, and spread by chance.
+    #: The backoff between retries. It doubles up to the maximum, with jitter.
     retry_min_ms: int = 25
     retry_max_ms: int = 400
-    #: How long the controller may hold back an answer until all brokers have applied it.
+    #: How long the controller may delay a response until all brokers have applied the command.
     wait_applied_ms: int = 1000
     register_timeout_ms: int = 10_000
-    #: A shutdown waits no longer for controllers that are silent for so long: well above what their elections take.
+    #: A shutdown stops waiting for controllers that are silent this long. Elections take much less.
     silence_ms: int = 2500
-    #: How long a broker finds no controller before it says so.
+    #: How long a broker may find no controller before it logs a warning.
     complaint_ms: int = 3000
     #: How long a starting broker waits for the controller of its own node to join the quorum.
     join_timeout_ms: int = 10_000
 
 
-class _Bell:
-    """Wakes everybody who waits, and nobody later."""
+class _Notifier:
+    """Wakes all tasks that are waiting now. Unlike an event, it does not stay set."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        #: In the order in which they began to wait.
+        #: In the order in which they started waiting.
         self._waiters: dict[asyncio.Future[bool], None] = {}
 
-    def ring(self) -> None:
+    def notify_all(self) -> None:
         waiters, self._waiters = self._waiters, {}
         for waiter in waiters:
             if not waiter.done():
                 waiter.set_result(True)
 
     async def wait(self, timeout_ms: int) -> bool:
-        """Whether it rang within `timeout_ms`."""
+        """Wait for a notification. Returns False after `timeout_ms` without one."""
         waiter: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         self._waiters[waiter] = None
 
@@ -136,13 +136,13 @@ class _Bell:
 
 
 async def _status_of(net: Net, controller: Endpoint, timeout_ms: int) -> StatusResponse:
-    """Raises Unavailable and ValueError."""
-    question = codec(StatusRequest).encode(StatusRequest())
-    return codec(StatusResponse).decode(await net.call(controller, STATUS, question, timeout_ms))
+    """Request a controller's status. Raises Unavailable and ValueError."""
+    request = codec(StatusRequest).encode(StatusRequest())
+    return codec(StatusResponse).decode(await net.call(controller, STATUS, request, timeout_ms))
 
 
 async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpoint], settings: LinkSettings) -> str:
-    """The id of the cluster that the controllers make up; asks until one of them knows it."""
+    """Return the cluster id. Retries until one of the controllers knows it."""
     outage = Reminder(settings.complaint_ms)
     while True:
         unreached: dict[int, str] = {}
@@ -161,10 +161,10 @@ async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpo
 
 
 async def wait_until_joined(net: Net, clock: Clock, controller: Endpoint, settings: LinkSettings) -> None:
-    """Return when `controller`, the one of this broker's node, is a full member of the quorum; or warn and give up.
+    """Wait until this node's own `controller` is a full member of the quorum. After a timeout, warn and return.
 
-    Whoever sees all brokers in service expects that any one node may die. But a controller with an empty disk that
-    missed the first election has no vote until a majority of the others has admitted it.
+    Once all brokers are in service, users expect the cluster to survive the loss of any one node. But a controller with
+    an empty disk that missed the first election has no vote until a majority of the others has admitted it.
     """
     deadline_ms = clock.now_ms() + settings.join_timeout_ms
     while True:
@@ -186,10 +186,10 @@ async def wait_until_joined(net: Net, clock: Clock, controller: Endpoint, settin
 
 
 class ControllerLink:
-    """Construct before the Net is started; `start` when it is.
+    """Construct the link before the Net is started, and call `start` afterwards.
 
-    `on_image(new, old)` is called on the event loop after every change of the image, in order; when it returns, the
-    broker counts as acting upon `new`.
+    `on_image(new, old)` is called on the event loop for each new image, in order. When it returns, `new` counts as
+    applied.
     """
 
     def __init__(
@@ -217,44 +217,44 @@ class ControllerLink:
         self._controller_id: int | None = None
         self._wants_shutdown = False
         self._shutdown_allowed = False
-        #: When a controller last answered a heartbeat.
-        self._heard_ms = clock.now_ms()
+        #: When the last heartbeat response arrived.
+        self._last_response_ms = clock.now_ms()
         self._next_sequence = 1
         self._pending: set[int] = set()
-        #: The open streams and whose they are.
+        #: The open streams, each with the id of its controller.
         self._watch: tuple[int, Stream] | None = None
         self._session: tuple[int, Stream] | None = None
         self._tasks: list[Task] = []
-        #: Why controllers did not answer when they were last asked who is active.
+        #: The error from each controller that did not respond during the last search.
         self._unreached: dict[int, str] = {}
-        #: Rings when anything above changed.
-        self._changed = _Bell(clock)
+        #: Notified whenever any of the fields above changes.
+        self._changed = _Notifier(clock)
         net.serve_call(PROBE, self._answer_probe)
 
     @property
     def image(self) -> MetadataImage:
-        """What this broker acts upon."""
+        """The newest metadata image that this broker has applied."""
         return self._image
 
     @property
     def broker_epoch(self) -> int:
-        """-1 until the broker is registered."""
+        """The epoch of the registration; -1 until the broker is registered."""
         return self._broker_epoch
 
     @property
     def is_fenced(self) -> bool:
-        """As far as this broker's image knows; an unregistered one is fenced."""
+        """Whether this broker is fenced or unregistered, according to its own image."""
         broker = self._image.brokers.get(self._identity.broker_id)
         return broker is None or broker.broker_epoch != self._broker_epoch or broker.fenced
 
     @property
     def controller_id(self) -> int | None:
-        """The active controller; None while it is looked for."""
+        """The id of the active controller; None during a search."""
         return self._controller_id
 
     @property
     def voters(self) -> Mapping[int, Endpoint]:
-        """Every controller by its id, in its order."""
+        """The addresses of all controllers, sorted by id."""
         return self._voters
 
     def start(self) -> None:
@@ -265,22 +265,22 @@ class ControllerLink:
         ]
 
     def stop(self) -> None:
-        """Leave the controllers. Without `shut_down` before, they take this for a failure."""
+        """Disconnect from the controllers. Unless `shut_down` came first, they treat this as a failure."""
         for task in self._tasks:
             task.cancel()
-        self._leave(None)
+        self._close_streams(None)
 
     async def shut_down(self, timeout_ms: int) -> bool:
-        """Ask for a controlled shutdown; returns whether the controllers allow the broker to stop.
+        """Request a controlled shutdown. Returns whether the controllers allowed the broker to stop.
 
-        They do when it leads nothing that others could lead, and everybody knows. When the whole cluster stops, the
-        controllers may be gone before this broker was heard: silence is no permission, but no reason to wait either.
+        They allow it once all brokers know that its leaderships have moved. When the whole cluster stops, the
+        controllers may be gone first; then this returns False without waiting for the full timeout.
         """
         self._wants_shutdown = True
-        self._changed.ring()
+        self._changed.notify_all()
         began_ms = self._clock.now_ms()
         while not self._shutdown_allowed:
-            silent_ms = max(self._heard_ms, began_ms) + self._settings.silence_ms
+            silent_ms = max(self._last_response_ms, began_ms) + self._settings.silence_ms
             left_ms = min(began_ms + timeout_ms, silent_ms) - self._clock.now_ms()
             if left_ms <= 0:
                 return False
@@ -288,19 +288,19 @@ class ControllerLink:
         return True
 
     async def wait_offset(self, offset: int, timeout_ms: int) -> bool:
-        """Whether the image reached `offset` within `timeout_ms`."""
+        """Wait until the image reaches `offset`. Returns False after `timeout_ms`."""
         return await self._wait_until(lambda: self._image.offset >= offset, timeout_ms)
 
     async def wait_unfenced(self, timeout_ms: int) -> bool:
-        """Whether the broker was admitted to the cluster within `timeout_ms`."""
+        """Wait until the broker is unfenced. Returns False after `timeout_ms`."""
         return await self._wait_until(lambda: not self.is_fenced, timeout_ms)
 
     async def submit(self, command: CommandOf[R], timeout_ms: int, *, wait_applied: bool = False) -> R:
-        """Have the controllers decide `command`, once, whatever happens on the way.
+        """Submit `command` and return its result. It is applied at most once, however often it is retried.
 
-        With `wait_applied` the answer waits, for a bounded time, until every live broker acts upon the outcome, and
-        this one does. Raises KafkaError with the code of a command that failed as a whole, or REQUEST_TIMED_OUT; after
-        that the command may yet be applied while it is on its way, but not later.
+        With `wait_applied`, also wait a bounded time until every live broker has applied it. Raises KafkaError with the
+        code of a failed command, or with REQUEST_TIMED_OUT. After a timeout, an attempt that is still in flight may be
+        applied, but there is no further retry.
         """
         deadline_ms = self._clock.now_ms() + timeout_ms
         sequence = await self._take_sequence(deadline_ms)
@@ -308,7 +308,7 @@ class ControllerLink:
             applied = await self._submit(command, sequence, deadline_ms, wait_applied)
         finally:
             self._pending.discard(sequence)
-            self._changed.ring()
+            self._changed.notify_all()
         if wait_applied:
             await self.wait_offset(applied.offset, self._settings.wait_applied_ms)
         result = applied.result
@@ -318,7 +318,7 @@ class ControllerLink:
         return result
 
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
-        """What the active controller says of the quorum. Raises KafkaError REQUEST_TIMED_OUT."""
+        """Return the quorum's status from the active controller. Raises KafkaError with REQUEST_TIMED_OUT."""
 
         async def attempt(controller_id: int, attempt_ms: int) -> StatusResponse | None:
             endpoint = self._voters[controller_id]
@@ -334,7 +334,7 @@ class ControllerLink:
             return status
 
         try:
-            return await self._ask_active(attempt, self._clock.now_ms() + timeout_ms, "no controller is active")
+            return await self._retry_on_active(attempt, self._clock.now_ms() + timeout_ms, "no controller is active")
         except KafkaError as error:
             outage = describe_outage(self._voters, dict(sorted(self._unreached.items())), timeout_ms)
             raise KafkaError(error.code, f"broker {self._identity.broker_id} finds {outage}") from None
@@ -356,14 +356,17 @@ class ControllerLink:
             )
             return await self._attempt(controller_id, request, attempt_ms + wait_ms)
 
-        return await self._ask_active(attempt, deadline_ms, f"{type(command).__name__}: no controller answered in time")
+        return await self._retry_on_active(
+            attempt, deadline_ms, f"{type(command).__name__}: no controller answered in time"
+        )
 
-    async def _ask_active(
+    async def _retry_on_active(
         self, attempt: Callable[[int, int], Awaitable[R | None]], deadline_ms: int, otherwise: str
     ) -> R:
-        """The first answer of `attempt(controller_id, attempt_ms)` that is not None, asked of who is thought active.
+        """Call `attempt(controller_id, attempt_ms)` on the active controller until it returns something other than
+        None.
 
-        Raises REQUEST_TIMED_OUT, in the words of `otherwise`.
+        At the deadline, raises KafkaError with REQUEST_TIMED_OUT and the message `otherwise`.
         """
         attempts = 0
         while (left_ms := deadline_ms - self._clock.now_ms()) > 0:
@@ -379,7 +382,7 @@ class ControllerLink:
         raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, otherwise)
 
     async def _attempt(self, controller_id: int, request: SubmitRequest, timeout_ms: int) -> AppliedCommand | None:
-        """One question to one controller. None: ask again."""
+        """Send the request to one controller. Returns None if it must be retried."""
         endpoint = self._voters[controller_id]
         try:
             answer = await self._net.call(endpoint, SUBMIT, codec(SubmitRequest).encode(request), timeout_ms)
@@ -398,7 +401,7 @@ class ControllerLink:
         return None
 
     async def _take_sequence(self, deadline_ms: int) -> int:
-        """A sequence number, once it is within the window that the controller keeps results for."""
+        """Return the next sequence number, once it fits in the window of results that the controller remembers."""
 
         def in_window() -> bool:
             return not self._pending or self._next_sequence - min(self._pending) < CLIENT_WINDOW
@@ -411,7 +414,7 @@ class ControllerLink:
         return sequence
 
     async def _find_controllers(self) -> None:
-        """Look for the active controller whenever it is not known."""
+        """Search for the active controller whenever it is unknown."""
         attempts = 0
         outage = Reminder(self._settings.complaint_ms)
         while True:
@@ -420,7 +423,7 @@ class ControllerLink:
                 outage.due(False, self._clock.now_ms())
                 await self._changed.wait(self._settings.retry_max_ms)
                 continue
-            found = await self._ask_all()
+            found = await self._find_active()
             if found is not None:
                 self._set_controller(found)
                 continue
@@ -431,22 +434,22 @@ class ControllerLink:
             await self._clock.sleep_ms(self._backoff_ms(min(attempts // _QUICK_SEARCHES, 2)))
             attempts += 1
 
-    async def _ask_all(self) -> int | None:
-        """Ask every controller at once; the first that says it is active wins."""
-        questions = [
+    async def _find_active(self) -> int | None:
+        """Request the status of all controllers at once, and return the first that reports being active."""
+        requests = [
             asyncio.ensure_future(self._is_active(controller_id, endpoint))
             for controller_id, endpoint in self._voters.items()
         ]
         try:
-            for question in asyncio.as_completed(questions):
-                found = await question
+            for request in asyncio.as_completed(requests):
+                found = await request
                 if found is not None:
                     return found
             return None
         finally:
-            for pending in questions:
+            for pending in requests:
                 pending.cancel()
-            await asyncio.wait(questions)
+            await asyncio.wait(requests)
 
     async def _is_active(self, controller_id: int, endpoint: Endpoint) -> int | None:
         try:
@@ -460,27 +463,28 @@ class ControllerLink:
     def _set_controller(self, controller_id: int) -> None:
         log.info("broker %d: the active controller is %d", self._identity.broker_id, controller_id)
         self._controller_id = controller_id
-        self._leave(controller_id)
-        self._changed.ring()
+        self._close_streams(controller_id)
+        self._changed.notify_all()
 
-    def _leave(self, but: int | None) -> None:
-        """Break the streams to controllers other than `but`: one that lost its leadership may be cut off from what
-        happens, and would not tell."""
+    def _close_streams(self, but: int | None) -> None:
+        """Close the streams to all controllers except `but`. A deposed controller may be partitioned and stay
+        silent.
+        """
         for held in (self._session, self._watch):
             if held is not None and held[0] != but:
                 held[1].abort()
 
     def _forget(self, controller_id: int, hint: int | None = None) -> None:
-        """`controller_id` turned out not to be the active controller; `hint` may be."""
+        """Note that `controller_id` is not the active controller, and try `hint` next."""
         if self._controller_id != controller_id:
             return
         self._controller_id = None
         if hint is not None and hint in self._voters and hint != controller_id:
             self._set_controller(hint)
-        self._changed.ring()
+        self._changed.notify_all()
 
     async def _keep_session(self) -> None:
-        """Be registered and keep one session with the active controller."""
+        """Register the broker, and keep a heartbeat session with the active controller."""
         attempts = 0
         while True:
             controller_id = self._controller_id
@@ -494,7 +498,7 @@ class ControllerLink:
                 stream = await self._net.open(self._voters[controller_id], SESSION, self._settings.open_timeout_ms)
                 self._session = (controller_id, stream)
                 attempts = 0
-                await self._beat(stream)
+                await self._exchange_heartbeats(stream)
             except (Unavailable, StreamBroken, ValueError) as error:
                 log.info("session with controller %d ended: %s", controller_id, error)
                 self._forget(controller_id)
@@ -505,7 +509,7 @@ class ControllerLink:
             await self._clock.sleep_ms(self._backoff_ms(attempts))
             attempts += 1
 
-    async def _beat(self, stream: Stream) -> None:
+    async def _exchange_heartbeats(self, stream: Stream) -> None:
         """Exchange heartbeats until the stream breaks or the broker must register again."""
         incoming = self._incoming(stream)
         try:
@@ -518,15 +522,15 @@ class ControllerLink:
                 finally:
                     timer.cancel()
                 incoming = self._incoming(stream)
-                self._heard_ms = self._clock.now_ms()
+                self._last_response_ms = self._clock.now_ms()
                 if not answer.registered:
                     log.warning("broker %d is not registered with epoch %d", heartbeat.broker_id, self._broker_epoch)
                     self._broker_epoch = -1
                     return
                 if answer.shutdown_allowed:
                     self._shutdown_allowed = True
-                    self._changed.ring()
-                await self._wait_for_news(heartbeat, incoming)
+                    self._changed.notify_all()
+                await self._wait_until_heartbeat_due(heartbeat, incoming)
         finally:
             incoming.cancel()
             await asyncio.wait([incoming])
@@ -534,9 +538,9 @@ class ControllerLink:
                 incoming.exception()
 
     def _incoming(self, stream: Stream) -> "asyncio.Task[bytes]":
-        """The next message, asked for early: so a session that breaks between heartbeats is noticed at once."""
+        """Start receiving the next message now, so that a stream that breaks between heartbeats is noticed at once."""
         incoming = asyncio.ensure_future(stream.recv())
-        incoming.add_done_callback(lambda _: self._changed.ring())
+        incoming.add_done_callback(lambda _: self._changed.notify_all())
         return incoming
 
     def _heartbeat(self) -> Heartbeat:
@@ -548,12 +552,14 @@ class ControllerLink:
             wants_shutdown=self._wants_shutdown,
         )
 
-    async def _wait_for_news(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:
-        """Return when the next heartbeat is due: the interval is over, or there is something new to say or to hear."""
-        in_a_hurry = self._wants_shutdown and not self._shutdown_allowed
+    async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:
+        """Wait until the next heartbeat is due: the interval has passed, its contents have changed, or a message
+        came.
+        """
+        is_shutting_down = self._wants_shutdown and not self._shutdown_allowed
         interval_ms = self._settings.heartbeat_interval_ms
         await self._wait_until(
-            lambda: incoming.done() or self._heartbeat() != sent, interval_ms // 5 if in_a_hurry else interval_ms
+            lambda: incoming.done() or self._heartbeat() != sent, interval_ms // 5 if is_shutting_down else interval_ms
         )
         if incoming.done():
             incoming.result()
@@ -576,17 +582,17 @@ class ControllerLink:
         try:
             registered = await self.submit(command, self._settings.register_timeout_ms)
         except KafkaError as error:
-            if error.code in _HOPELESS:
+            if error.code in _FATAL_ERRORS:
                 raise RegistrationRefused(error.code, error.message) from None
             log.warning("broker %d is not registered yet: %s", identity.broker_id, error)
             await self._clock.sleep_ms(self._backoff_ms(2))
             return
         self._broker_epoch = registered.broker_epoch
         log.info("broker %d registered with epoch %d", identity.broker_id, self._broker_epoch)
-        self._changed.ring()
+        self._changed.notify_all()
 
     async def _keep_watch(self) -> None:
-        """Keep one watch on the active controller and act upon what it says."""
+        """Keep a watch stream to the active controller open, and apply its updates."""
         while True:
             controller_id = self._controller_id
             if controller_id is None:
@@ -610,20 +616,20 @@ class ControllerLink:
             await self._clock.sleep_ms(self._backoff_ms(0))
 
     async def _advance(self, data: bytes) -> None:
-        """Fold an encoded WatchUpdate."""
+        """Apply an encoded WatchUpdate."""
         old = self._image
         try:
             if len(data) < LARGE_UPDATE_BYTES:
                 image = image_after(old, data)
             else:
-                # It takes long enough for this broker to lose its lease if it said nothing meanwhile.
+                # Decoding on the event loop would block the heartbeats long enough for the lease to expire.
                 image = await asyncio.to_thread(image_after, old, data)
         except ValueError as error:
             raise _Malformed(str(error)) from None
         if image is not old:
             self._image = image
             self._on_image(image, old)
-            self._changed.ring()
+            self._changed.notify_all()
 
     async def _answer_probe(self, _peer: str, data: bytes) -> bytes:
         codec(ProbeRequest).decode(data)
@@ -648,11 +654,11 @@ class ControllerLink:
 
 
 class _Malformed(Exception):
-    """A controller sent what is no update."""
+    """A controller sent an update that cannot be decoded."""
 
 
 async def _receive_update(stream: Stream) -> bytes:
-    """The next encoded WatchUpdate, put together from its chunks."""
+    """Return the next encoded WatchUpdate, reassembled from its chunks."""
     pieces: list[bytes] = []
     size = 0
     while True:

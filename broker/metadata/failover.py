@@ -1,14 +1,11 @@
-"""Brokers that left a moment ago, and what clients that ask for metadata just then are told of them.
+"""Shapes Metadata responses during a failover, so that clients switch to the new leader at once.
 
-Owns three measures that let clients follow a failover at once:
-
-- A client asks for metadata as soon as the connection to its leader breaks, which may be before the controllers have
-  decided who leads now. If told of the dead leader, it would keep trying that one for a second or more. So the answer
-  waits for the decision.
-- The client may even ask before the death shows here. So an answer first waits a moment for that if the client has
-  just connected, or asks again although nothing is new.
-- librdkafka forgets a broker that metadata does not list, together with the partitions that it is just moving away
-  from there. So a broker that was fenced stays in the list for a while.
+- A client requests metadata as soon as its connection to the leader breaks, possibly before the new leader is elected.
+  Given the dead leader, it would keep trying that one for a second or more. So the response waits for the election.
+- The request may even arrive before this broker has noticed the failure. So the response first waits a moment if the
+  client has just connected, or repeats its request although nothing has changed.
+- librdkafka forgets a broker that the metadata omits, together with the partitions that it is moving away from it. So a
+  fenced broker stays in the list for a while.
 """
 
 from collections.abc import Awaitable, Callable
@@ -17,73 +14,73 @@ from typing import Final, NamedTuple, Protocol
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
 
-#: How long an answer waits at most: controllers decide within a tenth of this, unless theirs died, too.
+#: The longest wait for the controllers' decision. It takes a tenth of this unless the active controller died too.
 DECISION_MS: Final = 500
-#: How soon is noticed that a broker lives after all.
+#: How often a waiting response checks whether the suspected broker is alive after all.
 LOOK_MS: Final = 50
-#: How long it takes at most until the death of a process shows on all of its connections.
+#: The longest time until the death of a process is visible on all its connections.
 SHOWS_MS: Final = 20
-#: The same for a client that has just connected: it has spent part of that time on connecting.
+#: The same for a client that has just connected, which has spent part of that time connecting.
 SHOWS_TO_NEW_MS: Final = 5
-#: A client that asks again waits once in so long: programs that ask in a loop are not slowed down.
+#: A client that repeats its request is delayed at most once in this time, so polling loops are not slowed down.
 WAITS_EVERY_MS: Final = 1000
-#: Of so many clients it is known what they were told.
+#: The most clients whose last response is remembered.
 TOLD_MAX: Final = 10_000
-#: How long a broker that was fenced stays in the list.
+#: How long a fenced broker stays in the list of brokers.
 LISTED_MS: Final = 10_000
 
 
 class Images(Protocol):
-    """Where the newest metadata is found."""
+    """Provides the newest metadata image."""
 
     @property
     def image(self) -> MetadataImage: ...
 
 
-class _Told(NamedTuple):
-    """What is remembered of one client."""
+class _ClientState(NamedTuple):
+    """The state kept for one client."""
 
-    #: Of its last answer.
+    #: The hash of its last response.
     checksum: int
-    #: When it last began to wait, and when it first asked.
+    #: When it was last delayed, and when it sent its first request.
     waited_ms: int
     first_ms: int
 
 
 class Departures:
-    """What is known here of brokers that may be dead, or were alive until a moment ago.
+    """Tracks the brokers that may have died, and those that were fenced recently.
 
-    `next_change(timeout_ms)` waits for other metadata, at most for so long.
+    `next_change(timeout_ms)` waits for a new metadata image, or for the timeout.
     """
 
     def __init__(self, clock: Clock, metadata: Images, next_change: Callable[[int], Awaitable[object]]) -> None:
         self._clock = clock
         self._metadata = metadata
         self._next_change = next_change
-        #: Brokers to which a stream broke, with the time and the broker epoch that they had.
-        self._lost: dict[int, tuple[int, int]] = {}
+        #: The brokers whose stream broke, each with the time and its broker epoch.
+        self._suspected: dict[int, tuple[int, int]] = {}
         self._seen = metadata.image
-        self._told: dict[str, _Told] = {}
-        #: When brokers that were alive turned out to be fenced.
+        self._clients: dict[str, _ClientState] = {}
+        #: When each recently fenced broker was first seen as fenced.
         self._fenced_ms: dict[int, int] = {}
 
     def on_stream_broken(self, broker_id: int) -> None:
-        """A stream from or to that broker ended, and nobody here wanted it to."""
+        """Note that a replication stream from or to the broker broke."""
         broker = self._metadata.image.brokers.get(broker_id)
         if broker is not None and not broker.fenced:
-            self._lost[broker_id] = (self._clock.now_ms(), broker.broker_epoch)
+            self._suspected[broker_id] = (self._clock.now_ms(), broker.broker_epoch)
 
     def on_stream_opened(self, broker_id: int) -> None:
-        """It lives."""
-        self._lost.pop(broker_id, None)
+        """Note that the broker is alive."""
+        self._suspected.pop(broker_id, None)
 
     @property
     def is_undecided(self) -> bool:
-        """Whether it is being found out if a broker is dead."""
-        if not self._lost:
+        """Whether a broker is suspected to be dead and the controllers have not decided yet."""
+        if not self._suspected:
             return False
         image, now_ms = self._metadata.image, self._clock.now_ms()
-        for broker_id, (lost_ms, broker_epoch) in tuple(self._lost.items()):
+        for broker_id, (lost_ms, broker_epoch) in tuple(self._suspected.items()):
             broker = image.brokers.get(broker_id)
             if (
                 broker is None
@@ -91,38 +88,40 @@ class Departures:
                 or broker.broker_epoch != broker_epoch
                 or now_ms - lost_ms >= DECISION_MS
             ):
-                del self._lost[broker_id]
-        return bool(self._lost)
+                del self._suspected[broker_id]
+        return bool(self._suspected)
 
     def may_have_switched(self, client: str) -> bool:
-        """Whether that client has only just begun to ask, and so may have come here because another broker died."""
-        told = self._told.get(client)
-        is_new = told is None or self._clock.now_ms() - told.first_ms < SHOWS_TO_NEW_MS
+        """Return whether the client is new here, and so may have come because another broker died."""
+        state = self._clients.get(client)
+        is_new = state is None or self._clock.now_ms() - state.first_ms < SHOWS_TO_NEW_MS
         return is_new and len(self._metadata.image.brokers) > 1
 
     def should_wait(self, client: str, answer: bytes) -> bool:
-        """Whether that client would be told the same as the last time, and did not wait for signs a moment ago."""
+        """Return whether to delay `answer`: it equals the client's last response, and the client was not just
+        delayed.
+        """
         checksum, now_ms = hash(answer), self._clock.now_ms()
-        told, waited_ms, first_ms = self._told.get(client, (None, 0, now_ms))
-        is_same = told == checksum
+        state, waited_ms, first_ms = self._clients.get(client, (None, 0, now_ms))
+        is_same = state == checksum
         if is_same and now_ms - waited_ms < WAITS_EVERY_MS:
-            # Who asks twice at once must not be told of the dead leader after the new one.
+            # Delay a second concurrent request too, or it could name the dead leader after the new one.
             return now_ms - waited_ms < SHOWS_MS
-        if len(self._told) >= TOLD_MAX and client not in self._told:
-            del self._told[next(iter(self._told))]
-        self._told[client] = _Told(checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS, first_ms)
+        if len(self._clients) >= TOLD_MAX and client not in self._clients:
+            del self._clients[next(iter(self._clients))]
+        self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS, first_ms)
         return is_same
 
     def wait_for_signs(self, timeout_ms: int = SHOWS_MS) -> Awaitable[object]:
-        """Wait until a death that a client has noticed shows here, too."""
+        """Wait long enough for a failure that a client has noticed to become visible here."""
         return self._next_change(timeout_ms)
 
     def news(self) -> Awaitable[object]:
-        """Wait until it is worth while to ask again whether something is undecided."""
+        """Wait until `is_undecided` is worth checking again."""
         return self._next_change(LOOK_MS)
 
     def on_image(self, image: MetadataImage) -> None:
-        """Note who was fenced just now. Needs every image: a broker may come and go between two questions."""
+        """Record which brokers were just fenced. Call it for every image: a broker may come and go between requests."""
         before, self._seen = self._seen, image
         if image.brokers is not before.brokers:
             for broker_id, broker in image.brokers.items():
@@ -133,7 +132,7 @@ class Departures:
                     self._fenced_ms[broker_id] = self._clock.now_ms()
 
     def still_listed(self) -> tuple[int, ...]:
-        """Brokers that are fenced, and were not a moment ago."""
+        """Return the recently fenced brokers that Metadata responses should still list."""
         image = self._metadata.image
         self.on_image(image)
         if not self._fenced_ms:

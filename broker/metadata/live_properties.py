@@ -1,6 +1,6 @@
-"""The keys of server.properties with what was altered since: by whoever reads them again and again, they are followed.
+"""The broker's configuration with its dynamic configs applied. Each read returns the current value.
 
-Source: KIP-226 (dynamic broker configurations).
+Source: KIP-226 (dynamic broker configuration).
 """
 
 from collections.abc import Callable, Mapping
@@ -11,7 +11,7 @@ from cluster.config.values import Value
 
 
 class LiveProperties(BrokerProperties):
-    """`altered` tells the values that hold for this broker now; they were checked when they were set."""
+    """`altered` returns this broker's current dynamic configs. They were validated when they were set."""
 
     _altered: Callable[[], Mapping[str, str]]
 

@@ -1,7 +1,7 @@
-"""Producer ids that no other producer of the cluster ever gets.
+"""Hands out producer ids that are unique in the cluster.
 
-Ids come from the controller in blocks, which belong to this broker alone. The next block is asked for before the
-current one is used up; what is left of it when the broker stops is never given to anybody. Source: KIP-730.
+The controller allocates blocks of ids to each broker. The next block is requested before the current one runs out. Ids
+that are left when the broker stops are never used. Source: KIP-730.
 """
 
 from typing import Final
@@ -13,18 +13,18 @@ from cluster.metadata.results import CommandFailed, ProducerIdBlock
 from cluster.seams import Spawner
 from cluster.single_flight import SharedWork
 
-#: Ids left in a block when the next one is asked for.
+#: The next block is requested when this many ids are left.
 PREFETCH_AT: Final = 200
 ALLOCATE_TIMEOUT_MS: Final = 5000
 
 
 class ProducerIds:
-    """The ids that this broker may give away."""
+    """The producer ids that are allocated to this broker."""
 
     def __init__(self, *, broker_id: int, controller: Controller, spawner: Spawner) -> None:
         self._broker_id = broker_id
         self._controller = controller
-        #: Ids that were not given away yet, of the current block and of the one fetched ahead.
+        #: The unused ids of the current block and of the prefetched one.
         self._current = range(0)
         self._ahead = range(0)
         self._allocation = SharedWork(
@@ -32,7 +32,7 @@ class ProducerIds:
         )
 
     def take(self) -> int | None:
-        """The next id; None while there is none here. Sees to it that there will be more."""
+        """Return the next id, or None if there is none yet. Requests another block when few are left."""
         if not self._current:
             self._current, self._ahead = self._ahead, range(0)
         if len(self._current) <= PREFETCH_AT and not self._ahead:
@@ -43,7 +43,7 @@ class ProducerIds:
         return taken
 
     def fresh(self) -> int:
-        """Like `take`; raises COORDINATOR_LOAD_IN_PROGRESS instead of giving none."""
+        """Return the next id. Raises KafkaError with COORDINATOR_LOAD_IN_PROGRESS if there is none yet."""
         taken = self.take()
         if taken is None:
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "there is no producer id here yet")
@@ -54,7 +54,7 @@ class ProducerIds:
         return not self._current and not self._ahead
 
     async def refill(self) -> None:
-        """Return when there are ids, or could be none."""
+        """If no ids are left, wait until the allocation of a block has succeeded or failed."""
         if self.is_empty:
             await self._allocation.result()
 

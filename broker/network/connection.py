@@ -1,12 +1,11 @@
-"""One client connection: bytes in, requests to their handlers, responses out in the order of the requests.
+"""One client connection: reads requests, dispatches them to handlers, and sends the responses in request order.
 
-Owns the receive buffer, the line of responses that are due, and the limits of one connection. Requests are dispatched
-while their bytes still lie in the receive buffer: a handler that keeps anything of a records field longer than its call
-must copy it. Reading stops while too much is in flight or the client does not take its responses, so one connection
-never holds more than its limits and one response on top. Never decides what a response says.
+Requests are dispatched while their bytes are still in the receive buffer, so a handler must copy any records that it
+keeps beyond its call. The connection stops reading while too much is in flight or the client is not reading its
+responses. It therefore never holds more than its limits plus one response.
 
-Every request is answered once, in order, or not at all because the connection closes; `acks=0` has no answer.
-Source: the protocol guide; KIP-511 (unsupported versions).
+Every request gets one response, in order, unless the connection closes first. A produce request with `acks=0` gets
+none. Source: the protocol guide; KIP-511 (unsupported versions).
 """
 
 import asyncio
@@ -48,71 +47,70 @@ from cluster.wire.schema import Request, Response
 
 log = logging.getLogger(__name__)
 
-#: Bytes of the buffer that a connection begins with, and goes back to when nothing comes for a while: of thousands most
-#: are idle.
+#: The size of the receive buffer of a new or idle connection. Most of a broker's thousands of connections are idle.
 IDLE_SIZE: Final = 4 * 1024
 _IDLE_MS: Final = 10_000
-#: Unanswered requests of one connection, however small.
+#: The most requests that one connection may have in flight, however small they are.
 REQUESTS_IN_FLIGHT_MAX: Final = 4096
-#: The transport asks for a pause of writing above the first, and for its end below the second.
+#: The transport pauses writing above the high mark and resumes it below the low mark.
 WRITE_BUFFER_HIGH: Final = 1024 * 1024
 WRITE_BUFFER_LOW: Final = 256 * 1024
-#: Bytes handed to the transport at a time, before looking whether it still wants more.
+#: How many bytes are written to the transport before checking whether it has paused.
 _WRITE_STEP: Final = 1024 * 1024
-#: Responses that are together no larger are joined: one buffer more costs the transport as much.
+#: Responses up to this total size are joined into one buffer, because the copy is cheaper than a vectored write.
 _JOINED_SIZE_MAX: Final = 16 * 1024
-#: What a client may ask for that has not logged in.
+#: The APIs that a client may use before it has authenticated.
 LOGIN_APIS: Final = (SASL_HANDSHAKE.key, API_VERSIONS.key, SASL_AUTHENTICATE.key)
 
-#: Called with a connection that has come: who does not stay nobody is admitted, confined or sent away.
+#: Called with each new connection on a secured listener. It admits the connection, requires a login, or closes it.
 Receive = Callable[["ClientConnection", asyncio.Transport], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectionLimits:
-    """Of one connection, in bytes."""
+    """The limits of one connection."""
 
-    #: socket.request.max.bytes: the largest frame.
+    #: socket.request.max.bytes: the largest request.
     request_bytes: int
-    #: queued.max.request.bytes: requests that are not answered, and answers that are not sent.
+    #: queued.max.request.bytes: the total size of requests in flight and of unsent responses.
     queued_bytes: int
-    #: Unanswered requests, however small.
+    #: The most requests in flight, however small they are.
     requests: int = REQUESTS_IN_FLIGHT_MAX
 
 
 class ConnectionOwner(Protocol):
-    """Who counts the connections and hears why they end."""
+    """Tracks the open connections and logs their errors."""
 
     def on_open(self, connection: "ClientConnection") -> bool:
-        """Whether there is room for one more."""
+        """Register a new connection. Returns False if a connection limit is reached."""
         ...
 
     def on_close(self, connection: "ClientConnection") -> None: ...
 
     def on_unsent(self, change: int) -> None:
-        """So many bytes more (or fewer) are kept for clients that do not take them."""
+        """Add `change` to the bytes that are buffered for clients that are not reading their responses."""
         ...
 
     def complain(self, text: str) -> None:
-        """Log one line about a client's behaviour, or keep quiet when there are too many."""
+        """Log a warning about a client, at a limited rate."""
         ...
 
 
 class ConnectionLogin(LoginWay, Protocol):
-    """How the client proves who it is, where it has to. It calls `admit`, `confine` and `finish`."""
+    """The SASL session of a connection. It calls the connection's `admit`, `confine` and `finish`."""
 
-    #: Frames are tokens and nothing else.
+    #: Whether incoming frames are raw SASL tokens without a request header (SaslHandshake version 0).
     takes_bare_tokens: bool
 
     def on_bare_token(self, token: bytes) -> BareToken | Later[Any]: ...
 
     def on_close(self) -> None:
-        """The connection is gone."""
+        """Called when the connection has closed."""
         ...
 
 
 class _Slot:
-    """The place of one response in the line, or of those to one burst."""
+    """The place in the response queue for one request, or for all requests of one burst."""
 
     __slots__ = (
         "_connection",
@@ -138,25 +136,25 @@ class _Slot:
         self._connection = connection
         self.correlation_id = correlation_id
         self.version = version
-        #: Bytes of the request, and of the response once it is encoded.
+        #: The size of the request, plus that of the response once it is encoded.
         self.size = size
-        #: What quotas leave to the client; None where none is to be heeded.
+        #: The client's quotas; None if the cluster has none.
         self.allowance = allowance
         self.burst = burst
         self.requests = 1 if burst is None else len(burst.correlation_ids)
-        #: None until there is a response; a deque if some of it is unread.
+        #: The encoded response; None until it is ready. A deque if part of it is still in a file.
         self.buffers: list[Buffer] | deque[Payload] | None = None
-        #: What must be told when the connection goes first.
+        #: The pending response, which is cancelled if the connection closes first.
         self.later: Later[Any] | Task | None = None
 
     def deliver(self, response: Response | Encoded) -> None:
-        """The response has come."""
+        """Take the handler's response."""
         self.later = None
         self._connection.on_response(self, response)
 
 
 class ClientConnection(asyncio.BufferedProtocol):
-    """See the module. Lives on one event loop; nothing in it is called from elsewhere."""
+    """One client connection. All methods are called on the broker's event loop."""
 
     def __init__(
         self,
@@ -170,18 +168,18 @@ class ClientConnection(asyncio.BufferedProtocol):
         toll: Toll,
         receive: Receive | None = None,
     ) -> None:
-        self._toll = toll
+        self._request_throttle = toll
         self._quotas = toll.allowances
-        #: A quota is used up: no request is taken up for a while.
-        self._silent = False
+        #: Whether the client has exceeded a quota, so that no request is read for a while.
+        self._is_throttled = False
         self._listener = listener
-        #: What may be asked now, and within which limits; and all that may ever be.
+        #: The APIs and limits that apply now, and those that apply once the client has authenticated.
         self._table: Mapping[int, Route] = table
         self._limits = limits
         self._full_table = table
         self._full_limits = limits
-        #: Why not everything may be asked.
-        self._confined = ""
+        #: Why only the login APIs are allowed; empty if all APIs are.
+        self._login_reason = ""
         self._receive = receive
         self._login: ConnectionLogin | None = None
         self._principal = ANONYMOUS
@@ -189,37 +187,37 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._clock = clock
         self._spawner = spawner
         self._transport: asyncio.Transport | None = None
-        #: From the first response on that has unread bytes.
+        #: Created with the first response that sends records from a file.
         self._files: PayloadWriter | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._client_address = ""
         self._host = ""
-        #: Of the last request: most that follow it say the same of themselves.
+        #: The context of the last request. It is reused while API version and client id stay the same.
         self._context: RequestContext | None = None
         self._received = ReceiveBuffer(IDLE_SIZE)
-        #: A frame has needed more than RECEIVE_SIZE since the last `shrink`.
+        #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
         self._long_frames = False
         self._slots: deque[_Slot] = deque()
-        #: Sums over `_slots`.
+        #: Totals over `_slots`.
         self._queued_bytes = 0
         self._queued_requests = 0
-        #: Requests of a refused burst that are still to be served one by one.
+        #: How many requests of a rejected burst remain to be served one by one.
         self._refused_requests = 0
         self._reading_paused = False
         self._writing_paused = False
-        #: Bytes that the transport held when it asked for a pause; 0 while it does not.
+        #: The bytes in the transport's buffer when it paused writing; 0 while it is not paused.
         self._unsent_bytes = 0
-        #: Responses that have come and are to be encoded; when there are any, `_on_send_due` is scheduled.
+        #: Responses that are ready to be encoded. While there are any, `_on_send_due` is scheduled.
         self._delivered: list[tuple[_Slot, Response | Encoded]] = []
-        #: No more requests are taken: the connection is closed, or closes after what is in the line.
+        #: Whether the connection is closed, or will close once the queued responses are sent.
         self._closing = False
-        #: Monotonic time of the last byte received, or sent after a pause.
+        #: The monotonic time at which bytes were last received, or writing last resumed.
         self.last_active_ms = 0
 
-    # What the transport calls.
+    # Callbacks of the transport.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # uvloop's transports have the methods of asyncio's, but are none of them.
+        # uvloop's transports have the methods of asyncio's, but do not inherit from them.
         transport = cast(asyncio.Transport, transport)
         self._transport = transport
         self._loop = asyncio.get_running_loop()
@@ -240,7 +238,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._serve()
 
     def eof_received(self) -> bool:
-        """Nobody closes one direction only: the transport closes the other."""
+        """Close the connection: Kafka clients do not use half-closed connections."""
         return False
 
     def pause_writing(self) -> None:
@@ -263,7 +261,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._set_unsent(0)
         if self._login is not None:
             self._login.on_close()
-            # Each knows the other.
+            # Break the reference cycle between the connection and its SASL session.
             self._login = self._context = None
         for slot in slots:
             match slot.later:
@@ -280,14 +278,14 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._received = ReceiveBuffer(0)
         self._owner.on_close(self)
 
-    # What its owner calls.
+    # Methods for the connection's owner and its SASL session.
 
     def __repr__(self) -> str:
         return f"client {self._client_address} on {self._listener}"
 
     @property
     def listener(self) -> str:
-        """The name of the one that it came in on."""
+        """The name of the listener that accepted this connection."""
         return self._listener
 
     @property
@@ -296,16 +294,16 @@ class ClientConnection(asyncio.BufferedProtocol):
         return self._host
 
     def complain(self, reason: str) -> None:
-        """Log a line about this client, if there are not too many."""
+        """Log a warning about this client, at a limited rate."""
         self._owner.complain(f"{self!r}: {reason}")
 
     @property
     def idle(self) -> bool:
-        """Whether it waits for the client alone: for a request, or for the client to take its responses."""
+        """Whether the connection is only waiting for the client to send a request or to read its responses."""
         return self._writing_paused or not self._slots
 
     def shrink(self) -> None:
-        """Give back what long frames needed, if there were none since the last call; of an idle buffer more."""
+        """Shrink the receive buffer if no large frame has arrived since the last call. An idle one shrinks further."""
         is_idle = self._clock.now_ms() - self.last_active_ms >= _IDLE_MS
         size = IDLE_SIZE if is_idle else RECEIVE_SIZE
         received = self._received
@@ -314,22 +312,22 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._long_frames = False
 
     def confine(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
-        """Until `admit` the client may log in and do nothing else, because of `reason`."""
+        """Allow only the login APIs until `admit` is called. `reason` is logged if the client uses another API."""
         self._login = login
-        self._confined = reason
+        self._login_reason = reason
         self._table = {key: self._full_table[key] for key in LOGIN_APIS if key in self._full_table}
         self._limits = limits or self._limits
         self._context = None
 
     def admit(self, principal: str) -> None:
-        """The client has proven who it is, and may ask for everything."""
+        """Allow all APIs: the client has authenticated as `principal`."""
         self._principal = principal
-        self._confined = ""
+        self._login_reason = ""
         self._table, self._limits = self._full_table, self._full_limits
         self._context = None
 
     def finish(self) -> None:
-        """Take no more requests, and close when those in flight are answered."""
+        """Stop reading requests, and close once those in flight have their responses."""
         if not self._closing:
             self._closing = True
             self._pause_reading()
@@ -345,17 +343,17 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     @property
     def _blocked(self) -> bool:
-        """Whether no request may be taken up now."""
+        """Whether the connection must not dispatch another request now."""
         return (
             self._closing
             or self._writing_paused
-            or self._silent
+            or self._is_throttled
             or self._queued_bytes > self._limits.queued_bytes
             or self._queued_requests >= self._limits.requests
         )
 
     def _serve(self) -> None:
-        """Take up what was received and send what is ready, until neither goes on."""
+        """Dispatch the received requests and send the ready responses, until neither makes progress."""
         more = True
         while more:
             more = self._take_requests()
@@ -366,7 +364,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._resume_reading()
 
     def _take_requests(self) -> bool:
-        """Dispatch whole frames; returns whether it stopped at a limit and not for want of bytes."""
+        """Dispatch the complete frames. Returns True if a limit stopped it, False if it needs more bytes."""
         received = self._received
         position, end, view = 0, received.end, received.view
         limits = self._limits
@@ -375,7 +373,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         size_min = 0 if takes_tokens else 1
         need = 0
         try:
-            # Who logs in may send longer frames from then on, and other ones.
+            # A login changes the limits and the framing, so start over when the limits have changed.
             while position < end and not self._blocked and self._limits is limits:
                 frame = find_frame(view, position, end, size_max, size_min)
                 if isinstance(frame, NeedMore):
@@ -391,7 +389,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         except (FrameError, DecodeError, CloseConnection) as error:
             self._refuse(str(error))
         except Exception:
-            log.exception("%r: a request failed in a way that nobody foresaw", self)
+            log.exception("%r: a request failed unexpectedly", self)
             self._refuse("a request failed")
         if self._closing:
             received.end = 0
@@ -413,19 +411,19 @@ class ClientConnection(asyncio.BufferedProtocol):
     # Dispatching.
 
     def _dispatch(self, frame: memoryview, position: int) -> int:
-        """Serve the request that was received at `position`, or the burst that it begins; returns the bytes taken."""
+        """Serve the request at `position`, or the burst that starts with it. Returns the number of bytes consumed."""
         size = SIZE_SIZE + len(frame)
         api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
         route = self._table.get(api_key)
         if route is None or version not in route.versions:
-            if route is None and self._confined:
-                raise CloseConnection(f"{api_name(api_key)} is not answered, as {self._confined}")
+            if route is None and self._login_reason:
+                raise CloseConnection(f"{api_name(api_key)} is not answered, as {self._login_reason}")
             if route is None or route.unsupported is None:
                 raise CloseConnection(f"{api_name(api_key)} version {version} is not served")
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
             return size
         request, end = read_message(route.request, version, frame, body_offset)
-        # Bytes behind a request are let pass, as Kafka does: librdkafka's question about all topics has three of them.
+        # Ignore trailing bytes, as Kafka does: librdkafka sends three after its Metadata request for all topics.
         if end > len(frame):
             raise DecodeError(route.api.name, "", len(frame), "truncated")
         context = self._context
@@ -433,7 +431,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             context = self._context = RequestContext(
                 version, client_id, self._listener, self._client_address, self._principal, self._host, self._login
             )
-        allowance = self._toll.of(context, self._clock.now_ms()) if self._quotas.limits else None
+        allowance = self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
         if position + size < self._received.end and (
             taken := self._try_burst(route, request, context, position, body_offset, allowance)
         ):
@@ -455,7 +453,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         body_offset: int,
         allowance: Allowance | None,
     ) -> int:
-        """Serve the burst that begins with `first`; returns its bytes, or 0 if `first` is to be served alone."""
+        """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
         if self._refused_requests:
             self._refused_requests -= 1
             return 0
@@ -483,13 +481,13 @@ class ClientConnection(asyncio.BufferedProtocol):
             if allowance is not None:
                 self._count_work(allowance, began_ms)
         if allowance is not None:
-            self._toll.on_write(burst.size - count * SIZE_SIZE, allowance, began_ms)
+            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, allowance, began_ms)
         if answer is not None:
             self._expect(self._append_slot(0, version, burst.size, allowance, burst), route, answer)
         return burst.size
 
     def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
-        """Fill `slot` with `answer`, now or when it has come."""
+        """Fill `slot` with the handler's response, now or when it is ready."""
         assert answer is not None, "a request without an answer has no slot"
         if isinstance(answer, Later):
             slot.later = answer
@@ -503,38 +501,38 @@ class ClientConnection(asyncio.BufferedProtocol):
         self, route: Route, request: Request[Any], context: RequestContext, size: int, allowance: Allowance
     ) -> Answer[Any]:
         began_ms = self._clock.now_ms()
-        answer = self._toll.on_request(request, size, allowance, began_ms) or route.handle(request, context)
+        answer = self._request_throttle.on_request(request, size, allowance, began_ms) or route.handle(request, context)
         self._count_work(allowance, began_ms)
         return answer
 
     def _count_work(self, allowance: Allowance, began_ms: int) -> None:
         """Charge the time since `began_ms` to the client, and throttle it if it has exceeded a quota."""
         now_ms = self._clock.now_ms()
-        self._toll.on_work(now_ms - began_ms, allowance, now_ms)
-        self._fall_silent()
+        self._request_throttle.on_work(now_ms - began_ms, allowance, now_ms)
+        self._throttle()
 
     def _has_to_wait(self, frame: memoryview) -> bool:
-        """Whether the quotas do not allow a request yet."""
-        waits = self._toll.has_to_wait(int.from_bytes(frame[:2], "big"), self._clock.now_ms())
+        """Return whether a quota delays this request, and throttle the connection if so."""
+        waits = self._request_throttle.has_to_wait(int.from_bytes(frame[:2], "big"), self._clock.now_ms())
         if waits:
-            self._fall_silent()
+            self._throttle()
         return waits
 
-    def _fall_silent(self) -> None:
-        """Take up no request for as long as the quotas say."""
-        silent_ms = self._toll.silent_ms(self._clock.now_ms())
-        if silent_ms > 0 and not self._silent:
-            self._silent = True
-            self._clock.call_later_ms(silent_ms, self._end_silence)
+    def _throttle(self) -> None:
+        """Stop dispatching requests for the current throttle time."""
+        silent_ms = self._request_throttle.silent_ms(self._clock.now_ms())
+        if silent_ms > 0 and not self._is_throttled:
+            self._is_throttled = True
+            self._clock.call_later_ms(silent_ms, self._end_throttle)
 
-    def _end_silence(self) -> None:
-        self._silent = False
-        self._fall_silent()
-        if not self._silent and self._transport is not None:
+    def _end_throttle(self) -> None:
+        self._is_throttled = False
+        self._throttle()
+        if not self._is_throttled and self._transport is not None:
             self._serve()
 
     def _take_token(self, frame: memoryview) -> None:
-        assert self._login is not None, "there are no tokens where nobody logs in"
+        assert self._login is not None, "only SASL listeners take raw tokens"
         answer = self._login.on_bare_token(bytes(frame))
         slot = self._append_slot(0, 0, len(frame))
         if isinstance(answer, Later):
@@ -547,7 +545,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         try:
             response = await answer
         except Exception:
-            log.exception("%r: a request failed in a way that nobody foresaw", self)
+            log.exception("%r: a request failed unexpectedly", self)
             self._refuse("a request failed")
             return
         slot.deliver(response)
@@ -574,8 +572,8 @@ class ClientConnection(asyncio.BufferedProtocol):
     def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request is answered once"
         if slot.allowance is not None and not isinstance(response, Encoded):
-            self._toll.on_response(response, slot.allowance, self._clock.now_ms())
-            self._fall_silent()
+            self._request_throttle.on_response(response, slot.allowance, self._clock.now_ms())
+            self._throttle()
         if isinstance(response, Encoded):
             slot.buffers = [response.frame(slot.correlation_id)]
         elif slot.burst is not None:
@@ -590,7 +588,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._queued_bytes += size
 
     def _refuse(self, reason: str) -> None:
-        """Close because of what the client sent. Responses that are ready still leave."""
+        """Close the connection because of a bad request. Responses that are ready are still sent."""
         if not self._closing:
             self._closing = True
             self._owner.complain(f"{self!r}: connection closed: {reason}")
@@ -598,12 +596,12 @@ class ClientConnection(asyncio.BufferedProtocol):
             if self._transport is not None:
                 self._transport.close()
 
-    # Answering.
+    # Responding.
 
     def on_response(self, slot: _Slot, response: Response | Encoded) -> None:
-        """A slot's response has come. Those that come during one turn of the event loop leave together.
+        """Queue a response. All that arrive in one iteration of the event loop are sent together.
 
-        Whoever brings it is in the middle of something else, so encoding waits as well.
+        Encoding is deferred as well, because the caller is in the middle of other work.
         """
         if self._transport is None:
             return
@@ -626,7 +624,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._serve()
 
     def _send_ready(self) -> None:
-        """Hand the responses at the head of the line to the transport, as far as it wants them."""
+        """Write the ready responses at the head of the queue, until the transport pauses."""
         slots, transport = self._slots, self._transport
         while slots and slots[0].buffers is not None and not self._writing_paused and transport is not None:
             if isinstance(slots[0].buffers, deque):
@@ -655,7 +653,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._close_when_empty()
 
     def _send_with_files(self, payloads: deque[Payload], transport: asyncio.Transport) -> None:
-        """Send as much of a response as leaves at once."""
+        """Send as much of a response with file data as the socket accepts now."""
         if self._files is None:
             self._files = PayloadWriter(transport)
         try:
@@ -674,7 +672,7 @@ class ClientConnection(asyncio.BufferedProtocol):
 
 
 def _peer(address: object) -> tuple[str, str]:
-    """The host of a peer's socket address, and host:port."""
+    """Return the host of a peer's socket address, and its host:port."""
     match address:
         case (str() as host, int() as port, *_):
             host = client_host(host)

@@ -1,7 +1,6 @@
-"""The client listeners of a broker and the connections that they accept.
+"""The client listeners of a broker and their connections.
 
-Owns the listening sockets, the limit of open connections (max.connections), and the end of idle ones
-(connections.max.idle.ms). Never looks into a connection.
+Enforces the connection limits (`max.connections`) and closes idle connections (`connections.max.idle.ms`).
 """
 
 import asyncio
@@ -39,7 +38,7 @@ class ListenerLimits:
 
 
 class SecurePort(Protocol):
-    """A port that looks at a connection before it hands it out, for TLS or for other nodes: `cluster/net/port.py`."""
+    """A port that inspects a connection before handing it over, for TLS or for other nodes: `cluster/net/port.py`."""
 
     async def bind(self, bind: Endpoint, backlog: int) -> int: ...
 
@@ -51,18 +50,18 @@ class SecurePort(Protocol):
 
 
 class Connections:
-    """The open client connections of one broker, whichever listener they came in on."""
+    """The open client connections of one broker, on all its listeners."""
 
     def __init__(self, *, limits: ListenerLimits, admission: Admission, clock: Clock) -> None:
         self._limits = limits
         self._admission = admission
         self._clock = clock
-        #: In the order of their coming, which is also that of their end.
+        #: In the order in which they were opened. They are closed in the same order.
         self._open: dict[ClientConnection, Visitor] = {}
-        #: Clients that a port has accepted and not handed out yet. They count as connections already.
+        #: Clients that a port has accepted but not yet handed over. They already count against the limits.
         self._handshakes: Counter[Visitor] = Counter()
         self._complaints = Complaints(log, clock)
-        #: Bytes of responses that lie in transports because their clients do not take them.
+        #: The bytes of responses that are buffered because their clients are not reading them.
         self.unsent_bytes = 0
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
         self._timer: Timer | None = None
@@ -71,11 +70,11 @@ class Connections:
         return len(self._open)
 
     def start(self) -> None:
-        """Begin to look for idle connections."""
+        """Start the periodic check for idle connections."""
         self._timer = self._clock.call_later_ms(self._sweep_ms, self._sweep)
 
     async def stop(self, grace_ms: int) -> None:
-        """Close every connection: those that wait for an answer when it has left, or after `grace_ms`."""
+        """Close each connection once its pending responses are sent, or after `grace_ms` at the latest."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -87,7 +86,7 @@ class Connections:
         for connection in tuple(self._open):
             connection.abort()
 
-    # What a port tells.
+    # Callbacks of ports.
 
     def has_room(self, listener: str, host: str) -> bool:
         return not self._admission.refusal(Visitor(listener, host), self._clock.now_ms())
@@ -105,15 +104,17 @@ class Connections:
             self._admission.leave(visitor)
 
     def _end_handshake(self, visitor: Visitor) -> bool:
-        """Whether there was one; its place is left to the caller."""
-        there = self._handshakes[visitor]
-        self._handshakes[visitor] = there - 1
-        if there <= 1:
+        """Forget one pending handshake of `visitor`; returns False if pending is none. It stays counted in the
+        limits.
+        """
+        pending = self._handshakes[visitor]
+        self._handshakes[visitor] = pending - 1
+        if pending <= 1:
             del self._handshakes[visitor]
-        return there > 0
+        return pending > 0
 
     def _enter(self, client: str, visitor: Visitor) -> bool:
-        """Give one more client a place, if there is one."""
+        """Count one more client against the limits. Returns False if one of them is reached."""
         now_ms = self._clock.now_ms()
         refusal = self._admission.refusal(visitor, now_ms)
         if refusal:
@@ -122,7 +123,7 @@ class Connections:
         self._admission.enter(visitor, now_ms)
         return True
 
-    # What a connection tells its owner.
+    # Callbacks of connections.
 
     def on_open(self, connection: ClientConnection) -> bool:
         visitor = Visitor(connection.listener, connection.host)
@@ -153,9 +154,9 @@ class Connections:
 
 
 class ClientListener:
-    """One listening port. `table` is asked for at each connection: it may not exist yet when the port is taken.
+    """One listening port. `table` is called for each connection, because the APIs do not exist yet at bind time.
 
-    A listener with TLS, or one that other nodes share, needs a `secure_port`. With a `desk` clients log in.
+    A listener with TLS, or one that other nodes share, needs a `secure_port`. A SASL listener needs a `desk`.
     """
 
     def __init__(
@@ -172,7 +173,7 @@ class ClientListener:
         desk: LoginDesk | None = None,
     ) -> None:
         assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
-        assert (listener.sasl is None) == (desk is None), "nobody comes in unseen where clients log in"
+        assert (listener.sasl is None) == (desk is None), "a SASL listener needs an authenticator"
         self._secure_port = secure_port
         self._receive: Receive | None = self._identify if desk is None and listener.tls is not None else None
         if desk is not None:
@@ -188,11 +189,11 @@ class ClientListener:
 
     @property
     def advertised(self) -> Listener:
-        """What the configuration says that clients are told; port 0 stands for the port that is bound."""
+        """The advertised address from the configuration. Port 0 means the port that gets bound."""
         return self._listener.advertised
 
     async def bind(self) -> Endpoint:
-        """Take the port without accepting yet; returns it. Raises OSError when it cannot be had."""
+        """Bind the port without accepting connections yet, and return its address. Raises OSError."""
         bind = self._listener.bind
         if self._secure_port is not None:
             return Endpoint(bind.host, await self._secure_port.bind(bind, _BACKLOG))
@@ -214,7 +215,7 @@ class ClientListener:
         await self._server.start_serving()
 
     async def stop(self) -> None:
-        """Accept no more; the connections stay with their owner."""
+        """Stop accepting connections. The open ones are not closed."""
         if self._secure_port is not None:
             self._secure_port.stop()
         if self._server is not None:
@@ -222,7 +223,7 @@ class ClientListener:
             self._server = None
 
     def _identify(self, connection: ClientConnection, transport: asyncio.Transport) -> None:
-        """A client is who its certificate says, if it has shown one."""
+        """Authenticate the client by its TLS certificate, if it presented one."""
         assert self._secure_port is not None, "certificates come by TLS"
         principal = self._secure_port.principal(transport)
         if principal is None:

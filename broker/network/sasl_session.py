@@ -1,7 +1,6 @@
-"""Where the clients of one listener log in: runs a `Login` for each connection, in its own time.
+"""Runs the SASL `Login` state machine of each connection, and adds the timing.
 
-Owns what waiting there is: failures are told late, addresses from which many come wait for their turn, a login takes so
-long and no longer, and a session ends. Never decides who somebody is.
+Failures are reported after a delay, addresses with many failures back off, a login has a timeout, and sessions expire.
 """
 
 from collections.abc import Callable, Mapping
@@ -15,18 +14,18 @@ from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
-#: From the connection on, until somebody is logged in.
+#: How long a new connection may take to authenticate.
 LOGIN_MS_MAX: Final = 60_000
-#: How often an undecided token is judged again, and for how long. Then the connection is closed without an answer,
-#: after which clients try again.
+#: How often an undecided token is validated again, and for how long. After that the connection is closed without a
+#: response, which makes clients retry.
 UNDECIDED_RETRY_MS: Final = 100
 UNDECIDED_MS_MAX: Final = 10_000
-#: In place of an answer: ask again after UNDECIDED_RETRY_MS.
+#: Returned instead of a response: try again after UNDECIDED_RETRY_MS.
 _NOT_YET: Final = object()
 
 
 class Connection(Protocol):
-    """What is asked of the connection of a client."""
+    """The methods of a client connection that a login uses."""
 
     @property
     def host(self) -> str: ...
@@ -43,7 +42,7 @@ class Connection(Protocol):
 
 
 class LoginDesk:
-    """Of one listener. `protocol` is what clients must be configured for."""
+    """The SASL settings of one listener. `protocol` is the `security.protocol` that its clients need."""
 
     def __init__(
         self,
@@ -64,12 +63,12 @@ class LoginDesk:
         self.clock = clock
 
     def receive(self, connection: Connection) -> None:
-        """Somebody came in, who may do nothing but log in."""
+        """Require a login on a new connection."""
         ClientLogin(self, connection)
 
 
 class ClientLogin:
-    """How one client logs in, for the first time and again."""
+    """The SASL session of one connection: its first login and each re-authentication."""
 
     def __init__(self, desk: LoginDesk, connection: Connection) -> None:
         self._desk = desk
@@ -78,8 +77,8 @@ class ClientLogin:
         self.takes_bare_tokens = False
         reason = f"the client has not logged in: this listener takes security.protocol={desk.protocol}"
         connection.confine(reason, self, desk.limits)
-        #: Until somebody is logged in, and then until that is over.
-        self._timer: Timer | None = desk.clock.call_later_ms(LOGIN_MS_MAX, self._on_late)
+        #: The login timeout at first, and then the expiry of the session.
+        self._timer: Timer | None = desk.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
 
     def on_close(self) -> None:
         if self._timer is not None:
@@ -104,21 +103,21 @@ class ClientLogin:
                 error_code=ErrorCode.ILLEGAL_SASL_STATE,
                 error_message="the client is logged in, and has not asked to log in again",
             )
-        answer: Answer[SaslAuthenticateResponse] = self._in_turn(token, _response)
+        answer: Answer[SaslAuthenticateResponse] = self._respond_to_token(token, _response)
         return answer
 
     def on_bare_token(self, token: bytes) -> BareToken | Later[Any]:
-        answer: BareToken | Later[Any] = self._in_turn(token, _bare_response)
+        answer: BareToken | Later[Any] = self._respond_to_token(token, _bare_response)
         return answer
 
-    def _in_turn(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
-        """The answer to a token: at once, unless it is undecided or many logins from the same address have failed."""
+    def _respond_to_token(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
+        """Return the response to a token. It is delayed if the token is undecided or the address has to back off."""
         desk, host = self._desk, self._connection.host
         wait_ms = desk.patience.wait_ms(host, desk.clock.now_ms())
         if not wait_ms:
             step = self._step(token)
             if isinstance(step, Refused):
-                return self._fail(step, lambda: self._last_word(response_to(step)))
+                return self._fail(step, lambda: self._failure_response(response_to(step)))
             if not isinstance(step, Undecided):
                 return response_to(step)
             wait_ms = UNDECIDED_RETRY_MS
@@ -139,12 +138,12 @@ class ClientLogin:
     # Failures.
 
     def _fail(self, refused: Refused, response: Callable[[], Any]) -> Later[Any]:
-        """Tell the client later, and end the connection."""
+        """Send the failure after the configured delay, and then close the connection."""
         self._connection.complain(f"login failed: {refused.reason}")
         return _Delayed(self._desk.clock, self._desk.failure_ms, response, self._connection.finish)
 
     def _finish_late(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
-        """The answer to a token that has waited already, so that a refusal is not delayed again."""
+        """Return the response to a token that was delayed already. A failure is not delayed a second time."""
         if isinstance(step, Undecided):
             if self._desk.clock.now_ms() < deadline_ms:
                 return _NOT_YET
@@ -154,35 +153,35 @@ class ClientLogin:
         if isinstance(step, Refused):
             self._connection.complain(f"login failed: {step.reason}")
             self._connection.finish()
-            return self._last_word(response_to(step))
+            return self._failure_response(response_to(step))
         return response_to(step)
 
-    def _last_word(self, response: Any) -> Any:
+    def _failure_response(self, response: Any) -> Any:
         if response is None:
-            # There is no way to say it in tokens alone.
+            # Raw tokens cannot carry an error, so close the connection.
             self._connection.abort()
         return response
 
-    # Time.
+    # Timers.
 
     def _set_timer(self, delay_ms: int, callback: Callable[[], None]) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._timer = self._desk.clock.call_later_ms(delay_ms, callback) if delay_ms else None
 
-    def _on_late(self) -> None:
+    def _on_login_timeout(self) -> None:
         self._timer = None
         self._connection.complain(f"connection closed: nobody logged in within {LOGIN_MS_MAX // 1000} s")
         self._connection.finish()
 
     def _on_session_end(self) -> None:
-        """As in Kafka the connection stays, and ends as soon as it is used for anything but the next login."""
+        """Expire the session. As in Kafka, the connection stays open until a request other than a login arrives."""
         self._timer = None
         self._connection.confine("the session is over, and the client has not logged in again", self)
 
 
 class _Delayed(Later[Any]):
-    """An answer that is made when its time has come. `begun` is called when the connection waits for it."""
+    """A response that `make` builds after a delay. `begun` is called when the connection starts waiting for it."""
 
     def __init__(
         self, clock: Clock, delay_ms: int, make: Callable[[], Any], begun: Callable[[], None] | None = None

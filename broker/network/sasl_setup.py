@@ -1,4 +1,4 @@
-"""The logins of all listeners of a broker: their desks, and the keys of tokens, which are read in the background."""
+"""Sets up SASL for all listeners of a broker, and refreshes the OAuth keys in the background."""
 
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
@@ -21,7 +21,7 @@ _DELAY: Final = "connection.failed.authentication.delay.ms"
 
 
 class Logins:
-    """`images` is asked when somebody logs in. `fetch` reads keys of tokens; without it no listener may want any."""
+    """`images` provides the SCRAM credentials. `fetch` reads a JWKS URL; it is needed only for signed tokens."""
 
     def __init__(
         self,
@@ -39,12 +39,12 @@ class Logins:
         self._clock = clock
         self._rng = rng
         self._images = images
-        #: One for all listeners: an address is the same on each.
+        #: Shared by all listeners, so that an address backs off on all of them.
         self._patience = Patience(properties.integer(_DELAY))
         self._key_sets: list[KeySet] = []
 
     def desk(self, listener: BoundListener) -> LoginDesk | None:
-        """Where the clients of a listener log in; None where they need not."""
+        """Return the authenticator of a listener; None if the listener has no SASL."""
         sasl = listener.sasl
         if sasl is None:
             return None
@@ -67,14 +67,16 @@ class Logins:
         )
 
     async def start(self, spawner: Spawner) -> None:
-        """Keep the keys for tokens fresh, and return when all have been read: Java clients take a refusal as final."""
+        """Start refreshing the OAuth keys, and return once all are loaded: Java clients do not retry a refused
+        login.
+        """
         for number, keys in enumerate(self._key_sets):
             spawner.spawn(keys.run(), f"token-keys-{number}")
         for keys in self._key_sets:
             await keys.wait_for_keys()
 
     def _token_exchange(self, settings: TokenSettings) -> Callable[[], Exchange]:
-        # Libraries that few brokers need.
+        # Imported here, because few brokers need these libraries.
         from broker.security.jwks import KeySet
         from broker.security.oauthbearer import OAuthBearerExchange
         from broker.security.tokens import SignedTokens, UnsignedTokens
@@ -82,7 +84,7 @@ class Logins:
         if settings.keys is None:
             unsigned = UnsignedTokens(settings)
             return lambda: OAuthBearerExchange(unsigned)
-        assert self._fetch is not None, "somebody reads the keys"
+        assert self._fetch is not None, "signed tokens need a way to fetch keys"
         keys = KeySet(settings.keys, self._fetch, self._clock)
         self._key_sets.append(keys)
         signed = SignedTokens(settings, keys)

@@ -1,9 +1,9 @@
-"""What the quotas leave to each client: who has used more than its share waits until that has become less.
+"""Finds the token buckets that enforce a client's quotas.
 
-Of several quotas that fit a client the most specific one holds, and clients that share a quota share the
-debt: `user=alice` is for all of alice's connections together, a default is for each name on its own.
+The most specific matching quota applies. Clients that share a quota share its bucket: `user=alice` covers all of
+alice's connections together, while a default gives each name its own bucket.
 
-Pure. Source: KIP-13, KIP-55 (which quota holds).
+Source: KIP-13, KIP-55 (precedence of quotas).
 """
 
 from collections.abc import Iterator, Mapping
@@ -24,24 +24,24 @@ from cluster.security.quotas import (
 )
 from cluster.value_class import value_class
 
-#: Of creating and deleting partitions, which comes in bursts, as in Kafka.
+#: The burst allowed for creating and deleting partitions, as in Kafka.
 MUTATION_BURST_MS: Final = 10_000
-#: Shares from which on those are forgotten that owe nothing: names of clients are theirs to choose.
-_SHARES_MANY: Final = 10_000
+#: Above this many buckets, the full ones are dropped: clients can invent any number of client ids.
+_BUCKETS_PRUNE_AT: Final = 10_000
 
-#: The user and the client that a share is for; None: any.
-_Whom = tuple[str | None, str | None]
+#: The user and the client id that share a bucket; None stands for any.
+_Owner = tuple[str | None, str | None]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Allowance:
-    """The shares of one client; None where nothing limits it."""
+    """The token buckets of one client; None where it has no quota."""
 
     produce: Share | None = None
     fetch: Share | None = None
-    #: Of the time of the event loop, in percent.
+    #: Request time, in percent of the event loop's time.
     work: Share | None = None
-    #: Partitions made and removed.
+    #: Partitions created and deleted.
     mutations: Share | None = None
 
 
@@ -49,77 +49,77 @@ UNLIMITED: Final = Allowance()
 
 
 class Allowances:
-    """Of all clients of a broker."""
+    """The quotas of all clients of a broker."""
 
     def __init__(self) -> None:
-        #: Changed by `follow` alone. Looked at for every request, so a plain attribute.
+        #: Only `follow` changes it. It is a plain attribute because every request reads it.
         self.limits: Mapping[QuotaEntity, Mapping[str, float]] = {}
-        #: By what is limited and whom the limit is for.
-        self._shares: dict[tuple[str, _Whom], Share] = {}
-        self._shares_many = _SHARES_MANY
-        #: Rises when limits change or shares are forgotten: whoever keeps an `Allowance` then asks for another one.
+        #: The buckets by quota key and owner.
+        self._buckets: dict[tuple[str, _Owner], Share] = {}
+        self._prune_at = _BUCKETS_PRUNE_AT
+        #: Incremented when limits change or buckets are dropped. A cached `Allowance` is then out of date.
         self.generation = 0
 
     def follow(self, limits: Mapping[QuotaEntity, Mapping[str, float]]) -> None:
-        """These limits hold from now on. Debts stay, and melt at the new rates."""
+        """Apply new limits. Existing buckets keep their deficits."""
         if limits is self.limits:
             return
         self.limits = limits
         self.generation += 1
-        for (key, whom), share in tuple(self._shares.items()):
-            found = self._find(key, *whom)
-            if found is None or found[1] != whom:
-                del self._shares[key, whom]
+        for (key, owner), bucket in tuple(self._buckets.items()):
+            found = self._find(key, *owner)
+            if found is None or found[1] != owner:
+                del self._buckets[key, owner]
             else:
-                share.rate = found[0]
+                bucket.rate = found[0]
 
     def of(self, user: str, client_id: str, now_ms: float) -> Allowance:
-        """Of the client `client_id` that `user` runs."""
+        """Return the token buckets for the client `client_id` of `user`."""
         if not self.limits:
             return UNLIMITED
         return Allowance(
-            produce=self._share(PRODUCER_BYTE_RATE, user, client_id, now_ms),
-            fetch=self._share(CONSUMER_BYTE_RATE, user, client_id, now_ms),
-            work=self._share(REQUEST_PERCENTAGE, user, client_id, now_ms),
-            mutations=self._share(CONTROLLER_MUTATION_RATE, user, client_id, now_ms, MUTATION_BURST_MS),
+            produce=self._bucket(PRODUCER_BYTE_RATE, user, client_id, now_ms),
+            fetch=self._bucket(CONSUMER_BYTE_RATE, user, client_id, now_ms),
+            work=self._bucket(REQUEST_PERCENTAGE, user, client_id, now_ms),
+            mutations=self._bucket(CONTROLLER_MUTATION_RATE, user, client_id, now_ms, MUTATION_BURST_MS),
         )
 
     def connections_a_second(self, address: str) -> float | None:
-        """How many connections may come from an address; None: any number."""
+        """Return the connection creation rate allowed for an address; None if it is unlimited."""
         for part in (QuotaPart(kind=IP, name=address), QuotaPart(kind=IP, is_default=True)):
             limit = self.limits.get(QuotaEntity(parts=(part,)), {}).get(CONNECTION_CREATION_RATE)
             if limit is not None:
                 return limit
         return None
 
-    def _share(self, key: str, user: str, client_id: str, now_ms: float, burst_ms: int = BURST_MS) -> Share | None:
+    def _bucket(self, key: str, user: str, client_id: str, now_ms: float, burst_ms: int = BURST_MS) -> Share | None:
         found = self._find(key, user, client_id)
         if found is None:
             return None
-        rate, whom = found
-        share = self._shares.get((key, whom))
-        if share is None:
-            self._forget_fresh(now_ms)
-            share = self._shares[key, whom] = Share(rate, burst_ms)
-        return share
+        rate, owner = found
+        bucket = self._buckets.get((key, owner))
+        if bucket is None:
+            self._drop_full_buckets(now_ms)
+            bucket = self._buckets[key, owner] = Share(rate, burst_ms)
+        return bucket
 
-    def _find(self, key: str, user: str | None, client_id: str | None) -> tuple[float, _Whom] | None:
-        """The limit that holds, and for whom together: all of a user's clients, all who run a client, or one client."""
-        for parts, whom in _candidates(user, client_id):
+    def _find(self, key: str, user: str | None, client_id: str | None) -> tuple[float, _Owner] | None:
+        """Return the limit that applies and the owner of its bucket: a user, a client id, or a pair of both."""
+        for parts, owner in _candidates(user, client_id):
             limit = self.limits.get(QuotaEntity(parts=parts), {}).get(key)
             if limit is not None:
-                return limit, whom
+                return limit, owner
         return None
 
-    def _forget_fresh(self, now_ms: float) -> None:
-        if len(self._shares) >= self._shares_many:
-            self._shares = {whom: share for whom, share in self._shares.items() if not share.is_fresh(now_ms)}
-            self._shares_many = max(_SHARES_MANY, 2 * len(self._shares))
+    def _drop_full_buckets(self, now_ms: float) -> None:
+        if len(self._buckets) >= self._prune_at:
+            self._buckets = {owner: bucket for owner, bucket in self._buckets.items() if not bucket.is_fresh(now_ms)}
+            self._prune_at = max(_BUCKETS_PRUNE_AT, 2 * len(self._buckets))
             self.generation += 1
 
 
-def _candidates(user: str | None, client_id: str | None) -> Iterator[tuple[tuple[QuotaPart, ...], _Whom]]:
-    """Entities that a client belongs to, the most specific first, and who shares the quota of each."""
+def _candidates(user: str | None, client_id: str | None) -> Iterator[tuple[tuple[QuotaPart, ...], _Owner]]:
+    """Yield the quota entities that match a client, most specific first, each with the owner of its bucket."""
     users, clients = (
         [] if name is None else [QuotaPart(kind=kind, name=name), QuotaPart(kind=kind, is_default=True)]
         for kind, name in ((USER, user), (CLIENT_ID, client_id))

@@ -1,10 +1,9 @@
-"""Whether one more connection may come: by how many there are, and how fast they come.
+"""Limits on the number of connections and on their creation rate: in total, per listener and per address.
 
-There are limits for all together, for each listener and for each address; whoever is above one of them is turned away.
-Differs from Kafka, which leaves a connection above most limits waiting: a client that is turned away tries the next
-broker at once.
+Differs from Kafka, which mostly leaves a connection above a limit waiting. Here it is closed, so the client tries the
+next broker at once.
 
-Pure. Source: KIP-402 (limits of a listener), KIP-612 (rates).
+Source: KIP-402 (listener limits), KIP-612 (rates).
 """
 
 from collections import Counter
@@ -16,66 +15,66 @@ from cluster.config.connection_overrides import connection_overrides
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import INT_MAX
 
-#: Of one second's connections, all may come at once.
+#: The connections allowed for one second may all arrive at once.
 _BURST_MS: Final = 1000
-#: Addresses whose rate is kept before those are forgotten that were quiet.
+#: Above this many rate buckets, those of quiet addresses are dropped.
 _ADDRESSES_MANY: Final = 10_000
 
 
 class Visitor(NamedTuple):
-    """Where a connection comes in, and from which address."""
+    """The listener and the client address of a connection."""
 
     listener: str
     host: str
 
 
 class Admission:
-    """`properties` follow what is altered; `sockets_max` is what the system leaves to clients."""
+    """`properties` must return the dynamic configs. `sockets_max` is the number of file descriptors for clients."""
 
     def __init__(self, properties: BrokerProperties, allowances: Allowances, sockets_max: int) -> None:
         self._properties = properties
         self._allowances = allowances
         self._sockets_max = sockets_max
         self._total = 0
-        self._of_listener: Counter[str] = Counter()
-        self._of_host: Counter[str] = Counter()
-        #: How fast connections come: in all (""), on listeners, from addresses.
+        self._by_listener: Counter[str] = Counter()
+        self._by_host: Counter[str] = Counter()
+        #: The buckets for creation rates: in total (""), per listener and per address.
         self._rates: dict[str, Share] = {}
 
-    def refusal(self, visitor: Visitor, now_ms: int) -> str:
-        """Why one more connection may not come now; "" if it may."""
+    def refusal(self, source: Visitor, now_ms: int) -> str:
+        """Return why another connection is not allowed now; "" if it is."""
         if self._total >= min(self._properties.integer("max.connections"), self._sockets_max):
             return f"{self._total} connections are open, no more are allowed"
-        own_max = self._own(visitor.listener, "max.connections")
-        if own_max is not None and self._of_listener[visitor.listener] >= own_max:
+        own_max = self._listener_limit(source.listener, "max.connections")
+        if own_max is not None and self._by_listener[source.listener] >= own_max:
             return f"{own_max} connections are open on this listener, no more are allowed"
-        from_host = self._of_host[visitor.host]
-        if from_host and from_host >= self._host_max(visitor.host):
+        from_host = self._by_host[source.host]
+        if from_host and from_host >= self._host_max(source.host):
             return f"{from_host} connections from this address are open, no more are allowed"
-        for share in self._rates_of(visitor, now_ms):
-            if share is None or share.owes_ms(now_ms) > 0:
+        for bucket in self._rates_of(source, now_ms):
+            if bucket is None or bucket.owes_ms(now_ms) > 0:
                 return "too many connections come in a short time"
         return ""
 
-    def enter(self, visitor: Visitor, now_ms: int) -> None:
-        """A connection has come."""
+    def enter(self, source: Visitor, now_ms: int) -> None:
+        """Count a new connection."""
         self._total += 1
-        self._of_listener[visitor.listener] += 1
-        self._of_host[visitor.host] += 1
-        for share in self._rates_of(visitor, now_ms):
-            if share is not None:
-                share.use(1, now_ms)
+        self._by_listener[source.listener] += 1
+        self._by_host[source.host] += 1
+        for bucket in self._rates_of(source, now_ms):
+            if bucket is not None:
+                bucket.use(1, now_ms)
 
-    def leave(self, visitor: Visitor) -> None:
-        """A connection that had come is gone."""
+    def leave(self, source: Visitor) -> None:
+        """Stop counting a closed connection."""
         self._total -= 1
-        for counter, name in ((self._of_listener, visitor.listener), (self._of_host, visitor.host)):
+        for counter, name in ((self._by_listener, source.listener), (self._by_host, source.host)):
             counter[name] -= 1
             if not counter[name]:
                 del counter[name]
 
-    def _own(self, listener: str, key: str) -> int | None:
-        """What was set for a listener alone."""
+    def _listener_limit(self, listener: str, key: str) -> int | None:
+        """Return the value of `key` that is set for this listener only."""
         text = self._properties.own_of_listener(listener).get(key)
         return None if text is None else int(text)
 
@@ -83,22 +82,22 @@ class Admission:
         overrides = connection_overrides(self._properties.string("max.connections.per.ip.overrides") or "")
         return overrides.get(host, self._properties.integer("max.connections.per.ip"))
 
-    def _rates_of(self, visitor: Visitor, now_ms: int) -> list[Share | None]:
-        """The rates that are limited; None stands for none at all."""
+    def _rates_of(self, source: Visitor, now_ms: int) -> list[Share | None]:
+        """Return a bucket for each rate limit that applies. None stands for a limit of zero."""
         limits = (
             ("", self._properties.integer("max.connection.creation.rate")),
-            (f"on {visitor.listener}", self._own(visitor.listener, "max.connection.creation.rate")),
-            (f"from {visitor.host}", self._allowances.connections_a_second(visitor.host)),
+            (f"on {source.listener}", self._listener_limit(source.listener, "max.connection.creation.rate")),
+            (f"from {source.host}", self._allowances.connections_a_second(source.host)),
         )
         return [self._rate(name, limit, now_ms) for name, limit in limits if limit is not None and limit < INT_MAX]
 
     def _rate(self, name: str, limit: float, now_ms: int) -> Share | None:
         if limit <= 0:
             return None
-        share = self._rates.get(name)
-        if share is None:
+        bucket = self._rates.get(name)
+        if bucket is None:
             if len(self._rates) >= _ADDRESSES_MANY:
-                self._rates = {known: share for known, share in self._rates.items() if not share.is_fresh(now_ms)}
-            share = self._rates[name] = Share(limit, _BURST_MS)
-        share.rate = limit
-        return share
+                self._rates = {known: bucket for known, bucket in self._rates.items() if not bucket.is_fresh(now_ms)}
+            bucket = self._rates[name] = Share(limit, _BURST_MS)
+        bucket.rate = limit
+        return bucket

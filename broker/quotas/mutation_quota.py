@@ -1,8 +1,7 @@
-"""How many partitions a client may make and remove (KIP-599).
+"""The quota for creating and deleting partitions (KIP-599).
 
-Who has used up its quota is refused by those versions of the requests that can say so, and is silent for a while after
-all others. Differs from Kafka, where the controller counts: each broker does, and clients that make topics stay with
-one of them.
+Above the quota, request versions that have an error for it are rejected, and older versions are throttled. Differs from
+Kafka, where the controller counts: here each broker does, as a client that creates topics stays with one broker.
 """
 
 from collections.abc import Callable, Iterable
@@ -27,26 +26,26 @@ class MutationQuota:
     def split(
         self, context: RequestContext, items: Iterable[T], partitions: Callable[[T], int], *, strict: bool
     ) -> tuple[list[T], list[T]]:
-        """Those that are let through, and those that are refused. `partitions` tells how many each makes or removes."""
-        share = self._share(context)
-        if share is None:
+        """Split `items` into the admitted and the rejected ones. `partitions` gives the mutations of an item."""
+        bucket = self._bucket(context)
+        if bucket is None:
             return list(items), []
         now_ms = self._clock.now_ms()
         admitted: list[T] = []
         refused: list[T] = []
         for item in items:
-            if strict and share.owes_ms(now_ms) > 0:
+            if strict and bucket.owes_ms(now_ms) > 0:
                 refused.append(item)
             else:
                 admitted.append(item)
-                share.use(partitions(item), now_ms)
+                bucket.use(partitions(item), now_ms)
         return admitted, refused
 
     def throttle_time_ms(self, context: RequestContext) -> int:
-        """For how long the client is to be silent."""
-        share = self._share(context)
-        return 0 if share is None else int(share.owes_ms(self._clock.now_ms()))
+        """Return how long the client is throttled."""
+        bucket = self._bucket(context)
+        return 0 if bucket is None else int(bucket.owes_ms(self._clock.now_ms()))
 
-    def _share(self, context: RequestContext) -> Share | None:
+    def _bucket(self, context: RequestContext) -> Share | None:
         user, client_id = name_of(context.principal), context.client_id or ""
         return self._allowances.of(user, client_id, self._clock.now_ms()).mutations

@@ -1,43 +1,43 @@
-"""A share of something that is limited: a rate and a debt.
+"""A token bucket that may go into deficit.
 
-Whatever is used is added to the debt, which melts at the rate. The time that this takes is how long the user is to be
-silent. Who was idle may use the share of the last moments at once, so that small pauses cost nothing.
+Usage takes tokens out, and they refill at a fixed rate. The time needed to refill a deficit is the throttle time. An
+idle client saves up a small burst, so short pauses cost it nothing.
 
-Pure. Source: KIP-219 (when to be silent), KIP-599 (the debt).
+Source: KIP-219 (throttling), KIP-599 (token buckets).
 """
 
 import math
 from typing import Final
 
-#: Time without use for which a user may make up.
+#: The capacity of a bucket, as the time that it takes to fill.
 BURST_MS: Final = 200
 
 
 class Share:
-    """Of one quota; `rate` is what may be used in a second."""
+    """The bucket of one quota. `rate` is in tokens per second."""
 
-    __slots__ = ("_burst_ms", "_paid_at_ms", "rate")
+    __slots__ = ("_burst_ms", "_refilled_at_ms", "rate")
 
     def __init__(self, rate: float, burst_ms: int = BURST_MS) -> None:
         self.rate = rate
         self._burst_ms = burst_ms
-        #: When the debt will be gone; in the past for who owes nothing.
-        self._paid_at_ms = -math.inf
+        #: When the deficit will be refilled; in the past if there is none.
+        self._refilled_at_ms = -math.inf
 
     def owes_ms(self, now_ms: float) -> float:
-        """How long it takes until the debt is gone; 0 without one."""
-        return max(self._paid_at_ms - now_ms, 0)
+        """Return the time until the deficit is refilled; 0 if there is none."""
+        return max(self._refilled_at_ms - now_ms, 0)
 
     def left(self, now_ms: float) -> float:
-        """How much can be used now without any debt."""
-        return max(now_ms - max(self._paid_at_ms, now_ms - self._burst_ms), 0) * self.rate / 1000
+        """Return the tokens that can be used now without a deficit."""
+        return max(now_ms - max(self._refilled_at_ms, now_ms - self._burst_ms), 0) * self.rate / 1000
 
     def use(self, amount: float, now_ms: float) -> float:
-        """Returns how long to be silent."""
-        begin_ms = max(self._paid_at_ms, now_ms - self._burst_ms)
-        self._paid_at_ms = begin_ms + amount * 1000 / self.rate
+        """Take `amount` tokens and return the throttle time."""
+        begin_ms = max(self._refilled_at_ms, now_ms - self._burst_ms)
+        self._refilled_at_ms = begin_ms + amount * 1000 / self.rate
         return self.owes_ms(now_ms)
 
     def is_fresh(self, now_ms: float) -> bool:
-        """Whether a new one would allow as much."""
-        return self._paid_at_ms <= now_ms - self._burst_ms
+        """Return whether the bucket is full, like a new one."""
+        return self._refilled_at_ms <= now_ms - self._burst_ms

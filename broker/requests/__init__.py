@@ -1,1 +1,1 @@
-"""What all API handlers build on: the registry, response types, and requests between brokers."""
+"""The base of all API handlers: the registry, the response types, and requests between brokers."""

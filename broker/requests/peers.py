@@ -1,7 +1,7 @@
-"""Requests of the Kafka protocol that brokers send to one another.
+"""Kafka requests that brokers send to each other.
 
-Coordinators of transactions need other brokers, and other brokers need them. The messages and the handlers are those
-that serve clients; they travel over the connections between nodes, never over those of clients.
+Transaction coordinators and partition leaders exchange the same messages, with the same handlers, as clients use. The
+messages travel over the gRPC connections between nodes.
 """
 
 import struct
@@ -20,14 +20,14 @@ from cluster.wire.schema import Api, Request, Response
 ResponseT = TypeVar("ResponseT", bound=Response)
 
 ASK: Final = "broker.Broker/Ask"
-#: What brokers ask of each other.
+#: The APIs that a broker serves to other brokers.
 _SERVED: Final = frozenset({ADD_PARTITIONS_TO_TXN.key, WRITE_TXN_MARKERS.key})
-#: Key and version of the API, in front of the request.
+#: The API key and version, which precede the request.
 _HEAD: Final = struct.Struct("!HH")
 
 
 class Peers:
-    """`table` is what this broker serves; it is looked at when the first request comes."""
+    """Sends requests to brokers and serves theirs. `table` returns this broker's APIs; it is called per request."""
 
     def __init__(self, *, net: Net, broker_id: int, images: Images, table: Callable[[], ApiTable]) -> None:
         self._net = net
@@ -37,26 +37,26 @@ class Peers:
         net.serve_call(ASK, self._serve)
 
     async def ask(self, broker_id: int, request: Request[ResponseT], version: int, timeout_ms: int) -> ResponseT:
-        """The answer of a broker, which may be this one. Raises Unavailable."""
+        """Send a request to a broker, which may be this one, and return the response. Raises Unavailable."""
         api = request.api
         if broker_id == self._broker_id:
-            answered: ResponseT = await self._handle(f"broker-{broker_id}", api, request, version)
-            return answered
+            local_response: ResponseT = await self._handle(f"broker-{broker_id}", api, request, version)
+            return local_response
         broker = self._images.image.brokers.get(broker_id)
         if broker is None:
             raise Unavailable(f"there is no broker {broker_id}")
-        question = _HEAD.pack(api.key, version) + encode_message(request, version)
-        answer = await self._net.call(broker.node_endpoint, ASK, question, timeout_ms)
+        encoded_request = _HEAD.pack(api.key, version) + encode_message(request, version)
+        answer = await self._net.call(broker.node_endpoint, ASK, encoded_request, timeout_ms)
         response: ResponseT = decode_message(api.response, version, answer)  # type: ignore[assignment]
         return response
 
-    async def _serve(self, caller: str, question: bytes) -> bytes:
-        """Whatever is wrong with the question is an exception, and Unavailable to the caller."""
-        key, version = _HEAD.unpack_from(question)
+    async def _serve(self, caller: str, encoded_request: bytes) -> bytes:
+        """Serve another broker's request. A bad request raises an exception, which the caller sees as Unavailable."""
+        key, version = _HEAD.unpack_from(encoded_request)
         assert caller.startswith("broker-"), f"{caller} is no broker"
         assert key in _SERVED, f"brokers do not ask each other for API {key}"
         api = self._table()[key].api
-        request = decode_message(api.request, version, question, _HEAD.size)
+        request = decode_message(api.request, version, encoded_request, _HEAD.size)
         return encode_message(await self._handle(caller, api, request, version), version)
 
     async def _handle(self, caller: str, api: Api, request: Request[Any], version: int) -> Any:

@@ -1,7 +1,7 @@
-"""Which APIs a broker serves, in which versions, and who answers them.
+"""The table of the APIs that a broker serves, with their versions and handlers.
 
-A handler is an object whose methods are marked with `serves`; the table is built from the marks alone, and what
-ApiVersions advertises is the table, so it cannot say more or less than what is served.
+A handler is an object whose methods are decorated with `serves`. The table is built from those decorators, and
+ApiVersions advertises the table, so a broker advertises exactly what it serves.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -16,7 +16,7 @@ MethodT = TypeVar("MethodT", bound=Callable[..., object])
 
 
 class VersionRange(NamedTuple):
-    """What a client is told of one API; both versions inclusive."""
+    """The advertised versions of one API; both bounds are inclusive."""
 
     api_key: int
     min_version: int
@@ -25,11 +25,11 @@ class VersionRange(NamedTuple):
 
 @value_class(frozen=True, slots=True)
 class ServedApi:
-    """The mark of a method."""
+    """The API and the versions that `serves` recorded for a method."""
 
     api: Api
     versions: range
-    #: The lowest version that is advertised; below `versions` only where clients judge a broker by it.
+    #: The lowest advertised version. It is below `versions` only where clients use it to detect broker features.
     advertised_from: int
 
     @property
@@ -39,18 +39,18 @@ class ServedApi:
 
 @value_class(frozen=True, slots=True)
 class Route:
-    """One API of the table."""
+    """The entry of one API in the table."""
 
     api: Api
     request: type[Request[Any]]
     versions: range
     advertised: VersionRange
     handle: Handle
-    #: The answer to a version that is not served; without one the connection is closed.
+    #: The response to an unsupported version. If there is none, the connection is closed.
     unsupported: Encoded | None
 
 
-#: The marks, by method: methods of compiled classes have no attributes that they could be in.
+#: What `serves` recorded, by method. Methods of compiled classes cannot hold attributes.
 _MARKS: Final[dict[Callable[..., object], ServedApi]] = {}
 
 
@@ -69,7 +69,7 @@ def serves(api: Api, versions: str, *, advertised_from: int | None = None) -> Ca
 
 
 def served_apis(handler: type) -> Iterator[tuple[str, ServedApi]]:
-    """(method name, mark) of every handling method of a class."""
+    """Yield the name and the `ServedApi` of each handler method of a class."""
     for name in dir(handler):
         method = getattr(handler, name)
         if callable(method) and method in _MARKS:
@@ -77,7 +77,7 @@ def served_apis(handler: type) -> Iterator[tuple[str, ServedApi]]:
 
 
 class ApiTable(dict[int, Route]):
-    """Routes by API key. An API that two handlers claim is a programmer's error."""
+    """The routes by API key. Two handlers for one API are a programming error."""
 
     def __init__(self, handlers: Iterable[object]) -> None:
         for handler in handlers:
@@ -94,5 +94,5 @@ class ApiTable(dict[int, Route]):
 
     @property
     def advertised(self) -> tuple[VersionRange, ...]:
-        """In order of API key."""
+        """The advertised versions, sorted by API key."""
         return tuple(self[key].advertised for key in sorted(self))

@@ -1,6 +1,6 @@
-"""What one broker has to tell others: each hears it in one request at a time, with everything that came up meanwhile.
+"""Batches items for other brokers. Each broker has one request in flight; items that arrive meanwhile go into the next.
 
-Owns what still waits, and the task that sends it. What becomes of a request is known to its sender alone.
+Handling responses and retries is up to the `send` function.
 """
 
 from collections.abc import Awaitable, Callable
@@ -12,13 +12,13 @@ ItemT = TypeVar("ItemT")
 
 
 class Bundles(Generic[ItemT]):
-    """`send` gets the id of a broker and what there is for it; `name` is what the task is called, before the id."""
+    """`send` is called with a broker id and its pending items. `name`, followed by the id, names the task."""
 
     def __init__(self, *, spawner: Spawner, name: str, send: Callable[[int, list[ItemT]], Awaitable[None]]) -> None:
         self._spawner = spawner
         self._name = name
         self._send = send
-        #: By broker. One that is here is being asked, or will be at once.
+        #: The pending items by broker. A broker has an entry exactly while its send task exists.
         self._waiting: dict[int, list[ItemT]] = {}
 
     def add(self, broker_id: int, item: ItemT) -> None:

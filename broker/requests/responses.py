@@ -1,6 +1,5 @@
-"""What a handler gives back: a response, an encoded one, one that comes later, or none.
-
-Owns the small types between handlers and connections. Never encodes on a connection's behalf, never does I/O.
+"""The types between connections and handlers. A handler returns a response, an encoded response, a deferred one, or
+None.
 """
 
 import asyncio
@@ -16,13 +15,13 @@ from cluster.wire.schema import Response
 
 ResponseT = TypeVar("ResponseT", bound=Response)
 
-#: Size and correlation id, which every encoded response begins with.
+#: The size and the correlation id, with which every encoded response starts.
 _PREFIX: Final = Struct(">ii")
 _CORRELATION_ID_SIZE: Final = 4
 
 
 class LoginWay(Protocol):
-    """How the client of one connection proves who it is, as requests see it."""
+    """The SASL session of a connection, as the SASL handlers use it."""
 
     def on_handshake(self, mechanism: str, version: int) -> "Answer[SaslHandshakeResponse]": ...
 
@@ -30,51 +29,51 @@ class LoginWay(Protocol):
 
 
 class RequestContext(NamedTuple):
-    """Who asks, and in which version."""
+    """The sender of a request, and the request's version."""
 
     api_version: int
-    #: Null is legal.
+    #: The protocol allows a null client id.
     client_id: str | None
-    #: Name of the listener that the client came in on: it decides which addresses it is told.
+    #: The listener that the client connected to. It determines which broker addresses the client is given.
     listener: str
-    #: The client's address, for people.
+    #: The client's host:port, for log messages.
     client_address: str
-    #: Who the client has proven to be.
+    #: The authenticated principal.
     principal: str = ANONYMOUS
     #: The client's IP address, without a port.
     host: str = ""
-    #: None on listeners where nobody logs in.
+    #: None on listeners without SASL.
     login: LoginWay | None = None
 
 
 @value_class(frozen=True, slots=True)
 class Encoded:
-    """A response that is encoded already, and may be sent many times: everything behind the correlation id."""
+    """A response that is already encoded and can be sent many times. `body` is everything after the correlation id."""
 
     body: bytes
 
     def frame(self, correlation_id: int) -> bytes:
-        """All that is sent, its size included."""
+        """Return the complete frame, including its size."""
         return _PREFIX.pack(len(self.body) + _CORRELATION_ID_SIZE, correlation_id) + self.body
 
 
 @value_class(frozen=True, slots=True)
 class BareToken(Encoded):
-    """A token of SASL as the first brokers sent it: nothing but its size stands before it."""
+    """A raw SASL token, as used after SaslHandshake version 0. Only its size precedes it."""
 
     def frame(self, correlation_id: int) -> bytes:
         return len(self.body).to_bytes(_CORRELATION_ID_SIZE, "big") + self.body
 
 
 def encoded(response: Response, version: int) -> Encoded:
-    """`response` without what differs from one request to the next."""
+    """Encode `response` without its size and correlation id, so that it can be reused."""
     return Encoded(b"".join(encode_response(response, version, 0))[_PREFIX.size :])
 
 
 class Later(Generic[ResponseT]):
-    """An answer that is not known yet. Whoever owns it calls `complete` once, on the event loop, after it was returned.
+    """A deferred response. After the handler has returned it, its owner calls `complete` once, on the event loop.
 
-    A subclass that holds something overrides `abandon`.
+    A subclass that holds resources overrides `abandon`.
     """
 
     __slots__ = ("_deliver",)
@@ -83,7 +82,7 @@ class Later(Generic[ResponseT]):
         self._deliver: Callable[[Response | Encoded], None] | None = None
 
     def deliver_to(self, deliver: Callable[[Response | Encoded], None]) -> None:
-        """Called once, by the connection."""
+        """Set the callback for the response. The connection calls this once."""
         self._deliver = deliver
 
     def complete(self, response: ResponseT) -> None:
@@ -91,22 +90,22 @@ class Later(Generic[ResponseT]):
         self._deliver(response)
 
     def abandon(self) -> None:
-        """The connection is gone: `complete` has no effect any more and need not be called."""
+        """Called when the connection has closed. `complete` then has no effect and need not be called."""
 
 
-#: None: the request gets no response at all.
+#: What a handler returns. None means that the request gets no response.
 Answer: TypeAlias = ResponseT | Encoded | Later[ResponseT] | Coroutine[Any, Any, ResponseT | Encoded] | None
 
 
 async def settled(answer: Answer[ResponseT]) -> ResponseT:
-    """An answer, once it is there. It must be one that has a response, and none that was encoded before."""
+    """Wait for a handler's response. The handler must return one, and not an `Encoded` one."""
     if isinstance(answer, Coroutine):
         answer = await answer
     if isinstance(answer, Later):
         outcome: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
         def deliver(response: Response | Encoded) -> None:
-            # Whoever asked may be gone, and this call with them.
+            # The waiting task may have been cancelled.
             if not outcome.done():
                 outcome.set_result(response)
 
@@ -119,12 +118,12 @@ async def settled(answer: Answer[ResponseT]) -> ResponseT:
 
 
 class CloseConnection(Exception):
-    """Raised by a handler that can only close the connection; the text says why."""
+    """Raised by a handler to close the connection. The message gives the reason."""
 
 
 class BurstBatches(bytearray):
-    """The records field of a request that stands for several: the batch of each of them. See `bursts`."""
+    """The records field of a request that stands for a burst: the batches of all its requests. See `bursts`."""
 
 
 class BurstRefused(Exception):
-    """Raised by a handler that has appended nothing of a burst: its requests are to be served one by one."""
+    """Raised by a handler that has appended none of a burst's batches. The requests are then served one by one."""

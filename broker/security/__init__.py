@@ -1,1 +1,1 @@
-"""Who a client is, and what it may do. Pure: what waits, sends and logs is in `broker/`."""
+"""Authentication (SASL mechanisms) and authorization (ACLs) of clients."""

@@ -1,7 +1,6 @@
-"""The log of what clients wanted to do and may not: a logger of its own, so that it can be kept apart from all others.
+"""Logs denied operations. It has its own logger, so that operators can route these lines separately.
 
-Owns the limits of it. A client that asks again and again is named once in a while, and one that asks for many things
-does not hide what others are refused.
+The rate is limited: a repeated denial is logged once per interval, and one client cannot crowd out the others.
 """
 
 import logging
@@ -15,49 +14,49 @@ from cluster.security.acls import AclOperation, AclResourceType
 log = logging.getLogger(__name__.removesuffix("security.audit_log") + "refusals")
 
 SPAN_MS: Final = 10_000
-#: Lines in any such span: of one client, and of all.
+#: The most lines per interval: for one client, and in total.
 CLIENT_LINES_MAX: Final = 10
 LINES_MAX: Final = 100
-#: Of each name: clients choose them.
+#: Longer names are truncated, because clients choose them.
 _NAME_CHARS_MAX: Final = 250
 
 
 class Refusals:
-    """One per broker."""
+    """The audit log of one broker."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._until_ms = 0
-        #: What was told in this span.
-        self._told: set[str] = set()
-        self._of_client: Counter[tuple[str, str]] = Counter()
-        #: Lines that were left out since the last one.
-        self._untold = 0
+        #: The lines logged in this interval.
+        self._logged: set[str] = set()
+        self._lines_by_client: Counter[tuple[str, str]] = Counter()
+        #: The number of lines suppressed since the last logged one.
+        self._suppressed = 0
 
     def tell(self, principal: str, host: str, operation: AclOperation, kind: AclResourceType, name: str) -> None:
-        """Somebody was refused an operation."""
+        """Log that `principal` was denied an operation."""
         now_ms = self._clock.now_ms()
         if now_ms >= self._until_ms:
             self._until_ms = now_ms + SPAN_MS
-            self._told.clear()
-            self._of_client.clear()
+            self._logged.clear()
+            self._lines_by_client.clear()
         line = (
-            f"refused: principal={_shown(principal)} host={_shown(host)} operation={operation.name} "
-            f"resource={kind.name}:{_shown(name)}"
+            f"refused: principal={_quoted(principal)} host={_quoted(host)} operation={operation.name} "
+            f"resource={kind.name}:{_quoted(name)}"
         )
-        if line in self._told:
+        if line in self._logged:
             return
         client = (principal, host)
-        if self._of_client[client] >= CLIENT_LINES_MAX or len(self._told) >= LINES_MAX:
-            self._untold += 1
+        if self._lines_by_client[client] >= CLIENT_LINES_MAX or len(self._logged) >= LINES_MAX:
+            self._suppressed += 1
             return
-        self._told.add(line)
-        self._of_client[client] += 1
-        more = f" ({self._untold} other refusals were left out)" if self._untold else ""
-        self._untold = 0
+        self._logged.add(line)
+        self._lines_by_client[client] += 1
+        more = f" ({self._suppressed} other refusals were left out)" if self._suppressed else ""
+        self._suppressed = 0
         log.info("%s%s", line, more)
 
 
-def _shown(name: str) -> str:
-    """In quotes, with an escape for whatever could be taken for something else."""
+def _quoted(name: str) -> str:
+    """Return `name` quoted and escaped, so that it cannot be mistaken for other parts of the line."""
     return repr(name if len(name) <= _NAME_CHARS_MAX else name[:_NAME_CHARS_MAX] + "...")

@@ -1,16 +1,15 @@
-"""Who may do what, by the entries of the access control lists: Kafka's StandardAuthorizer.
+"""Evaluates ACLs by the rules of Kafka's StandardAuthorizer.
 
-An operation on a resource is allowed when an entry that covers the resource allows it and none denies it; it is denied
-when there is no such entry. Super users may do everything, whatever is denied, and so may the nodes of the cluster.
+An operation on a resource is allowed if a matching ACL allows it and none denies it. Super users and the cluster's
+nodes may do everything, whatever is denied.
 
-- An entry covers a resource by its name, by the beginning of its name, or by * whatever its name is.
-- Who may read, write, delete or alter may also describe, and who may alter configurations may describe them. But who is
-  denied one of these is not thereby denied to describe.
-- Where no entry at all covers a resource, `allow.everyone.if.no.acl.found` decides.
+- An ACL matches a resource by its name, by a prefix of its name, or by the wildcard *.
+- Read, Write, Delete and Alter imply Describe, and AlterConfigs implies DescribeConfigs. Denying one of them does not
+  deny the implied operation.
+- If no ACL at all matches a resource, `allow.everyone.if.no.acl.found` decides.
 
-What may be done with a resource is remembered for each principal and host, so that a question costs next to nothing,
-however many entries there are. A new `Authorizer` is made when the entries are others. Pure.
-Source: KIP-11, KIP-290, KIP-679 (what idempotent producers need).
+Results are cached for each principal and host, so the cost of a check does not grow with the number of ACLs. A new
+`Authorizer` is created whenever the ACLs change. Source: KIP-11, KIP-290, KIP-679 (idempotent producers).
 """
 
 from collections import defaultdict
@@ -23,20 +22,20 @@ from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclOperation, Acl
 from cluster.security.hosts import Address, Range, address_of, range_of
 from cluster.security.principals import EVERYBODY, is_node
 
-#: Subjects that are remembered, and what resources came to for all of them together.
+#: The cache limits: the number of subjects, and the number of results for all subjects together.
 SUBJECTS_MAX: Final = 10_000
 REMEMBERED_MAX: Final = 100_000
-#: Longer names are of no topic; they are looked at each time.
+#: Results for longer names are not cached. No topic has such a name.
 _NAME_CHARS_MAX: Final = 249
 
 
-#: Type and name.
+#: A resource's type and name.
 Resource = tuple[AclResourceType, str]
 CLUSTER: Final[Resource] = (AclResourceType.CLUSTER, CLUSTER_NAME)
 
 
 def bits_of(operations: Iterable[AclOperation]) -> int:
-    """The field in which clients are told of operations, too."""
+    """Return `operations` as a bit field, in the format of the protocol's authorized operations."""
     return sum(1 << operation for operation in operations)
 
 
@@ -46,29 +45,29 @@ _DESCRIBE: Final = 1 << AclOperation.DESCRIBE
 _DESCRIBE_CONFIGS: Final = 1 << AclOperation.DESCRIBE_CONFIGS
 _IMPLY_DESCRIBE: Final = bits_of((AclOperation.READ, AclOperation.WRITE, AclOperation.DELETE, AclOperation.ALTER))
 _IMPLY_DESCRIBE_CONFIGS: Final = 1 << AclOperation.ALTER_CONFIGS
-#: What entries say is one number: operations that are allowed, and above them those that are denied.
+#: ACLs are merged into one integer: the allowed operations in the low bits, the denied ones above them.
 _DENIED_SHIFT: Final = 16
 _MASK: Final = (1 << _DENIED_SHIFT) - 1
 assert EVERYTHING <= _MASK
 
 
 class AccessRules(NamedTuple):
-    """What server.properties says beside the entries."""
+    """The authorizer's settings from server.properties."""
 
     super_users: frozenset[str] = frozenset()
-    #: Who comes for a resource that no entry covers may do everything with it.
+    #: Whether every operation is allowed on a resource that no ACL matches.
     open_by_default: bool = False
 
 
 def access_rules(properties: BrokerProperties) -> AccessRules | None:
-    """None where no authorizer is configured: everybody may do everything."""
+    """Return the authorizer's settings; None if no authorizer is configured."""
     if not properties.string("authorizer.class.name"):
         return None
     return AccessRules(frozenset(properties.list("super.users")), properties.boolean("allow.everyone.if.no.acl.found"))
 
 
 class Authorizer:
-    """Decides by `acls`, which never change."""
+    """Evaluates a fixed set of ACLs."""
 
     def __init__(self, acls: Collection[Acl], rules: AccessRules) -> None:
         self._acls = acls
@@ -77,13 +76,13 @@ class Authorizer:
         for acl in acls:
             self._by_principal[acl.principal].append(acl)
         self._hosts: dict[str, _Hosts] = {}
-        self._everybodys: _Entries | None = None
-        #: By principal and host, those that are remembered; `subject` makes the others.
+        self._all_entries: _Entries | None = None
+        #: The cached subjects by principal and host. `subject` adds missing ones.
         self.subjects: Final[dict[tuple[str, str], Subject]] = {}
-        self._remembered = 0
+        self._cached_results = 0
 
     def subject(self, principal: str, host: str) -> "Subject":
-        """Whoever asks as `principal` from the address `host`."""
+        """Return the subject for `principal` connecting from `host`."""
         subject = self.subjects.get((principal, host))
         if subject is None:
             if len(self.subjects) >= SUBJECTS_MAX:
@@ -99,39 +98,39 @@ class Authorizer:
         return Subject(self, tuple(each for found in entries for each in found))
 
     def _hosts_of(self, principal: str) -> "_Hosts":
-        """What entries say of exactly this principal."""
+        """Return the ACLs that name exactly this principal."""
         acls = self._by_principal.get(principal)
         if acls is None:
-            return _NOWHERE
+            return _NO_ACLS
         if principal not in self._hosts:
             self._hosts[principal] = _Hosts(acls)
         return self._hosts[principal]
 
-    # What subjects ask.
+    # Methods for `Subject`.
 
     def is_open(self, resource: Resource) -> bool:
-        """Whether a resource is everybody's, because no entry covers it."""
+        """Return whether everyone may use the resource because no ACL matches it."""
         if not self._rules.open_by_default:
             return False
-        if self._everybodys is None:
-            self._everybodys = _Entries(self._acls)
-        return not self._everybodys.covering(*resource)
+        if self._all_entries is None:
+            self._all_entries = _Entries(self._acls)
+        return not self._all_entries.covering(*resource)
 
     def on_remembered(self) -> None:
-        """One more resource is remembered of a subject."""
-        self._remembered += 1
-        if self._remembered >= REMEMBERED_MAX:
+        """Count one more cached result, and clear the cache when it is full."""
+        self._cached_results += 1
+        if self._cached_results >= REMEMBERED_MAX:
             self._forget()
 
     def _forget(self) -> None:
         for subject in self.subjects.values():
             subject.forget()
         self.subjects.clear()
-        self._remembered = 0
+        self._cached_results = 0
 
 
 class Subject:
-    """One principal at one address, and what it may do."""
+    """The permissions of one principal at one address."""
 
     __slots__ = ("_authorizer", "_entries", "_known", "_may_do_everything", "_somewhere", "readable", "writable")
 
@@ -141,11 +140,11 @@ class Subject:
         self._authorizer = authorizer
         self._entries = entries
         self._may_do_everything = may_do_everything
-        #: The operations that are allowed on each resource.
+        #: The cached bit field of allowed operations for each resource.
         self._known: dict[Resource, int] = {}
         self._somewhere: dict[tuple[AclOperation, AclResourceType], bool] = {}
-        #: Topics that it was found to be allowed to read and to write, by name or id as it calls them: for questions
-        #: that are asked so often that `may` would be felt.
+        #: The topics, by name or id, that are known to be readable and writable. Fetch and Produce check these sets
+        #: first, because a call to `may` is too slow for them.
         self.readable: set[str | Uuid] = set()
         self.writable: set[str | Uuid] = set()
 
@@ -156,7 +155,7 @@ class Subject:
         return allowed >> operation & 1 == 1
 
     def operations(self, resource: Resource) -> int:
-        """All that are allowed, as bits, also those that make no sense for this type of resource."""
+        """Return the allowed operations as a bit field, including those that do not apply to this resource type."""
         if self._may_do_everything:
             return EVERYTHING
         allowed = self._known.get(resource)
@@ -168,12 +167,12 @@ class Subject:
         return allowed
 
     def _decide(self, resource: Resource) -> int:
-        said = 0
+        merged = 0
         for entries in self._entries:
-            said |= entries.covering(*resource)
-        if not said:
+            merged |= entries.covering(*resource)
+        if not merged:
             return EVERYTHING if self._authorizer.is_open(resource) else 0
-        allowed, denied = said & _MASK, said >> _DENIED_SHIFT
+        allowed, denied = merged & _MASK, merged >> _DENIED_SHIFT
         if denied & _ALL:
             return 0
         if allowed & _ALL:
@@ -185,9 +184,9 @@ class Subject:
         return allowed & ~denied
 
     def may_somewhere(self, operation: AclOperation, kind: AclResourceType) -> bool:
-        """Whether there can be a resource of this type on which the operation is allowed, as far as entries tell.
+        """Return whether the ACLs allow the operation on any possible resource of this type.
 
-        Entries for other operations, which may imply this one, do not count.
+        ACLs for other operations that imply this one do not count.
         """
         known = self._somewhere.get((operation, kind))
         if known is None:
@@ -195,8 +194,8 @@ class Subject:
         return known
 
     def _find_somewhere(self, operation: AclOperation, kind: AclResourceType) -> bool:
-        # A name of no resource: what holds for it are the rules for all. Differs from Kafka, which asks for a topic
-        # called "hardcode" here: an entry for names that begin with "h" can change what it answers.
+        # Only wildcard ACLs match the empty name. Differs from Kafka, which checks a topic called "hardcode", so that
+        # an ACL for the prefix "h" can change its result.
         if self.may(operation, (kind, "")):
             return True
         bits = 1 << operation | _ALL
@@ -206,12 +205,12 @@ class Subject:
         return any(
             not any(each.denies_all_of(kind, name, prefixed, denied) for each in self._entries)
             for entries in self._entries
-            for name, prefixed, said in entries.patterns(kind)
-            if said & bits
+            for name, prefixed, merged in entries.patterns(kind)
+            if merged & bits
         )
 
     def remember(self, topics: set[str | Uuid], topic: str | Uuid) -> None:
-        """Add to `readable` or to `writable`."""
+        """Add `topic` to `readable` or to `writable`."""
         topics.add(topic)
         self._authorizer.on_remembered()
 
@@ -222,19 +221,19 @@ class Subject:
 
 
 class _Patterns:
-    """The entries of one type of resource: what they say, by name and by beginning of a name."""
+    """The merged ACLs of one resource type, by literal name and by prefix."""
 
     __slots__ = ("lengths", "literal", "prefixed")
 
     def __init__(self) -> None:
         self.literal: defaultdict[str, int] = defaultdict(int)
         self.prefixed: defaultdict[str, int] = defaultdict(int)
-        #: Of the beginnings, each once.
+        #: The distinct lengths of the prefixes.
         self.lengths: set[int] = set()
 
 
 class _Entries:
-    """Some entries, whoever and wherever they are for."""
+    """A set of ACLs, indexed by resource. Their principals and hosts are ignored."""
 
     __slots__ = ("_patterns",)
 
@@ -244,36 +243,36 @@ class _Entries:
             patterns = self._patterns.get(acl.resource_type)
             if patterns is None:
                 patterns = self._patterns[acl.resource_type] = _Patterns()
-            said = 1 << acl.operation
+            merged = 1 << acl.operation
             if acl.permission is Permission.DENY:
-                said <<= _DENIED_SHIFT
+                merged <<= _DENIED_SHIFT
             if acl.pattern_type is PatternType.PREFIXED:
-                patterns.prefixed[acl.resource_name] |= said
+                patterns.prefixed[acl.resource_name] |= merged
                 patterns.lengths.add(len(acl.resource_name))
             else:
-                patterns.literal[acl.resource_name] |= said
+                patterns.literal[acl.resource_name] |= merged
 
     def covering(self, kind: AclResourceType, name: str) -> int:
-        """What is said of a resource; 0 when nothing is."""
+        """Return the merged bits of the ACLs that match a resource; 0 if none does."""
         patterns = self._patterns.get(kind)
         if patterns is None:
             return 0
-        said = patterns.literal.get(name, 0) | patterns.literal.get(WILDCARD, 0)
+        merged = patterns.literal.get(name, 0) | patterns.literal.get(WILDCARD, 0)
         for length in patterns.lengths:
-            said |= patterns.prefixed.get(name[:length], 0)
-        return said
+            merged |= patterns.prefixed.get(name[:length], 0)
+        return merged
 
     def patterns(self, kind: AclResourceType) -> Iterable[tuple[str, bool, int]]:
-        """(name, whether it is a beginning, what is said) of each pattern."""
+        """Yield (name, whether it is a prefix, merged bits) for each pattern."""
         patterns = self._patterns.get(kind)
         if patterns is not None:
-            for name, said in patterns.literal.items():
-                yield name, False, said
-            for name, said in patterns.prefixed.items():
-                yield name, True, said
+            for name, merged in patterns.literal.items():
+                yield name, False, merged
+            for name, merged in patterns.prefixed.items():
+                yield name, True, merged
 
     def denies_all_of(self, kind: AclResourceType, name: str, prefixed: bool, denied: int) -> bool:
-        """Whether nothing that a pattern covers is left by the entries that deny one of the bits `denied`."""
+        """Return whether an ACL with one of the bits `denied` covers every resource that the pattern matches."""
         patterns = self._patterns.get(kind)
         if patterns is None:
             return False
@@ -285,7 +284,7 @@ class _Entries:
 
 
 class _Hosts:
-    """The entries for one principal, by the hosts that they hold for."""
+    """The ACLs of one principal, indexed by host."""
 
     __slots__ = ("_anywhere", "_at", "_in")
 
@@ -304,11 +303,11 @@ class _Hosts:
                 self._in.append((addresses, _Entries(found)))
 
     def entries_for(self, host: str, address: Address | None) -> list[_Entries]:
-        """Those that hold for a client at `host`, whose `address` is that, if it is one."""
+        """Return the ACLs that apply to a client at `host`. `address` is the parsed host, if it is an IP address."""
         found = [*self._anywhere, *self._at.get(address or host, ())]
         if address is not None:
             found += [entries for addresses, entries in self._in if address in addresses]
         return found
 
 
-_NOWHERE: Final = _Hosts(())
+_NO_ACLS: Final = _Hosts(())

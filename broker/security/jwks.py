@@ -1,7 +1,7 @@
-"""The keys that tokens of OAUTHBEARER are signed with, read from where somebody publishes them, and kept fresh.
+"""Fetches and refreshes the JSON Web Key Set (JWKS) that verifies OAUTHBEARER tokens.
 
-A broker does not start before it has them. They are read again after a while, and soon when a token names an unknown
-key, which the issuer may have added since. When a reading fails, the known keys stay. Never looks at a token.
+A broker does not start until it has the keys. They are refreshed periodically, and early when a token names an unknown
+key, which the issuer may have added since. If a refresh fails, the known keys stay in use.
 """
 
 import asyncio
@@ -15,12 +15,13 @@ from cluster.seams import Clock
 
 log = logging.getLogger(__name__)
 
-#: Between two readings that tokens with unknown keys ask for: anybody can make up such tokens. Logins wait so long.
+#: The shortest time between refreshes caused by unknown keys, since anyone can send such tokens. A login with an
+#: unknown key may wait this long.
 UNKNOWN_KEY_INTERVAL_MS: Final = 1000
 
 
 class KeySet:
-    """`fetch` returns what is at an address. Raises OSError and ValueError."""
+    """`fetch` returns the content at a URL, or raises OSError or ValueError."""
 
     def __init__(self, settings: KeySetSettings, fetch: Callable[[str], Awaitable[bytes]], clock: Clock) -> None:
         self._settings = settings
@@ -28,44 +29,44 @@ class KeySet:
         self._clock = clock
         self._keys: tuple[VerificationKey, ...] = ()
         self._has_keys = asyncio.Event()
-        #: How many readings have begun, and the number of the latest that succeeded.
-        self._readings = 0
+        #: The number of fetches started, and the number of the latest one that succeeded.
+        self._fetches = 0
         self._latest_success = 0
-        #: A token named a key that is not here.
-        self._wanted = asyncio.Event()
+        #: Set when a refresh is due, or a token has named an unknown key.
+        self._refresh_due = asyncio.Event()
 
     def find(self, key_id: str | None) -> Iterable[VerificationKey]:
         found = [key for key in self._keys if key_id is None or key.key_id == key_id]
         if not found:
-            self._wanted.set()
+            self._refresh_due.set()
         return found
 
     def watch(self) -> Callable[[], bool]:
-        """A function that tells whether a reading that began after this call has succeeded."""
-        begun = self._readings
+        """Return a function that reports whether a fetch started after this call has succeeded."""
+        begun = self._fetches
         return lambda: self._latest_success > begun
 
     async def wait_for_keys(self) -> None:
-        """Return when `run` has read keys for the first time."""
+        """Wait until `run` has fetched the keys for the first time."""
         await self._has_keys.wait()
 
     async def run(self) -> None:
-        """Read the keys, for as long as the broker runs."""
+        """Fetch and refresh the keys for as long as the broker runs."""
         settings = self._settings
-        pause_ms = settings.retry_ms
+        backoff_ms = settings.retry_ms
         while True:
             if await self._read():
-                pause_ms = settings.retry_ms
-                await self._wait_for_reason()
+                backoff_ms = settings.retry_ms
+                await self._wait_until_refresh_due()
             else:
-                await self._clock.sleep_ms(pause_ms)
-                pause_ms = min(2 * pause_ms, max(settings.retry_ms, settings.retry_ms_max))
+                await self._clock.sleep_ms(backoff_ms)
+                backoff_ms = min(2 * backoff_ms, max(settings.retry_ms, settings.retry_ms_max))
 
     async def _read(self) -> bool:
-        """Whether it succeeded."""
+        """Fetch the keys once, and return whether that succeeded."""
         url = self._settings.url
-        self._wanted.clear()
-        self._readings += 1
+        self._refresh_due.clear()
+        self._fetches += 1
         try:
             keys = read_key_set(await self._fetch(url))
             if not keys and not self._has_keys.is_set():
@@ -80,13 +81,15 @@ class KeySet:
         if keys != self._keys:
             log.info("%d keys for tokens are read from %s", len(keys), url)
         self._keys = keys
-        self._latest_success = self._readings
+        self._latest_success = self._fetches
         self._has_keys.set()
         return True
 
-    async def _wait_for_reason(self) -> None:
-        """Return when the keys are old, or one of them is missing and the last reading is a while ago."""
-        due = self._clock.call_later_ms(self._settings.refresh_ms, self._wanted.set)
+    async def _wait_until_refresh_due(self) -> None:
+        """Wait until the keys are due for a refresh, or an unknown key was named and the minimum interval has
+        passed.
+        """
+        due = self._clock.call_later_ms(self._settings.refresh_ms, self._refresh_due.set)
         await self._clock.sleep_ms(min(UNKNOWN_KEY_INTERVAL_MS, self._settings.refresh_ms))
-        await self._wanted.wait()
+        await self._refresh_due.wait()
         due.cancel()

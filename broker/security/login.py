@@ -1,9 +1,9 @@
-"""How the client of one connection proves who it is: SASL, one mechanism at a time. Pure.
+"""The SASL state machine of one connection. No I/O.
 
-    wants a handshake ── mechanism ──► wants tokens ── the last one ──► logged in ── mechanism ──► wants tokens again
+    awaiting handshake ── mechanism ──► awaiting tokens ── last token ──► authenticated ── mechanism ──► awaiting tokens
 
-Who is logged in may, and after a while must, log in again: by the same mechanism, as the same user. Whatever is refused
-ends the connection. What each mechanism wants to hear is in a file of its own.
+An authenticated client may re-authenticate, and must when its session expires, with the same mechanism and as the same
+user. Any failure closes the connection. Each mechanism is in its own module.
 
 Source: KIP-43, KIP-152, KIP-368; SaslServerAuthenticator of Apache Kafka.
 """
@@ -16,7 +16,7 @@ from cluster.errors import ErrorCode
 from cluster.security.principals import user
 from cluster.value_class import value_class
 
-#: What a client is told that did not prove itself, with the name of its mechanism; in Kafka's words.
+#: Kafka's error message for invalid credentials. The name of the mechanism is appended.
 WRONG: Final = "Authentication failed during authentication due to invalid credentials with SASL mechanism "
 
 
@@ -29,49 +29,49 @@ class Challenge:
 
 @value_class(frozen=True, slots=True)
 class Proven:
-    """The client is who it says."""
+    """The client has authenticated as `name`."""
 
     name: str
-    #: The last word to the client.
+    #: The final token to send to the client.
     data: bytes = b""
-    #: Wall-clock time when the proof is over; None is never.
+    #: The wall-clock time at which the credential expires; None for never.
     expires_ms: int | None = None
 
 
 @value_class(frozen=True, slots=True)
 class Refused:
-    """It is not, or the token cannot be read."""
+    """The authentication failed, or the token is malformed."""
 
-    #: For the client, who must not learn from it whether a user exists.
+    #: The message for the client. It must not reveal whether a user exists.
     told: str
-    #: For the log: without secrets, and without names that are none, as people type passwords in their place.
+    #: The message for the log. It has no secrets and no unknown user names, which may be mistyped passwords.
     reason: str
     code: ErrorCode = ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
 @value_class(frozen=True, slots=True)
 class Undecided:
-    """The token cannot be judged yet, and is to be shown to the exchange again."""
+    """The token cannot be validated yet. Pass it to the exchange again later."""
 
-    #: For the log.
+    #: The message for the log.
     reason: str
 
 
 class Exchange(Protocol):
-    """One login by one mechanism."""
+    """The server's side of one login with one mechanism."""
 
     def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
-        """Never called again after Proven or Refused."""
+        """Process the client's next token. It is not called again after returning Proven or Refused."""
         ...
 
 
 @value_class(frozen=True, slots=True)
 class LoggedIn:
-    """The connection may be used."""
+    """The login has succeeded, and the connection may use all APIs."""
 
     principal: str
     data: bytes
-    #: How long, 0 is for ever.
+    #: The session's lifetime; 0 for unlimited.
     session_ms: int
 
 
@@ -80,36 +80,36 @@ Step: TypeAlias = Challenge | LoggedIn | Refused
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Mechanism:
-    """One that is enabled on a listener."""
+    """A SASL mechanism that is enabled on a listener."""
 
     begin: Callable[[], Exchange]
-    #: connections.max.reauth.ms: the longest session, 0 is for ever.
+    #: connections.max.reauth.ms: the longest session; 0 for unlimited.
     session_ms_max: int = 0
 
 
 @dataclass(slots=True)
 class Login:
-    """The state of one connection."""
+    """The SASL state of one connection."""
 
-    #: By name, in the order in which clients are told of them.
+    #: The enabled mechanisms by name, in the order in which they are advertised.
     mechanisms: Mapping[str, Mechanism]
-    #: Who the client has proven to be, and how.
+    #: The authenticated principal, and the mechanism that it used.
     principal: str | None = None
     _proven_by: str = ""
-    #: The mechanism that was agreed on last.
+    #: The mechanism of the latest handshake.
     _name: str = ""
     _exchange: Exchange | None = field(default=None, repr=False)
 
     @property
     def is_idle(self) -> bool:
-        """Whether the client is logged in, and no other login has begun."""
+        """Whether the client is authenticated and no re-authentication is in progress."""
         return self.principal is not None and self._exchange is None
 
     def on_handshake(self, name: str) -> Refused | None:
-        """The client names its mechanism."""
+        """Start a login with the mechanism `name`. Returns the failure, if any."""
         if self._exchange is not None:
             self._exchange = None
-            return _out_of_turn("a mechanism was named in the middle of a login")
+            return _illegal_state("a mechanism was named in the middle of a login")
         mechanism = self.mechanisms.get(name)
         if mechanism is None:
             reason = f"it asks for the mechanism {name[:40]!r}, and there are {', '.join(self.mechanisms)}"
@@ -119,13 +119,13 @@ class Login:
         return None
 
     def on_token(self, token: bytes, wall_ms: int) -> Step | Undecided:
-        """The client's next token, or the same one again after Undecided."""
+        """Process the client's next token, or the same token again after Undecided."""
         exchange = self._exchange
         if exchange is None:
-            return _out_of_turn("a token came, but no mechanism was agreed on")
+            return _illegal_state("a token came, but no mechanism was agreed on")
         if self.principal is not None and self._name != self._proven_by:
             self._exchange = None
-            # Told only now, as by Kafka: clients take a refused handshake for a broker without the mechanism.
+            # As in Kafka, report this only now: clients take a failed handshake to mean an unsupported mechanism.
             reason = (
                 f"SASL mechanism '{self._name}' requested by client is not supported for re-authentication of "
                 f"mechanism '{self._proven_by}'"
@@ -150,5 +150,5 @@ class Login:
         return LoggedIn(principal, proof.data, min(limits, default=0))
 
 
-def _out_of_turn(reason: str) -> Refused:
+def _illegal_state(reason: str) -> Refused:
     return Refused(reason, reason, ErrorCode.ILLEGAL_SASL_STATE)

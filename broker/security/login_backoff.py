@@ -1,38 +1,38 @@
-"""How long a login waits for its turn, so that nobody tries many passwords quickly. Pure.
+"""Slows down password guessing with a backoff per client address.
 
-An answer that comes late holds nobody up who sends the next try over another connection. So it is the trying that
-waits: an address may fail a few times at once; with each failure more its next logins wait longer, up to a second by
-default, and soon no longer when the failures end. Other addresses do not notice. Whoever shares the address waits too,
-but is never turned away.
+Delaying only the response would not stop an attacker who uses a new connection for each guess, so the attempt itself is
+delayed. The first few failures of an address are free. Each further one lengthens the delay, up to a second by default,
+and the delay shrinks again once the failures stop. Other clients at the same address are delayed too, but never
+rejected.
 """
 
 import ipaddress
 from typing import Final
 
-#: Failures of an address that have no consequence, if they come together.
+#: The failures of an address, in quick succession, that cause no delay.
 FREE_FAILURES: Final = 20
-#: The longest wait, in intervals.
+#: The longest delay, in intervals.
 WAIT_MAX: Final = 10
-#: Addresses that are remembered; with more of them the one that failed longest ago is forgotten.
+#: The most addresses that are tracked. The one whose last failure is oldest is dropped first.
 ADDRESSES_MAX: Final = 10_000
-#: What one owner of IPv6 addresses usually has.
+#: IPv6 addresses are grouped by this prefix length, which is what one subscriber usually has.
 _PREFIX_V6: Final = 64
 
 
 class Patience:
-    """A failure is forgotten after `interval_ms`, one after the other. With 0 nobody waits."""
+    """One failure is forgotten every `interval_ms`. An interval of 0 disables the backoff."""
 
     def __init__(self, interval_ms: int) -> None:
         self._interval_ms = interval_ms
-        #: Address -> when all of its failures are forgotten. The one that failed last is the last.
+        #: Address -> the time when all its failures are forgotten. Ordered by latest failure.
         self._until_ms: dict[str, int] = {}
 
     def __len__(self) -> int:
         return len(self._until_ms)
 
     def wait_ms(self, host: str, now_ms: int) -> int:
-        """How long a login from `host` that comes now has to wait."""
-        until_ms = self._until_ms.get(_owner(host)) if self._until_ms else None
+        """Return how long to delay a login from `host` that arrives now."""
+        until_ms = self._until_ms.get(_address_key(host)) if self._until_ms else None
         if until_ms is None:
             return 0
         free_ms, most_ms = FREE_FAILURES * self._interval_ms, WAIT_MAX * self._interval_ms
@@ -41,16 +41,16 @@ class Patience:
     def on_failure(self, host: str, now_ms: int) -> None:
         if not self._interval_ms:
             return
-        owner = _owner(host)
-        until_ms = max(self._until_ms.pop(owner, 0), now_ms) + self._interval_ms
+        key = _address_key(host)
+        until_ms = max(self._until_ms.pop(key, 0), now_ms) + self._interval_ms
         if len(self._until_ms) >= ADDRESSES_MAX:
             del self._until_ms[next(iter(self._until_ms))]
-        # What is remembered has an end, too.
-        self._until_ms[owner] = min(until_ms, now_ms + 2 * (FREE_FAILURES + WAIT_MAX) * self._interval_ms)
+        # Cap the penalty, so that it ends soon after the failures stop.
+        self._until_ms[key] = min(until_ms, now_ms + 2 * (FREE_FAILURES + WAIT_MAX) * self._interval_ms)
 
 
-def _owner(host: str) -> str:
-    """What counts as one address."""
+def _address_key(host: str) -> str:
+    """Return the key under which failures from `host` are counted."""
     if ":" not in host:
         return host
     try:

@@ -1,4 +1,4 @@
-"""The mechanisms by which clients log in on a listener, made of its settings. Pure."""
+"""Builds the SASL mechanisms of a listener from its settings."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -21,15 +21,16 @@ class Images(Protocol):
 
 
 class MetadataCredentials:
-    """What the metadata knows of passwords: `Credentials`.
+    """The SCRAM credentials in the metadata; implements `Credentials`.
 
-    `secret` is used in old clusters that have none of their own: there each broker makes up salts for itself.
+    `secret` is the decoy key in old clusters that have no founding id. There, each broker derives different decoy
+    salts.
     """
 
     def __init__(self, images: Callable[[], Images], secret: Uuid) -> None:
         self._images = images
         self._secret = secret
-        #: By mechanism, of the credentials that were there when somebody asked last.
+        #: The most common form for each mechanism, cached for the credentials in `_counted`.
         self._forms: dict[ScramMechanism, CredentialForm] = {}
         self._counted: Mapping[tuple[str, ScramMechanism], ScramCredential] = {}
 
@@ -37,7 +38,7 @@ class MetadataCredentials:
         return self._images().image.scram_credentials.get((user, mechanism))
 
     def decoy_key(self) -> bytes:
-        # Nodes tell it each other, and no client.
+        # All nodes know the founding id, and no client does.
         return self._images().image.founding_id or self._secret
 
     def usual_form(self, mechanism: ScramMechanism) -> CredentialForm:
@@ -62,14 +63,14 @@ def build_mechanisms(
     new_nonce: Callable[[], str],
     token_exchange: Callable[[TokenSettings], Callable[[], Exchange]],
 ) -> dict[str, Mechanism]:
-    """By name. `token_exchange` is asked for what few listeners have: who checks tokens."""
+    """Return the mechanisms by name. `token_exchange` builds the validator for OAUTHBEARER, if that is enabled."""
 
     def begin(name: str, own: MechanismSettings) -> Callable[[], Exchange]:
         if name == PLAIN:
             return lambda: PlainExchange(own.users)
         if name in _SCRAM:
             return lambda: ScramExchange(_SCRAM[name], credentials, new_nonce)
-        assert own.tokens is not None, "it is the mechanism that has them"
+        assert own.tokens is not None, "OAUTHBEARER has token settings"
         return token_exchange(own.tokens)
 
     mechanisms: Mapping[str, MechanismSettings] = settings.mechanisms

@@ -1,7 +1,7 @@
-"""OAUTHBEARER: the client has a token from somebody who knows it, and shows that. Pure.
+"""The OAUTHBEARER mechanism: the client presents a token from an identity provider.
 
-A token that is not believed is answered with the reason as JSON; the client says that it has read it, and only then the
-login fails. Source: RFC 7628; KIP-255, KIP-342.
+An invalid token gets a JSON error as a challenge. The login fails once the client has acknowledged that. Source: RFC
+7628; KIP-255, KIP-342.
 """
 
 import json
@@ -11,59 +11,61 @@ from typing import Final, Protocol
 
 from broker.security.login import WRONG, Challenge, Proven, Refused, Undecided
 
-#: Who to act as, then pairs of a key and a value, of which one is auth=Bearer TOKEN.
+#: The first message: an optional authorization id, then key-value pairs, one of which is auth=Bearer TOKEN.
 _FIRST: Final = re.compile(r"n,(?:a=(?P<acts_as>[^,\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[!-~ \t\r\n]+\x01)+)\x01")
 _BEARER: Final = re.compile(r"bearer +([-_~+/.A-Za-z0-9]+=*)", re.IGNORECASE)
-#: The client has read why its token is not believed.
-_READ: Final = b"\x01"
+#: The client's acknowledgement of the error challenge.
+_ACKNOWLEDGED: Final = b"\x01"
 
 
 class TokenRefused(ValueError):
-    """A token that is not believed; the text says why, without the token."""
+    """A token is invalid. The message gives the reason and does not contain the token."""
 
     def __init__(self, reason: str, *, scope: str | None = None) -> None:
         super().__init__(reason)
-        #: What is missing in its scope, if that is the reason.
+        #: The required scope, if the token's scope is insufficient.
         self.scope = scope
 
 
 class UnknownKey(TokenRefused):
-    """The token names a key that is not among those read last."""
+    """The token names a key that is not in the current key set."""
 
 
 class TokenJudge(Protocol):
     def judge(self, token: str, wall_ms: int) -> Proven:
-        """Whom a token names, and until when. Raises TokenRefused."""
+        """Validate a token, and return its user and expiry. Raises TokenRefused."""
         ...
 
 
 class OAuthBearerExchange:
-    """`are_keys_fresh` tells whether the keys were read since this login began. Until then none counts as unknown."""
+    """`are_keys_fresh` reports whether the keys were fetched since this login began. Until then, a token with an
+    unknown key is undecided.
+    """
 
     def __init__(self, judge: TokenJudge, are_keys_fresh: Callable[[], bool] = lambda: True) -> None:
         self._judge = judge
         self._are_keys_fresh = are_keys_fresh
-        #: Why the token was not believed, for the client and for the log.
+        #: The failure to return once the client has acknowledged the error challenge.
         self._refused: Refused | None = None
 
     def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
         if self._refused is not None:
-            return self._refused if token == _READ else _unreadable("goes on after its token was not believed")
+            return self._refused if token == _ACKNOWLEDGED else _malformed("goes on after its token was not believed")
         match = _FIRST.fullmatch(token.decode("latin-1"))
         pairs = dict(pair.split("=", 1) for pair in match["pairs"].split("\x01")[:-1]) if match is not None else {}
         bearer = _BEARER.fullmatch(pairs.get("auth", ""))
         if match is None or bearer is None:
-            return _unreadable("the first message cannot be read")
+            return _malformed("the first message cannot be read")
         try:
             proof = self._judge.judge(bearer[1], wall_ms)
         except TokenRefused as error:
             if isinstance(error, UnknownKey) and not self._are_keys_fresh():
-                # Differs from Kafka, which refuses the first tokens of a new key and so ends Java clients.
+                # Differs from Kafka, which rejects the first tokens of a new key and so makes Java clients fail.
                 return Undecided(f"{error}, and the keys could not be read again")
-            told = {"status": "invalid_token"}
+            status = {"status": "invalid_token"}
             if error.scope is not None:
-                told = {"status": "insufficient_scope", "scope": error.scope}
-            text = json.dumps(told, separators=(",", ":"))
+                status = {"status": "insufficient_scope", "scope": error.scope}
+            text = json.dumps(status, separators=(",", ":"))
             self._refused = Refused(text, f"its token is not believed: {error}")
             return Challenge(text.encode())
         if match["acts_as"] not in (None, proof.name):
@@ -72,5 +74,5 @@ class OAuthBearerExchange:
         return proof
 
 
-def _unreadable(reason: str) -> Refused:
+def _malformed(reason: str) -> Refused:
     return Refused(f"{WRONG}OAUTHBEARER", reason)

@@ -1,4 +1,4 @@
-"""PLAIN: a name and its password, as they are. Over TLS nobody else reads them. Source: RFC 4616."""
+"""The PLAIN mechanism: the client sends its name and password, protected only by TLS. Source: RFC 4616."""
 
 import hashlib
 import hmac
@@ -10,7 +10,7 @@ _WRONG = "Authentication failed: Invalid username or password"
 
 
 class PlainExchange:
-    """One token: [who to act as] NUL name NUL password."""
+    """Takes one token: [authorization id] NUL name NUL password."""
 
     def __init__(self, users: Mapping[str, str]) -> None:
         self._users = users
@@ -19,14 +19,14 @@ class PlainExchange:
         try:
             parts = token.decode().split("\0")
         except UnicodeDecodeError:
-            return _unreadable("the token is no UTF-8")
+            return _malformed("the token is no UTF-8")
         if len(parts) != 3:
-            return _unreadable(f"the token has {len(parts)} parts, not 3")
+            return _malformed(f"the token has {len(parts)} parts, not 3")
         acts_as, name, password = parts
         if not name or not password:
-            return _unreadable("the name is empty" if not name else "the password is empty")
+            return _malformed("the name is empty" if not name else "the password is empty")
         expected = self._users.get(name)
-        # Compared also where there is no such user, and by digests, which are all of one length.
+        # Compare digests of equal length, even for an unknown user, so that the timing reveals nothing.
         is_right = hmac.compare_digest(_digest(password), _digest(expected or ""))
         if expected is None:
             return Refused(_WRONG, "there is no such user")
@@ -42,5 +42,5 @@ def _digest(text: str) -> bytes:
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).digest()
 
 
-def _unreadable(reason: str) -> Refused:
+def _malformed(reason: str) -> Refused:
     return Refused(f"Invalid SASL/PLAIN response: {reason}", reason)

@@ -1,7 +1,7 @@
-"""SCRAM-SHA-256 and SCRAM-SHA-512: a client proves that it knows a password, which is never sent. Pure.
+"""SCRAM-SHA-256 and SCRAM-SHA-512: the client proves that it knows a password without sending it.
 
-Who does not exist is asked for a proof like anybody else, with a salt that stays the same, and fails at the end of the
-same road. Source: RFC 5802, RFC 7677; KIP-84.
+An unknown user gets a challenge with a stable decoy salt, and fails at the same step as a wrong password. So clients
+cannot find out which users exist. Source: RFC 5802, RFC 7677; KIP-84.
 """
 
 import base64
@@ -16,7 +16,7 @@ from broker.security.login import WRONG, Challenge, Proven, Refused
 from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, keyed
 
 _NONCE: Final = r"r=(?P<nonce>[!-+\--~]+)"
-#: n or y: no binding to the TLS channel. Then who to act as, the name, the client's nonce, extensions.
+#: The first message: n or y (no channel binding), an authorization id, the name, the client's nonce, extensions.
 _FIRST: Final = re.compile(
     rf"(?P<header>[ny],(?:a=(?P<acts_as>[^,]+))?,)(?P<bare>n=(?P<name>[^,]+),{_NONCE}(?P<more>,.*)?)", re.DOTALL
 )
@@ -24,35 +24,35 @@ _BASE64: Final = "[A-Za-z0-9+/=]"
 _FINAL: Final = re.compile(
     rf"(?P<unproven>c=(?P<binding>{_BASE64}*),{_NONCE}(?:,.*)?),p=(?P<proof>{_BASE64}+)", re.DOTALL
 )
-#: A comma and an equals sign within a name.
+#: The escapes for a comma and an equals sign in a name.
 _ESCAPES: Final = {"=2C": ",", "=3D": "="}
-#: How a client says that it logs in by a delegation token, which nobody here has.
+#: The extension that marks a login by delegation token. This server has no such tokens.
 _BY_TOKEN: Final = ",tokenauth=true"
 
 
 class Credentials(Protocol):
-    """What the metadata knows."""
+    """The source of the users' SCRAM credentials."""
 
     def scram_credential(self, user: str, mechanism: ScramMechanism) -> ScramCredential | None: ...
 
     def decoy_key(self) -> bytes:
-        """The same on all brokers, and not known to clients: from it come the salts of users who do not exist."""
+        """Return the key from which decoy salts are derived. It is the same on all brokers and unknown to clients."""
         ...
 
     def usual_form(self, mechanism: ScramMechanism) -> "CredentialForm":
-        """That of most users."""
+        """Return the salt size and iteration count that most users have."""
         ...
 
 
 class CredentialForm(NamedTuple):
-    """What a client sees of a credential that is not chance."""
+    """The parts of a credential that a client can see and that are not random."""
 
     salt_size: int = 16
     iterations: int = ITERATIONS_MIN
 
 
 class ScramExchange:
-    """`new_nonce` gives printable text without commas that nobody can foresee."""
+    """One SCRAM login. `new_nonce` returns unpredictable printable text without commas."""
 
     def __init__(self, mechanism: ScramMechanism, credentials: Credentials, new_nonce: Callable[[], str]) -> None:
         self._mechanism = mechanism
@@ -62,12 +62,12 @@ class ScramExchange:
         self._name = ""
         self._acts_as = ""
         self._exists = False
-        #: None until the client has named its user.
+        #: None until the first message has named the user.
         self._credential: ScramCredential | None = None
         self._nonce = ""
         self._binding = b""
-        #: What both sides have said so far, and what the proof is made of.
-        self._said = ""
+        #: The start of RFC 5802's AuthMessage: the messages so far, over which the proof is computed.
+        self._transcript = ""
 
     def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused:
         try:
@@ -89,9 +89,9 @@ class ScramExchange:
         credential = self._credential = found or self._decoy(name)
         self._nonce = match["nonce"] + self._new_nonce()
         self._binding = match["header"].encode()
-        answer = f"r={self._nonce},s={base64.b64encode(credential.salt).decode()},i={credential.iterations}"
-        self._said = f"{match['bare']},{answer}"
-        return Challenge(answer.encode())
+        challenge = f"r={self._nonce},s={base64.b64encode(credential.salt).decode()},i={credential.iterations}"
+        self._transcript = f"{match['bare']},{challenge}"
+        return Challenge(challenge.encode())
 
     def _on_final(self, text: str, credential: ScramCredential) -> Proven | Refused:
         match = _FINAL.fullmatch(text)
@@ -103,12 +103,12 @@ class ScramExchange:
             return self._refused("the last message cannot be read")
         repeated = match["nonce"].removesuffix(self._nonce)
         if repeated and repeated != match["nonce"] and self._nonce.startswith(repeated):
-            # Apache Kafka refuses it as well, since 4.0.
+            # Apache Kafka rejects this too, since 4.0.
             return self._refused("the client repeats its nonce, as librdkafka before 2.6.1 does: it needs a newer one")
         if match["nonce"] != self._nonce or binding != self._binding:
             return self._refused("the last message belongs to another login")
-        said = f"{self._said},{match['unproven']}".encode()
-        signature = keyed(self._mechanism, credential.stored_key, said)
+        auth_message = f"{self._transcript},{match['unproven']}".encode()
+        signature = keyed(self._mechanism, credential.stored_key, auth_message)
         if len(proof) != len(signature):
             return self._refused("the proof has the wrong length")
         client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
@@ -120,11 +120,11 @@ class ScramExchange:
             return self._refused(f"wrong password for user {self._name!r}")
         if self._acts_as not in ("", self._name):
             return self._refused(f"user {self._name!r} wants to act as somebody else")
-        verifier = keyed(self._mechanism, credential.server_key, said)
+        verifier = keyed(self._mechanism, credential.server_key, auth_message)
         return Proven(self._name, b"v=" + base64.b64encode(verifier))
 
     def _decoy(self, name: str) -> ScramCredential:
-        """What somebody who does not exist would have."""
+        """Return the fake credential for an unknown user."""
 
         def secret(purpose: str) -> bytes:
             return keyed(self._mechanism, self._credentials.decoy_key(), f"{purpose} {name}".encode())
@@ -142,6 +142,6 @@ class ScramExchange:
 
 
 def _name(escaped: str) -> str | None:
-    """A name without its escapes, None where an equals sign stands for itself."""
+    """Return the unescaped name; None if it contains an unescaped equals sign."""
     found = re.sub("=2C|=3D", lambda match: _ESCAPES[match[0]], escaped)
     return None if "=" in re.sub("=2C|=3D", "", escaped) else found

@@ -1,7 +1,8 @@
-"""Which tokens are believed, and whom they name. Pure: keys are looked up, and fetched by others.
+"""Validates JSON Web Tokens and extracts their user.
 
-Signatures are checked by PyJWT, with keys of two parts only: who could check a token by a shared secret could make one.
-Source: KIP-768; ValidatorAccessTokenValidator and OAuthBearerUnsecuredValidatorCallbackHandler of Apache Kafka.
+PyJWT checks the signatures. Only asymmetric keys are accepted, because anyone who can verify a token with a shared
+secret can also forge one. Source: KIP-768; ValidatorAccessTokenValidator and
+OAuthBearerUnsecuredValidatorCallbackHandler of Apache Kafka.
 """
 
 import json
@@ -15,17 +16,17 @@ from broker.security.login import Proven
 from broker.security.oauthbearer import TokenRefused, UnknownKey
 from cluster.config.sasl import TokenSettings
 
-#: By which algorithms a key of each kind may have signed.
+#: The signature algorithms that are allowed for each kind of key.
 _RSA: Final = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 _CURVES: Final = {"secp256r1": ("ES256",), "secp384r1": ("ES384",), "secp521r1": ("ES512",), "secp256k1": ("ES256K",)}
-#: Keys that are tried for a token that does not say which one signed it.
+#: The most keys to try for a token that has no key id.
 _TRIED_MAX: Final = 8
 
 
 class VerificationKey(NamedTuple):
-    """The public part of a key that tokens are signed with."""
+    """A public key that verifies tokens."""
 
-    #: Its name in the headers of tokens.
+    #: The `kid` by which token headers refer to this key.
     key_id: str | None
     algorithms: tuple[str, ...]
     key: Any
@@ -33,12 +34,12 @@ class VerificationKey(NamedTuple):
 
 class Keys(Protocol):
     def find(self, key_id: str | None) -> Iterable[VerificationKey]:
-        """Those of this name, all of them for None. Who asks for an unknown one in vain may come again."""
+        """Return the keys with this id, or all keys for None. An unknown id triggers a refresh; retry later."""
         ...
 
 
 def read_key_set(content: bytes) -> tuple[VerificationKey, ...]:
-    """The keys of a JSON Web Key Set that can be used; others are left out. Raises ValueError when it is none."""
+    """Return the usable keys of a JSON Web Key Set. Raises ValueError if `content` is not one."""
     try:
         entries = json.loads(content)["keys"]
         return tuple(key for entry in entries if (key := _verification_key(entry)) is not None)
@@ -75,7 +76,7 @@ def _algorithms(key: object) -> tuple[str, ...]:
 
 
 class SignedTokens:
-    """A `TokenJudge` for tokens that somebody signed."""
+    """A `TokenJudge` for signed tokens."""
 
     def __init__(self, settings: TokenSettings, keys: Keys) -> None:
         self._settings = settings
@@ -95,7 +96,7 @@ class SignedTokens:
         return Proven(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
 
     def _verified(self, token: str) -> bytes:
-        """The content of a token whose signature is right."""
+        """Verify the token's signature and return its payload."""
         try:
             header = jwt.get_unverified_header(token)
         except jwt.PyJWTError:
@@ -115,7 +116,7 @@ class SignedTokens:
 
 
 class UnsignedTokens:
-    """A `TokenJudge` that believes whatever a token says of its owner. For development."""
+    """A `TokenJudge` that accepts unsigned tokens. For development only."""
 
     def __init__(self, settings: TokenSettings) -> None:
         self._settings = settings
@@ -168,7 +169,7 @@ def _expiry_ms(claims: Mapping[str, Any]) -> int:
 
 
 def _ms(claims: Mapping[str, Any], name: str) -> int | None:
-    """A time that is in seconds, with or without a fraction."""
+    """Return a time claim in milliseconds. Tokens give it in seconds, possibly with a fraction."""
     value = claims.get(name)
     if value is None:
         return None
@@ -177,7 +178,7 @@ def _ms(claims: Mapping[str, Any], name: str) -> int | None:
     return int(value * 1000)
 
 
-#: Later than any calendar.
+#: Times from this value on are invalid.
 _SECONDS_MAX: Final = 10**12
 
 
@@ -189,7 +190,7 @@ def _name(claims: Mapping[str, Any], claim: str) -> str:
 
 
 def _scope(claims: Mapping[str, Any], claim: str) -> frozenset[str]:
-    """Words of a text, or elements of a list."""
+    """Return the scopes in a claim, which is a space-separated string or a list."""
     value = claims.get(claim)
     words = value.split() if isinstance(value, str) else [] if value is None else value
     if not isinstance(words, list) or not all(isinstance(word, str) and word.strip() for word in words):

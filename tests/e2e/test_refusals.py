@@ -566,6 +566,8 @@ def test_no_node_met_what_nobody_foresaw(cluster: Cluster) -> None:
     """Runs last: whatever the clients above sent, no log holds a traceback."""
     for node in load(cluster.local.folder).nodes:
         found = re.search(
-            r"^.*\n?.*(Traceback|nobody foresaw)(.*\n){1,60}", node.log_file.read_text(errors="replace"), re.MULTILINE
+            r"^.*\n?.*(Traceback|failed unexpectedly)(.*\n){1,60}",
+            node.log_file.read_text(errors="replace"),
+            re.MULTILINE,
         )
         assert found is None, found.group()

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 #: Class -> its counters -> by how much the counter differs from what it counts.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
-    "Admission": {"_total": lambda it: it._total - sum(it._of_host.values())},
+    "Admission": {"_total": lambda it: it._total - sum(it._by_host.values())},
     "ClientConnection": {
         "_queued_bytes": lambda it: it._queued_bytes - sum(slot.size for slot in it._slots),
         "_queued_requests": lambda it: it._queued_requests - sum(slot.requests for slot in it._slots),

@@ -1,7 +1,7 @@
-"""The levels of this broker's loggers, read and changed while it runs (KIP-412).
+"""Reads and changes the log levels of this broker at run time (KIP-412).
 
-Owns the way from Kafka's levels to Python's and back. A change holds until the process ends, as in Kafka. Loggers are
-those of the packages that this process has loaded, and "root", which all others follow unless they have a level.
+As in Kafka, a change lasts until the process ends. The loggers are those of the modules that this process has loaded,
+and "root", which applies to every logger without a level of its own.
 """
 
 import logging
@@ -12,9 +12,9 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import ConfigOperation
 
 ROOT: Final = "root"
-#: What stands before the names of our packages where they are installed. Clients never see it.
-_ABOVE: Final = __name__.removesuffix("broker.api.admin.broker_loggers")
-#: Kafka's levels, from the most talkative to the quietest. Python has none below DEBUG.
+#: The prefix of our packages in an installation. It is removed from the names that clients see.
+_PACKAGE_PREFIX: Final = __name__.removesuffix("broker.api.admin.broker_loggers")
+#: Kafka's levels, from the most verbose to the least. Python has no level below DEBUG.
 LEVELS: Final = {
     "TRACE": logging.DEBUG - 5,
     "DEBUG": logging.DEBUG,
@@ -26,15 +26,15 @@ LEVELS: Final = {
 
 
 def levels() -> Iterator[tuple[str, str]]:
-    """(name, level that holds for it) of every logger, by name."""
+    """Yield the name and the effective level of every logger, sorted by name."""
     for name, logger in sorted(_loggers().items()):
         yield name, _level_name(logger.getEffectiveLevel())
 
 
 def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool) -> None:
-    """Set levels, each a (logger, operation, level), or none of them. Raises KafkaError.
+    """Apply all `changes`, each a (logger, operation, level), or none of them. Raises KafkaError.
 
-    A deleted level is the one of the next logger above that has one.
+    A logger whose level is deleted inherits that of its nearest parent.
     """
     known = _loggers()
     for name, operation, level in changes:
@@ -55,8 +55,10 @@ def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool
 
 
 def _loggers() -> dict[str, logging.Logger]:
-    """By the name that clients know. Packages are among them, whose level holds for all that is in them."""
-    found = {name.removeprefix(_ABOVE): logging.getLogger(name) for name in list(logging.root.manager.loggerDict)}
+    """Return the loggers by the names that clients see. A package's level applies to all its modules."""
+    found = {
+        name.removeprefix(_PACKAGE_PREFIX): logging.getLogger(name) for name in list(logging.root.manager.loggerDict)
+    }
     return {**found, ROOT: logging.root}
 
 

@@ -1,9 +1,10 @@
 """DescribeCluster (60), ElectLeaders (43) and UnregisterBroker (64).
 
-DescribeCluster, versions 0-2: what Metadata says of brokers, without topics (KIP-700); 1 asks for brokers or
-controllers, of which clients reach only brokers (KIP-919), 2 for brokers that are fenced as well (KIP-1073).
-ElectLeaders, versions 0-2: preferred leaders (KIP-183), 1 unclean ones as well (KIP-460). Without partitions it means
-all of them, and those that need no election are left out of the answer.
+DescribeCluster, versions 0-2, returns the brokers as Metadata does, without topics (KIP-700). Version 1 adds the
+endpoint type, of which only brokers are supported (KIP-919); version 2 can include fenced brokers (KIP-1073).
+
+ElectLeaders, versions 0-2, elects preferred leaders (KIP-183), and from version 1 unclean ones too (KIP-460). A request
+without partitions means all of them, and its response omits those that need no election.
 """
 
 from collections.abc import Iterable
@@ -35,7 +36,7 @@ from cluster.wire.messages.cluster_admin import (
 
 BROKERS: Final = 1
 CONTROLLERS: Final = 2
-#: The request carries none of its own.
+#: UnregisterBroker has no timeout field.
 UNREGISTER_TIMEOUT_MS: Final = 30_000
 
 
@@ -103,7 +104,7 @@ class ElectionsApi:
 
 
 class UnregisterBrokerApi:
-    """UnregisterBroker (64), version 0: forget a broker that will not come back. One that runs registers again."""
+    """UnregisterBroker (64), version 0: removes a broker that is gone for good. A running broker registers again."""
 
     def __init__(self, *, controller: Controller) -> None:
         self._controller = controller

@@ -1,8 +1,8 @@
-"""Configurations as clients read them: every key with its value, where the value comes from, and what it hides.
+"""Builds the entries of DescribeConfigs: each key with its value, its source, and the values that it overrides.
 
-Pure over an image and this broker's static properties. The order in which values count, highest first: the topic's own
-key, the broker's dynamic key, the dynamic default of all brokers, server.properties, the built-in default; below a
-topic's own key each of them stands under the broker's name for it. Source: KIP-226 (sources, synonyms).
+The precedence, highest first: the topic's config, the broker's dynamic config, the dynamic default of all brokers,
+server.properties, the built-in default. Below the topic's own config, a value appears under the name of the broker key.
+Source: KIP-226 (sources, synonyms).
 """
 
 from collections.abc import Iterator, Mapping
@@ -19,7 +19,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.value_class import value_class
 
-#: Keys in coarser units that hold a value where the finest one is unset.
+#: Keys in coarser units, which apply when the key in milliseconds is unset.
 _COARSER: Final = {
     "log.retention.ms": ("log.retention.minutes", "log.retention.hours"),
     "log.roll.ms": ("log.roll.hours",),
@@ -27,7 +27,7 @@ _COARSER: Final = {
 
 
 class ConfigSource(IntEnum):
-    """The numbers are those of DescribeConfigs."""
+    """The source of a value, numbered as in DescribeConfigs."""
 
     TOPIC = 1
     DYNAMIC_BROKER = 2
@@ -41,7 +41,7 @@ class ConfigSource(IntEnum):
 
 @value_class(frozen=True, slots=True)
 class Synonym:
-    """One value that counts, or would count if no higher one did."""
+    """A value of a key at one level of precedence."""
 
     name: str
     value: str | None
@@ -51,10 +51,10 @@ class Synonym:
 @value_class(frozen=True, slots=True)
 class ConfigEntry:
     key: Key
-    #: None when it is unset, or a secret.
+    #: None if the key is unset or sensitive.
     value: str | None
     source: ConfigSource
-    #: Highest first; the first one is where the value comes from.
+    #: In order of precedence. The first one is the source of the value.
     synonyms: tuple[Synonym, ...]
     read_only: bool
 
@@ -64,20 +64,20 @@ class ConfigEntry:
 
 
 class ConfigEntries:
-    """What this broker answers about topics and about itself."""
+    """Describes the configs of topics, groups and this broker."""
 
     def __init__(self, *, broker_id: int, properties: BrokerProperties, topic_configs: TopicConfigs) -> None:
         self._broker_id = broker_id
         self._properties = properties
         self._topic_configs = topic_configs
-        #: What tools look for under names that this node may not have been configured with.
-        self._told = {
+        #: Keys that tools look for, although this node may have been configured with a synonym.
+        self._aliases = {
             "broker.id": str(broker_id),
             "log.dirs": properties.text("log.dirs") or properties.text("log.dir"),
         }
 
     def of_topic(self, image: MetadataImage, topic: str) -> Iterator[ConfigEntry]:
-        """Every topic key, by name."""
+        """Yield the entries of a topic, sorted by name."""
         own = image.topic_config(topic)
         for name in sorted(TOPIC_KEYS):
             key = TOPIC_KEYS[name]
@@ -90,7 +90,7 @@ class ConfigEntries:
             yield _entry(key, value, synonyms, read_only=False)
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
-        """Every key of this broker, by name."""
+        """Yield the entries of this broker, sorted by name."""
         own = image.broker_config(self._broker_id)
         for name in sorted({*BROKER_KEYS, *own}):
             key = BROKER_KEYS.get(name)
@@ -98,13 +98,13 @@ class ConfigEntries:
                 yield _unknown(name, ConfigSource.DYNAMIC_BROKER)
                 continue
             synonyms = self._broker_synonyms(image, (name,))
-            if name in self._told:
-                # Set under another name.
-                synonyms = [Synonym(name, self._told[name], ConfigSource.STATIC_BROKER)]
+            if name in self._aliases:
+                # The value may have been set through a synonym.
+                synonyms = [Synonym(name, self._aliases[name], ConfigSource.STATIC_BROKER)]
             yield _entry(key, synonyms[0].value, synonyms, read_only=not key.dynamic)
 
     def of_all_brokers(self, image: MetadataImage) -> Iterator[ConfigEntry]:
-        """The keys that are set as the default of all brokers, by name."""
+        """Yield the dynamic defaults of all brokers, sorted by name."""
         values = image.configs.get((ResourceType.BROKER, ""), {})
         for name in sorted(values):
             key = BROKER_KEYS.get(name)
@@ -115,7 +115,7 @@ class ConfigEntries:
                 yield _entry(key, values[name], [synonym], read_only=False)
 
     def of_group(self, image: MetadataImage, group_id: str) -> Iterator[ConfigEntry]:
-        """Every key of a group, by name, whether there is such a group or not."""
+        """Yield the entries of a group, sorted by name. The group need not exist."""
         own = image.configs.get((ResourceType.GROUP, group_id), {})
         for name in sorted(GROUP_KEYS):
             key = GROUP_KEYS[name]
@@ -127,7 +127,7 @@ class ConfigEntries:
             yield _entry(key, synonyms[0].value, synonyms, read_only=False)
 
     def of_client_metrics(self, image: MetadataImage, subscription: str) -> Iterator[ConfigEntry]:
-        """Every key of a subscription to client metrics, by name."""
+        """Yield the entries of a client metrics subscription, sorted by name."""
         own = image.configs.get((ResourceType.CLIENT_METRICS, subscription), {})
         for name in sorted(CLIENT_METRICS_KEYS):
             key = CLIENT_METRICS_KEYS[name]
@@ -137,13 +137,13 @@ class ConfigEntries:
                 yield ConfigEntry(key, key.default, ConfigSource.DEFAULT, (), read_only=False)
 
     def of_loggers(self) -> Iterator[ConfigEntry]:
-        """The level of every logger of this process, by name."""
+        """Yield the level of every logger of this process, sorted by name."""
         for name, level in broker_loggers.levels():
             key = Key(name=name, type=ConfigType.STRING, default=None, doc="Level of a logger.", dynamic=True)
             yield ConfigEntry(key, level, ConfigSource.BROKER_LOGGER, (), read_only=False)
 
     def _broker_synonyms(self, image: MetadataImage, names: tuple[str, ...]) -> list[Synonym]:
-        """Where one of the broker keys `names` has a value, highest first; at the end the default, if only None."""
+        """Return the values of the broker keys `names` in order of precedence. The default comes last, even if None."""
         layers: tuple[tuple[Mapping[str, str], ConfigSource], ...] = (
             (image.configs.get((ResourceType.BROKER, str(self._broker_id)), {}), ConfigSource.DYNAMIC_BROKER),
             (image.configs.get((ResourceType.BROKER, ""), {}), ConfigSource.DYNAMIC_DEFAULT_BROKER),
@@ -161,7 +161,7 @@ class ConfigEntries:
 
 
 def _unknown(name: str, source: ConfigSource) -> ConfigEntry:
-    """A key that is kept for somebody else: as nothing is known of it, it may be a secret."""
+    """Return the entry for a key that this server does not know. Its value is hidden, as it may be a secret."""
     key = Key(name=name, type=ConfigType.PASSWORD, default=None, doc="Not a key of this server.", dynamic=True)
     return _entry(key, None, [Synonym(name, None, source)], read_only=False)
 

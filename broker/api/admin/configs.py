@@ -1,15 +1,17 @@
 """DescribeConfigs (32), AlterConfigs (33), IncrementalAlterConfigs (44), ListConfigResources (74).
 
-Resources are topics, brokers, groups (KIP-848), subscriptions to client metrics (KIP-714), which are kept and shown but
-ask no client for anything yet, and the loggers of this process (KIP-412).
+The resources are topics, brokers, groups (KIP-848), the loggers of this process (KIP-412), and client metrics
+subscriptions (KIP-714). Subscriptions are stored and shown, but no metrics are collected.
 
-DescribeConfigs, versions 0-4: 1 sources and synonyms (KIP-226) where 0 says default or not, 3 types and documentation
-(KIP-569). No keys and an empty list of keys both mean all. A broker answers for itself ("" for what is set for all
-brokers), not for others. Version 0 is older than what Kafka serves by now, and what sarama sends up to 1.40.
-AlterConfigs, versions 0-2, replaces the whole set of a resource. IncrementalAlterConfigs, versions 0-1, changes single
-keys (KIP-339). Both are forwarded; either all changes of a resource happen or none.
-ListConfigResources, versions 0-1, names what has, or may have, a configuration: 0 client metrics alone (KIP-1000), 1
-what is asked for, or everything (KIP-1142).
+DescribeConfigs, versions 0-4. Version 1 adds sources and synonyms (KIP-226), version 3 types and documentation
+(KIP-569). A null or empty list of keys means all keys. A broker describes only itself, or with the name "" the defaults
+of all brokers. Kafka has dropped version 0, but sarama sends it up to release 1.40.
+
+AlterConfigs, versions 0-2, replaces all configs of a resource. IncrementalAlterConfigs, versions 0-1, changes single
+keys (KIP-339). Both are forwarded to the controller, and are atomic for each resource.
+
+ListConfigResources, versions 0-1, lists the resources that can have configs. Version 0 lists only client metrics
+subscriptions (KIP-1000); version 1 the requested types, or all (KIP-1142).
 """
 
 import logging
@@ -63,19 +65,19 @@ from cluster.wire.messages.configs import (
 
 log = logging.getLogger(__name__)
 
-#: These requests carry no timeout of their own.
+#: The alter requests have no timeout field.
 ALTER_TIMEOUT_MS: Final = 30_000
 assert ALTER_TIMEOUT_MS >= TIMEOUT_MS_MIN
 
-#: The type of resources that this process has to itself.
+#: The resource type of loggers. They are local to this process, not part of the metadata.
 BROKER_LOGGER: Final = 8
 _ALTERABLE: Final = frozenset(ResourceType)
 _LISTABLE: Final = frozenset((*ResourceType, BROKER_LOGGER))
-#: Those that exist by being configured.
+#: Resource types that are listed only if they have configs.
 _LISTED_WHEN_SET: Final = (ResourceType.GROUP, ResourceType.CLIENT_METRICS)
 _SET_OR_DELETE: Final = (ConfigOperation.SET, ConfigOperation.DELETE)
 
-#: By type and name of a resource, what this broker says of its changes without asking a controller.
+#: The results that this broker decides without the controller, by resource type and name.
 Refused = dict[tuple[int, str], tuple[ErrorCode, str]]
 _FIRST_VERSION_WITH_TYPES: Final = 1
 
@@ -90,7 +92,7 @@ class ConfigsApi:
         properties: BrokerProperties,
         read_stores: StoreReader | None = None,
     ) -> None:
-        """Without `read_stores`, announcements of renewed certificates are refused like other keys of listeners."""
+        """Without `read_stores`, a certificate renewal is rejected like any other change of a listener's keys."""
         self._read_stores = read_stores
         self._broker_id = broker_id
         self._controller = controller
@@ -118,7 +120,7 @@ class ConfigsApi:
         return result
 
     def _entries_of(self, resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
-        """Raises KafkaError."""
+        """Return the entries of one resource. Raises KafkaError."""
         image, name = self._controller.image, resource.resource_name
         match resource.resource_type:
             case ResourceType.TOPIC:
@@ -233,7 +235,7 @@ class ConfigsApi:
     def _refused(
         self, changes: Iterable[tuple[AlterConfigsResource | IncrementalAlterConfigsResource, dict[str, str | None]]]
     ) -> "Refused":
-        """Resources whose new values this broker does not allow."""
+        """Return the errors for the resources whose new values this broker rejects."""
         refused: Refused = {}
         for item, values in changes:
             try:
@@ -243,7 +245,7 @@ class ConfigsApi:
         return refused
 
     def _take_renewals(self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]) -> "Refused":
-        """Remove the keys that announce renewed certificates; returns the resources whose files cannot be used."""
+        """Remove the keys that announce a certificate renewal. Returns the errors for unusable files."""
         refused: Refused = {}
         for item in resources:
             if self._read_stores is None or _named(item) != (ResourceType.BROKER, str(self._broker_id)):
@@ -324,7 +326,7 @@ def _altered(
     result: ConfigsAltered | CommandFailed,
     decided_here: "Refused",
 ) -> list[AlterConfigsResourceResponse]:
-    """One answer for each resource, in their order; what the controller was not asked about is at fault itself."""
+    """Return one result for each resource, in request order. A resource without any result is invalid."""
     answers = {}
     if isinstance(result, ConfigsAltered):
         answers = {

@@ -1,11 +1,11 @@
-"""DeleteRecords (21): forget the records of a partition below an offset.
+"""DeleteRecords (21): deletes the records of a partition below an offset.
 
-Versions 0-2. Offset -1 means the high watermark, beyond which nothing can be deleted (KIP-107). The log start moves at
-once; followers hear of it with the next message of their leader. A topic that is only compacted cannot be cut, and
-neither can the coordinators' own.
+Versions 0-2. Offset -1 means the high watermark, which is also the upper limit (KIP-107). The leader's log start offset
+moves at once, and followers learn it with the next replication frame. Internal topics, and topics that are only
+compacted, are rejected.
 
-Differs from Kafka: the answer does not wait for the followers. Their log start follows, and a new leader that has not
-heard of it yet serves records that may be gone a moment later, which no client can tell from a late request.
+Differs from Kafka: the response does not wait for the followers. A new leader that has not learned the offset yet may
+still serve the deleted records, which a client cannot distinguish from a late response.
 """
 
 from typing import Protocol
@@ -27,10 +27,10 @@ from cluster.wire.messages.topics import (
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as deleting records needs them."""
+    """The part of the replica manager that DeleteRecords uses."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
         ...
 
 

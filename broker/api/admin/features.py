@@ -1,10 +1,11 @@
-"""UpdateFeatures (57), and the features that clients are told of (KIP-584).
+"""UpdateFeatures (57), and the features that ApiVersions reports (KIP-584).
 
-Versions 0-2: 1 names the kind of change and may only validate (KIP-778), 2 has one answer for all features. Version 0
-raises levels only, as in Kafka, which does not heed the flag that allows more. Either all updates of a request become
-true or none. `transaction.version` is the cluster's and may be changed; the others stand for what this software is:
-`group.version` 1 says that the APIs of KIP-848 are served, in which clients believe only then, and `metadata.version`
-is what tools show as the version of the cluster.
+Versions 0-2. Version 1 adds the upgrade type and `validate_only` (KIP-778); version 2 has one result for all features.
+Version 0 can only raise levels, because Kafka also ignores its downgrade flag. A request is applied entirely or not at
+all.
+
+Only `transaction.version` can be changed. The others are fixed by the release: `group.version` 1 tells clients that
+they may use the APIs of KIP-848, and tools show `metadata.version` as the version of the cluster.
 """
 
 from enum import IntEnum
@@ -28,17 +29,17 @@ from cluster.wire.messages.features import (
 
 
 class Feature(NamedTuple):
-    """A feature as clients see it; `lowest` and `highest` are the levels that this broker supports."""
+    """A feature as reported to clients. `lowest` and `highest` are the levels that this broker supports."""
 
     name: str
     lowest: int
     highest: int
-    #: The one that holds; 0 for none.
+    #: The finalized level; 0 for none.
     level: int
 
 
 class UpgradeType(IntEnum):
-    """The numbers are the wire's."""
+    """The upgrade types, numbered as in the protocol."""
 
     UPGRADE = 1
     SAFE_DOWNGRADE = 2
@@ -49,7 +50,7 @@ class UpgradeType(IntEnum):
 METADATA_VERSION: Final = Feature("metadata.version", 21, 21, 21)
 GROUP_VERSION: Final = Feature("group.version", 0, 1, 1)
 _FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_VERSION)}
-#: In front of the first problem of a request.
+#: The prefix of the error message, which goes on with the first problem.
 _ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
 
 
@@ -76,7 +77,7 @@ class FeaturesApi:
                     downgrade=update.upgrade_type != UpgradeType.UPGRADE,
                     validate_only=request.validate_only,
                 )
-        # One command at most: the levels of all other features are what they are asked to become.
+        # At most one command is needed: the fixed features already have the requested levels.
         if command is not None:
             result = await decided(self._controller, command, request.timeout_ms)
             if isinstance(result, CommandFailed):
@@ -88,7 +89,7 @@ class FeaturesApi:
         )
 
     def _problem(self, update: FeatureUpdateKey) -> str:
-        """What stands against the update, as far as it is known without the controller; "" for nothing."""
+        """Return why the update is invalid, as far as the broker can tell by itself; "" if it is not."""
         if update.upgrade_type not in UpgradeType.__members__.values():
             return "The controller does not support the given upgrade type."
         if update.max_version_level < 0:

@@ -1,11 +1,13 @@
-"""AlterReplicaLogDirs (34) and DescribeLogDirs (35): where the replicas of this broker lie, and how large they are.
+"""AlterReplicaLogDirs (34) and DescribeLogDirs (35): the location and the size of this broker's replicas.
 
-There is one log directory, and replicas never move between directories (KIP-113).
-AlterReplicaLogDirs, versions 1-2: to lie where it lies already is granted to every replica, any other directory is
-unknown, also for partitions that are unknown.
-DescribeLogDirs, versions 1-5: 3 a top-level error (KIP-784), 4 sizes of the disk (KIP-827), of which only the free part
-is known, 5 whether a directory is cordoned off (KIP-1066), which none can be.
-Who asks for it by a tagged field of ours, from 2 on, is told which logs were set aside.
+A broker has one log directory, so replicas never move between directories (KIP-113).
+
+AlterReplicaLogDirs, versions 1-2, succeeds for the current directory. Any other is LOG_DIR_NOT_FOUND, even for an
+unknown partition.
+
+DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
+version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
+logs with a tagged field of ours.
 """
 
 from collections.abc import Iterable
@@ -31,10 +33,10 @@ from cluster.wire.messages.log_dirs import (
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as describing them needs."""
+    """The part of the replica manager that these APIs use."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
         ...
 
     def partitions(self) -> Iterable[Partition]: ...
@@ -55,7 +57,7 @@ class DiskSpace(Protocol):
 
 
 class LogDirsApi:
-    """`log_dir` is the directory's path, for people."""
+    """`log_dir` is the path of the log directory, as shown to clients."""
 
     def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace) -> None:
         self._log_dir = log_dir
@@ -88,7 +90,7 @@ class LogDirsApi:
         try:
             self._replicas.partition(topic, number)
         except KafkaError as error:
-            # The name that this error had when clients learnt of it.
+            # Clients of this API expect the older name of this error.
             elsewhere = error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
             return ErrorCode.REPLICA_NOT_AVAILABLE if elsewhere else error.code
         return ErrorCode.NONE

@@ -1,8 +1,8 @@
-"""DescribeQuorum (55): who leads the controllers, and how far each of them is.
+"""DescribeQuorum (55): the leader of the controllers, and the replication progress of each voter.
 
-Versions 0-2: 1 tells when each was last heard of and last lacked nothing (KIP-836), 2 where it is reached (KIP-853).
-The one log that there is to ask about has the name of Kafka's. Its offsets are those of the controllers' own log, and
-its high watermark is what the leader has applied. Which directory a controller's log lies in has no number here.
+Versions 0-2. Version 1 adds the times of the last contact and of being caught up (KIP-836), version 2 the endpoints
+(KIP-853). The log has the name of Kafka's metadata topic. Offsets are indexes of the Raft log, and the high watermark
+follows what the leader has applied. Directory ids are not reported.
 """
 
 from collections.abc import Mapping
@@ -27,22 +27,22 @@ from cluster.wire.messages.quorum import (
 
 METADATA_TOPIC: Final = "__cluster_metadata"
 METADATA_PARTITION: Final = 0
-#: The name of the listener under which controllers are told of.
+#: The listener name that is reported for controllers.
 CONTROLLER_LISTENER: Final = "CONTROLLER"
-#: The request carries no timeout of its own.
+#: DescribeQuorum has no timeout field.
 STATUS_TIMEOUT_MS: Final = 5000
 
 
 class Controllers(Protocol):
-    """The controllers, as far as describing them needs."""
+    """The part of the controller link that DescribeQuorum uses."""
 
     @property
     def voters(self) -> Mapping[int, Endpoint]:
-        """By their id, in its order."""
+        """The controllers' addresses, sorted by id."""
         ...
 
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
-        """What the active controller says. Raises KafkaError REQUEST_TIMED_OUT when there is none in time."""
+        """Return the active controller's status. Raises KafkaError with REQUEST_TIMED_OUT if there is none."""
         ...
 
 
@@ -52,8 +52,8 @@ class QuorumApi:
 
     @serves(DESCRIBE_QUORUM, "0-2")
     async def describe_quorum(self, request: DescribeQuorumRequest, context: RequestContext) -> DescribeQuorumResponse:
-        asked = [(topic.topic_name, part.partition_index) for topic in request.topics for part in topic.partitions]
-        if asked != [(METADATA_TOPIC, METADATA_PARTITION)]:
+        requested = [(topic.topic_name, part.partition_index) for topic in request.topics for part in topic.partitions]
+        if requested != [(METADATA_TOPIC, METADATA_PARTITION)]:
             return DescribeQuorumResponse(topics=[_unknown(topic) for topic in request.topics])
         try:
             status = await self._controllers.quorum_status(STATUS_TIMEOUT_MS)

@@ -1,9 +1,10 @@
-"""AlterPartitionReassignments (45) and ListPartitionReassignments (46): partitions that move between brokers (KIP-455).
+"""AlterPartitionReassignments (45) and ListPartitionReassignments (46): moving partitions between brokers (KIP-455).
 
-AlterPartitionReassignments, versions 0-1: 1 may insist on the number of replicas that there is (KIP-860). The answer
-says that a move has begun, not that it is over; no replicas cancel the one under way.
-ListPartitionReassignments, version 0. No topics named means all; partitions that do not move, or do not exist, are left
-out.
+AlterPartitionReassignments, versions 0-1. Version 1 can forbid a change of the replication factor (KIP-860). Success
+means that the reassignment has started. A null list of replicas cancels the one in progress.
+
+ListPartitionReassignments, version 0. A null list of topics means all. Partitions that are not being reassigned, or do
+not exist, are omitted.
 """
 
 from collections.abc import Iterable
@@ -87,7 +88,7 @@ class ReassignmentsApi:
 
 
 def _moving(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPartitionReassignment]:
-    """Those of the partitions `numbers` that move; None means all."""
+    """Return the reassignments in progress among the partitions `numbers`; None means all partitions."""
     partitions = topic.partitions
     known = range(len(partitions))
     return [

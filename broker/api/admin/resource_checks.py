@@ -1,7 +1,7 @@
-"""What a broker looks at itself before it forwards new configurations.
+"""Validation of config changes that a broker does before it forwards them to the controller.
 
-The bounds of a group's settings are this node's, and patterns are read by a library: neither is for every controller
-to decide. Pure. Source: KIP-848, KIP-714.
+These checks depend on this node's settings or on the regex library, so the controllers could not all decide them alike.
+Source: KIP-848, KIP-714.
 """
 
 import re
@@ -17,19 +17,19 @@ from cluster.metadata.records import ResourceType
 
 _SESSION: Final = "consumer.session.timeout.ms"
 _HEARTBEAT: Final = "consumer.heartbeat.interval.ms"
-#: The broker keys with the bounds of a group's key.
+#: For each group key, the broker keys with its minimum and maximum.
 _BOUNDS: Final = {
     _SESSION: ("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"),
     _HEARTBEAT: ("group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"),
 }
-#: Differs from Kafka, which alters keys of listeners while it runs. Here certificates are renewed by replacing files.
-_OF_LISTENERS: Final = "listener.name."
+#: Differs from Kafka, which can alter listener keys at run time. Here certificates are renewed by replacing files.
+_LISTENER_PREFIX: Final = "listener.name."
 
 
 def check_values(
     properties: BrokerProperties, kind: int, old: Mapping[str, str], changes: Mapping[str, str | None]
 ) -> None:
-    """`old` is what the resource has, `changes` are new values, None for keys that go. Raises KafkaError."""
+    """Validate `changes` against the resource's current configs `old`. None deletes a key. Raises KafkaError."""
     if kind == ResourceType.GROUP:
         _check_group(properties, old, changes)
     elif kind == ResourceType.CLIENT_METRICS:
@@ -39,10 +39,10 @@ def check_values(
 
 
 def _check_fixed(changes: Mapping[str, str | None]) -> None:
-    """Controllers would refuse most of these, too. But what they hear stays in their log, and some are passwords."""
+    """Reject changes of static keys here, because the controllers' log would keep them, and some are passwords."""
     for name, value in changes.items():
         key = BROKER_KEYS.get(name)
-        is_fixed = name.lower().startswith(_OF_LISTENERS) if key is None else not key.dynamic
+        is_fixed = name.lower().startswith(_LISTENER_PREFIX) if key is None else not key.dynamic
         if is_fixed and value is not None:
             reason = f"{name[:200]} is read when the broker starts and cannot be changed now"
             if name.endswith("store.location"):

@@ -1,7 +1,7 @@
-"""Kafka's way to announce a renewed certificate: an administrator sets a listener's store to its unchanged path.
+"""Handles Kafka's way to announce a renewed certificate: setting a listener's key store to its current path.
 
-A listener notices a changed file by itself, at its next connection. So the request only has to tell whether the files
-can be used. Nothing of it goes to the controllers, whose log would keep the passwords. Source: KIP-226.
+A listener picks up a changed file by itself with its next connection, so the request only reports whether the files are
+usable. Nothing is forwarded to the controllers, whose log would keep the passwords. Source: KIP-226.
 """
 
 import re
@@ -22,13 +22,13 @@ _STORE_KEY: Final = re.compile(
 
 
 def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None], read_stores: StoreReader) -> set[str]:
-    """The keys of `values` that set a listener's stores to what they are. Raises KafkaError if a store is unusable."""
+    """Return the keys of `values` that set a store to its current value. Raises KafkaError if a store is unusable."""
     listeners: dict[str, str] = {}
     for name, value in values.items():
         match = _STORE_KEY.fullmatch(name)
         if match is None or value is None:
             continue
-        # The content of a file tells its type, so no type is a change.
+        # A store's type is detected from its content, so setting the type changes nothing.
         if name.endswith(".type") or value.strip() == properties.of_listener(match["listener"]).string(match["key"]):
             listeners[name] = match["listener"]
     for listener in sorted(set(listeners.values())):

@@ -1,11 +1,13 @@
-"""CreateTopics (19), DeleteTopics (20), CreatePartitions (37): any broker takes them, the controller decides.
+"""CreateTopics (19), DeleteTopics (20), CreatePartitions (37). Any broker accepts them and forwards them.
 
-CreateTopics, versions 2-7: 4 counts of -1 for the cluster's default (KIP-464), 5 the configuration that came of it
-(KIP-525), 6 quotas (KIP-599), 7 topic ids (KIP-516). Coordinators make their own topics, so clients cannot.
-DeleteTopics, versions 1-6: 5 messages and quotas, 6 by id (KIP-516).
-CreatePartitions, versions 0-3: the count is the new total (KIP-195), 3 quotas.
+CreateTopics, versions 2-7. Version 4 allows -1 for the cluster's defaults (KIP-464), 5 returns the resulting configs
+(KIP-525), 6 adds quotas (KIP-599), 7 topic ids (KIP-516). Clients cannot create the internal topics.
 
-An answer leaves when every live broker acts upon the outcome, so that the next request to any of them finds it so.
+DeleteTopics, versions 1-6. Version 5 adds error messages and quotas, 6 deletion by id (KIP-516).
+
+CreatePartitions, versions 0-3. The count is the new total (KIP-195). Version 3 adds quotas.
+
+The response is sent once every live broker has applied the change, so the next request to any broker sees it.
 """
 
 from collections import Counter
@@ -58,7 +60,7 @@ _FIRST_EXTEND_VERSION_WITH_QUOTAS: Final = 3
 _FIRST_DELETE_VERSION_BY_ID: Final = 6
 _FIRST_DELETE_VERSION_WITH_DISABLED: Final = 3
 
-#: Name and id of a topic to delete; None and the zero id stand for what is not given.
+#: The name and the id of a topic to delete. None and the zero id mean "not given".
 Reference = tuple[str | None, Uuid]
 
 
@@ -162,7 +164,9 @@ class TopicsApi:
         )
 
     def _effective_configs(self, name: str, given: Mapping[str, str | None]) -> list[CreatableTopicConfigs]:
-        """The configuration of a topic; of one that was only validated, what `given` would have made of it."""
+        """Return a topic's configs. For a topic that was only validated, the values in `given` override the
+        defaults.
+        """
         configs = []
         for entry in self._configs.of_topic(self._controller.image, name):
             value = given.get(entry.key.name)
@@ -189,23 +193,23 @@ class TopicsApi:
                 responses=_not_deleted(wanted, code, "delete.topic.enable is false on this broker")
             )
         mentions = Counter(wanted)
-        unclear = [
+        ambiguous = [
             (name, topic_id)
             for (name, topic_id), count in mentions.items()
             if count > 1 or (name is None) == (topic_id == ZERO_UUID)
         ]
         responses = _not_deleted(
-            unclear, ErrorCode.INVALID_REQUEST, "a topic is named once, and by its name or by its id"
+            ambiguous, ErrorCode.INVALID_REQUEST, "a topic is named once, and by its name or by its id"
         )
         strict = context.api_version >= _FIRST_DELETE_VERSION_WITH_QUOTAS
-        clear = [reference for reference in mentions if reference not in unclear]
-        admitted, refused = self._quota.split(context, clear, self._partitions_there, strict=strict)
+        clear = [reference for reference in mentions if reference not in ambiguous]
+        admitted, refused = self._quota.split(context, clear, self._partition_count, strict=strict)
         responses += _not_deleted(refused, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_EXCEEDED)
         if admitted:
             responses += await self._delete(admitted, request.timeout_ms)
         return DeleteTopicsResponse(responses=responses, throttle_time_ms=self._quota.throttle_time_ms(context))
 
-    def _partitions_there(self, reference: Reference) -> int:
+    def _partition_count(self, reference: Reference) -> int:
         name, topic_id = reference
         image = self._controller.image
         topic = image.topics.get(topic_id) if name is None else image.topic(name)
@@ -251,7 +255,7 @@ class TopicsApi:
         return response
 
     def _partitions_missing(self, topic: CreatePartitionsTopic) -> int:
-        return max(topic.count - self._partitions_there((topic.name, ZERO_UUID)), 0)
+        return max(topic.count - self._partition_count((topic.name, ZERO_UUID)), 0)
 
     async def _extend(self, request: CreatePartitionsRequest) -> CreatePartitionsResponse:
         if not request.topics:

@@ -96,9 +96,9 @@ def test_shares_of_names_that_somebody_makes_up_are_forgotten_when_they_owe_noth
     debtor = of_all.of("u", "debtor", 0).produce
     debtor.use(10**6, 0)
     generation = of_all.generation
-    for number in range(client_quotas._SHARES_MANY):
+    for number in range(client_quotas._BUCKETS_PRUNE_AT):
         of_all.of("u", str(number), 0)
-    assert len(of_all._shares) < 10
+    assert len(of_all._buckets) < 10
     assert of_all.of("u", "debtor", 0).produce is debtor
     assert of_all.generation > generation, "or two connections could have a share of their own each"
 

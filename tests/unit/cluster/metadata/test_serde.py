@@ -85,7 +85,7 @@ def test_an_id_of_the_wrong_length_is_named() -> None:
 
 def test_an_unknown_enumeration_value_is_named() -> None:
     raw = controller_pb2.ElectLeaders(election=7).SerializeToString()
-    with pytest.raises(ValueError, match=r"election: 7 is no ElectionType"):
+    with pytest.raises(ValueError, match=r"election: 7 is not a valid ElectionType"):
         codec(ElectLeaders).decode(raw)
 
 

@@ -12,7 +12,7 @@ from node.local.cluster import create, load, secure, stop_all
 STUBBORN = """
 import signal, sys
 from pathlib import Path
-from node import node_lock
+from node.runtime import node_lock
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
 lock = node_lock.take(Path(sys.argv[1]))
 print("up", flush=True)
