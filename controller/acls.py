@@ -1,6 +1,6 @@
-"""Entries of the access control lists are made and removed.
+"""Create and delete ACLs. No I/O.
 
-An entry is one of a set: to make one that is there, and to remove what is not, is no error. Pure. Source: KIP-140.
+ACLs form a set, so creating an existing ACL or deleting a missing one is not an error. Source: KIP-140.
 """
 
 from typing import Final
@@ -19,56 +19,56 @@ from cluster.security.acls import (
 )
 from controller.decision import Context, Decision, caused, refuse
 
-#: Entries that one command may remove, as in Kafka. All entries together: brokers keep them in memory.
+#: Limits on the ACLs that one command may delete (as in Kafka), and on all ACLs, which brokers keep in memory.
 REMOVED_MAX: Final = 10_000
 ACLS_MAX: Final = 100_000
 _TEXT_CHARS_MAX: Final = 1000
 
 
 def decide_create_acls(context: Context, command: CreateAcls) -> Decision:
-    """Each entry that is refused says why; the others become true."""
+    """Create the valid ACLs, and return an error for each invalid one."""
     known = context.image.acls
-    wanted: dict[Acl, None] = {}
+    added: dict[Acl, None] = {}
     outcomes: list[Outcome] = []
     for acl in command.acls:
         problem = _problem(acl)
-        if not problem and acl not in known and len(known) + len(wanted) >= ACLS_MAX:
+        if not problem and acl not in known and len(known) + len(added) >= ACLS_MAX:
             problem = f"there are {ACLS_MAX} entries, no more are allowed: a prefixed one may stand for many"
         if problem:
             outcomes.append(Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=problem))
             continue
         outcomes.append(Outcome())
         if acl not in known:
-            wanted[acl] = None
+            added[acl] = None
     return Decision(
         result=Outcomes(items=tuple(outcomes)),
-        records=tuple(caused(AclRecord(acl=acl), "an operator added it") for acl in wanted),
+        records=tuple(caused(AclRecord(acl=acl), "an operator added it") for acl in added),
     )
 
 
 def decide_delete_acls(context: Context, command: DeleteAcls) -> Decision:
-    """What several filters match is told of each, and removed once."""
-    gone: dict[Acl, None] = {}
+    """Delete the matching ACLs. An ACL that several filters match is reported for each, but deleted once."""
+    removed: dict[Acl, None] = {}
     filters: list[DeletedAcls] = []
-    told = 0
-    for wanted in command.filters:
-        found = tuple(sorted(acl for acl in context.image.acls if wanted.matches(acl)))
-        told += len(found)
-        if told > REMOVED_MAX:
+    match_count = 0
+    for acl_filter in command.filters:
+        found = tuple(sorted(acl for acl in context.image.acls if acl_filter.matches(acl)))
+        match_count += len(found)
+        if match_count > REMOVED_MAX:
             return refuse(
                 ErrorCode.INVALID_REQUEST,
                 f"more than {REMOVED_MAX} entries match: remove them in several requests, with narrower filters",
             )
         filters.append(DeletedAcls(acls=found))
-        gone.update(dict.fromkeys(found))
+        removed.update(dict.fromkeys(found))
     return Decision(
         result=AclsDeleted(filters=tuple(filters)),
-        records=tuple(caused(RemoveAclRecord(acl=acl), "an operator removed it") for acl in gone),
+        records=tuple(caused(RemoveAclRecord(acl=acl), "an operator removed it") for acl in removed),
     )
 
 
 def _problem(acl: Acl) -> str:
-    """Why an entry makes no sense; "" if it does."""
+    """Return why `acl` is invalid, or an empty string if it is valid."""
     if acl.resource_type is AclResourceType.ANY:
         return "Invalid resourceType ANY: an entry is about one type of resource"
     if acl.pattern_type not in (PatternType.LITERAL, PatternType.PREFIXED):

@@ -1,18 +1,21 @@
-"""Which partitions should go back to their preferred leaders. Pure. Source: KIP-460 and Kafka's leader balancer."""
+"""Select the partitions whose leadership should return to the preferred replica. No I/O.
+
+Source: KIP-460 and Kafka's leader balancer.
+"""
 
 from collections import Counter
 
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
 
-#: Elections of one pass; the next pass does the rest.
+#: Maximum number of elections per pass. The next pass handles the rest.
 MOVES_MAX = 1000
 
 
 def partitions_to_move(image: MetadataImage, imbalance_percentage: int) -> tuple[TopicPartition, ...]:
-    """Partitions whose preferred leader could lead and does not.
+    """Return the partitions whose preferred replica is eligible to lead but is not the leader.
 
-    Those of one broker are left alone while they are at most `imbalance_percentage` of the partitions that prefer it.
+    A broker's partitions are skipped if they make up at most `imbalance_percentage` of the partitions that prefer it.
     """
     preferred: Counter[int] = Counter()
     movable: dict[int, list[TopicPartition]] = {}

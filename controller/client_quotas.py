@@ -1,4 +1,4 @@
-"""Limits of clients are set and removed. Pure. Source: KIP-546, KIP-599, KIP-612."""
+"""Set and remove client quotas. No I/O. Source: KIP-546, KIP-599, KIP-612."""
 
 import math
 from collections.abc import Mapping
@@ -23,42 +23,42 @@ from cluster.security.quotas import (
 from controller.decision import Context, Decision, caused
 
 _NAME_CHARS_MAX: Final = 1000
-_OF_CLIENTS: Final = frozenset((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, REQUEST_PERCENTAGE, CONTROLLER_MUTATION_RATE))
-#: By the kinds of an entity's parts: what can be limited.
+_CLIENT_KEYS: Final = frozenset((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, REQUEST_PERCENTAGE, CONTROLLER_MUTATION_RATE))
+#: The valid quota keys for each combination of entity types.
 _KEYS: Final[Mapping[tuple[str, ...], frozenset[str]]] = {
-    (USER,): _OF_CLIENTS,
-    (CLIENT_ID,): _OF_CLIENTS,
-    (CLIENT_ID, USER): _OF_CLIENTS,
+    (USER,): _CLIENT_KEYS,
+    (CLIENT_ID,): _CLIENT_KEYS,
+    (CLIENT_ID, USER): _CLIENT_KEYS,
     (IP,): frozenset((CONNECTION_CREATION_RATE,)),
 }
-#: The others may have fractions.
-_WHOLE: Final = frozenset((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, CONNECTION_CREATION_RATE))
+#: Keys whose values must be integers.
+_INTEGER_KEYS: Final = frozenset((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, CONNECTION_CREATION_RATE))
 
 
 def decide_alter_client_quotas(context: Context, command: AlterClientQuotas) -> Decision:
-    """All changes for one entity become true, or none; entities are decided on their own."""
+    """Apply the changes of each entity atomically. Entities succeed or fail independently."""
     outcomes: list[Outcome] = []
     records: list[CausedRecord] = []
     seen: set[QuotaEntity] = set()
-    for wanted in command.entities:
-        problem = "this entity is in the request twice" if wanted.entity in seen else _problem(wanted)
-        seen.add(wanted.entity)
+    for item in command.entities:
+        problem = "this entity is in the request twice" if item.entity in seen else _problem(item)
+        seen.add(item.entity)
         if problem:
             outcomes.append(Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=problem))
             continue
         outcomes.append(Outcome())
-        current = context.image.client_quotas.get(wanted.entity, {})
+        current = context.image.client_quotas.get(item.entity, {})
         records += [
-            caused(ClientQuotaRecord(entity=wanted.entity, key=change.key, value=change.value), "an operator set it")
-            for change in wanted.changes
+            caused(ClientQuotaRecord(entity=item.entity, key=change.key, value=change.value), "an operator set it")
+            for change in item.changes
             if current.get(change.key) != change.value
         ]
     return Decision(result=Outcomes(items=tuple(outcomes)), records=() if command.validate_only else tuple(records))
 
 
-def _problem(wanted: QuotaChanges) -> str:
-    """Why the changes for an entity make no sense; "" if they do."""
-    parts = wanted.entity.parts
+def _problem(item: QuotaChanges) -> str:
+    """Return why an entity's changes are invalid, or an empty string if they are valid."""
+    parts = item.entity.parts
     if not parts:
         return "Invalid empty client quota entity"
     allowed = _KEYS.get(tuple(part.kind for part in parts))
@@ -70,8 +70,8 @@ def _problem(wanted: QuotaChanges) -> str:
             return f"Empty {part.kind} not supported" if not part.name else f"this {part.kind} is too long"
         if part.kind == IP and not part.is_default and not is_address(part.name):
             return f"{part.name} is not a valid IP address"
-    keys = [change.key for change in wanted.changes]
-    for change in wanted.changes:
+    keys = [change.key for change in item.changes]
+    for change in item.changes:
         if keys.count(change.key) > 1:
             return f"Duplicate quota key {change.key[:_NAME_CHARS_MAX]}"
         if change.value is None:
@@ -79,9 +79,9 @@ def _problem(wanted: QuotaChanges) -> str:
         if change.key not in allowed:
             key = change.key[:_NAME_CHARS_MAX]
             return f"Invalid configuration key {key}: there are {', '.join(sorted(allowed))}"
-        if not math.isfinite(change.value) or (change.key in _WHOLE and change.value != int(change.value)):
-            return f"Configuration {change.key} must be a {'whole ' if change.key in _WHOLE else ''}number"
-        # Differs from Kafka, where a client without any share waits for ever and is never told why.
+        if not math.isfinite(change.value) or (change.key in _INTEGER_KEYS and change.value != int(change.value)):
+            return f"Configuration {change.key} must be a {'whole ' if change.key in _INTEGER_KEYS else ''}number"
+        # Differs from Kafka, where a client with a zero quota is throttled forever without an explanation.
         if change.value < 0 or (change.value == 0 and change.key != CONNECTION_CREATION_RATE):
             return f"{change.key} must be more than 0: an entry of the access control lists keeps somebody out"
     return ""

@@ -1,16 +1,15 @@
-"""What each client has been answered, so that a command whose outcome its sender does not know is applied once.
+"""Cache the results of each client's commands, so that a retried command is applied only once. No I/O.
 
-Part of the replicated state: every controller forgets the same client at the same command. A client settles its
-sequences from below; results of settled ones are dropped, and a settled command that arrives late is not applied.
-
-State machine without effects. Source: the Raft dissertation, section 6.3.
+The table is part of the replicated state, so every controller evicts the same client at the same command. A sequence
+number is *settled* once the client declares that it will not retry it. Results of settled commands are dropped, and a
+settled command that arrives late is not applied. Source: the Raft dissertation, section 6.3.
 """
 
 from cluster.ids import Uuid
 from cluster.metadata.commands import CLIENT_WINDOW
 from cluster.metadata.snapshot import ClientSnapshot, SettledResult
 
-#: Clients remembered; the one heard least lately is forgotten first.
+#: Maximum number of clients in the table. The least recently active client is evicted first.
 CLIENTS_MAX = 1000
 
 
@@ -19,59 +18,59 @@ class _Client:
 
     def __init__(self, settled_below: int, results: dict[int, bytes]) -> None:
         self.settled_below = settled_below
-        #: Encoded results by sequence, in order of sequence once sorted; at most CLIENT_WINDOW of them.
+        #: Encoded results by sequence number. There are at most CLIENT_WINDOW.
         self.results = results
 
 
 class ClientTable:
-    """Results of the latest commands of the latest clients."""
+    """The results of the most recent commands of the most recently active clients."""
 
     def __init__(self) -> None:
-        #: In the order in which they were heard last.
+        #: Ordered from least to most recently active.
         self._clients: dict[Uuid, _Client] = {}
 
     def find(self, client: Uuid, sequence: int) -> bytes | None:
-        """The result that this command was answered with, if it was applied before and is not settled."""
-        known = self._clients.get(client)
-        return None if known is None else known.results.get(sequence)
+        """Return the cached result of a command that was already applied and is not settled, otherwise None."""
+        state = self._clients.get(client)
+        return None if state is None else state.results.get(sequence)
 
     def is_settled(self, client: Uuid, sequence: int) -> bool:
-        """Whether nobody waits for the command: it must not be applied."""
-        known = self._clients.get(client)
-        return known is not None and sequence < known.settled_below
+        """Return whether the client has stopped waiting for the command, which then must not be applied."""
+        state = self._clients.get(client)
+        return state is not None and sequence < state.settled_below
 
     def hear(self, client: Uuid, sequence: int, settled_below: int) -> None:
-        """Note that the client spoke, and drop what it has settled."""
-        known = self._clients.pop(client, None) or _Client(0, {})
-        self._clients[client] = known
-        # A client that breaks its word about the window is treated as if it had kept it.
-        floor = max(known.settled_below, settled_below, sequence - CLIENT_WINDOW + 1)
-        if floor > known.settled_below:
-            known.settled_below = floor
-            known.results = {number: result for number, result in known.results.items() if number >= floor}
+        """Mark the client as recently active, and drop the results that it has settled."""
+        state = self._clients.pop(client, None) or _Client(0, {})
+        self._clients[client] = state
+        # Enforce the window even if the client exceeds it.
+        floor = max(state.settled_below, settled_below, sequence - CLIENT_WINDOW + 1)
+        if floor > state.settled_below:
+            state.settled_below = floor
+            state.results = {number: result for number, result in state.results.items() if number >= floor}
         if len(self._clients) > CLIENTS_MAX:
             del self._clients[next(iter(self._clients))]
 
     def remember(self, client: Uuid, sequence: int, result: bytes) -> None:
-        """Keep the result of a command that was heard."""
+        """Cache the result of a command. `hear` must have been called for it."""
         self._clients[client].results[sequence] = result
 
     def snapshot(self) -> tuple[ClientSnapshot, ...]:
         return tuple(
             ClientSnapshot(
                 client=client,
-                settled_below=known.settled_below,
+                settled_below=state.settled_below,
                 results=tuple(
-                    SettledResult(sequence=sequence, result=known.results[sequence])
-                    for sequence in sorted(known.results)
+                    SettledResult(sequence=sequence, result=state.results[sequence])
+                    for sequence in sorted(state.results)
                 ),
             )
-            for client, known in self._clients.items()
+            for client, state in self._clients.items()
         )
 
     @classmethod
     def restored(cls, clients: tuple[ClientSnapshot, ...]) -> "ClientTable":
-        """Raises ValueError when a client is there twice or there are too many."""
+        """Build a table from a snapshot. Raises ValueError if a client appears twice or there are too many."""
         table = cls()
         for client in clients:
             results = {item.sequence: item.result for item in client.results}

@@ -1,7 +1,7 @@
-"""Which configurations may be stored: known keys, typed values, bounded sizes, values that fit each other. Pure.
+"""Validate dynamic configs: known keys, value types, size limits, and consistency between keys. No I/O.
 
-What depends on the settings of a node, or on how it reads patterns, is checked by the broker that takes the request:
-every controller must decide the same.
+Every controller must reach the same result. Checks that depend on a node's own settings or regex engine are therefore
+done by the broker that receives the request.
 """
 
 import re
@@ -13,14 +13,15 @@ from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
 
-#: The rules by which new commands are decided. Raise it whenever something else is taken or refused than before, and go
-#: on deciding by the older ones what was written under them (`Stamp.rules`).
-#: 1: what Kafka refuses, and with which code; keys of brokers that it alters while they run, or does not know.
-#: 2: the feature `transaction.version`.
-#: 3: users, access control lists and quotas.
+#: The current version of the validation rules. Increment it whenever the set of accepted commands changes, and keep
+#: applying the old rules to commands that were written under them (`Stamp.rules`).
+#:
+#: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
+#: - 2: the feature `transaction.version`.
+#: - 3: users, ACLs and quotas.
 RULES: Final = 3
 SECURITY_RULES: Final = 3
-#: Keys of brokers that could not be altered under the first rules.
+#: Broker keys that were not dynamic under rules version 0.
 _FIXED_BEFORE: Final = frozenset(
     (
         "background.threads",
@@ -46,8 +47,8 @@ _FIXED_BEFORE: Final = frozenset(
 VALUE_CHARS_MAX = 4096
 NAME_CHARS_MAX = 249
 
-#: Values of these keys have a shape that their type does not tell: (what it is, what it looks like).
-_SHAPES: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
+#: Keys whose values have a format beyond their type: (pattern, description for error messages).
+_FORMATS: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
     **dict.fromkeys(
         ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
         (re.compile(r"|\*|[0-9]+:[0-9]+(,[0-9]+:[0-9]+)*"), "partition:broker,partition:broker ..., or *"),
@@ -67,9 +68,9 @@ _SHAPES: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
 
 
 def known_key(rules: int, resource_type: ResourceType, name: str) -> Key | None:
-    """None for a key of brokers that nobody here knows: it may be a plugin's, and is kept.
+    """Return the definition of a key, or None for an unknown broker key, which may belong to a plugin.
 
-    Raises KafkaError when the resource can have no such key, or it is not for changing.
+    Raises KafkaError if the resource has no such key, or the key is not dynamic.
     """
     table = KEYS_OF[resource_type]
     key = table.get(name)
@@ -90,7 +91,7 @@ def known_key(rules: int, resource_type: ResourceType, name: str) -> Key | None:
 
 
 def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> None:
-    """Raises KafkaError that names the key, the value and what is allowed."""
+    """Validate one value. Raises KafkaError that names the key, the value and the allowed values."""
     code = ErrorCode.INVALID_REQUEST if resource_type is ResourceType.BROKER else ErrorCode.INVALID_CONFIG
     key = known_key(rules, resource_type, name)
     if len(value) > VALUE_CHARS_MAX:
@@ -105,13 +106,13 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
         if value.strip().startswith("+") or (name == "retention.bytes" and int(value) < -1):
             raise KafkaError(code, f"{name}={value!r} was not valid")
         return
-    shape = _SHAPES.get(name)
-    if shape is not None and shape[0].fullmatch(value.strip()) is None:
-        raise KafkaError(code, f"{name}={value!r} is not valid: it takes {shape[1]}")
+    value_format = _FORMATS.get(name)
+    if value_format is not None and value_format[0].fullmatch(value.strip()) is None:
+        raise KafkaError(code, f"{name}={value!r} is not valid: it takes {value_format[1]}")
 
 
 def check_together(rules: int, resource_type: ResourceType, values: Mapping[str, str]) -> None:
-    """Whether the values of one resource fit each other. Raises KafkaError INVALID_CONFIG."""
+    """Check that the values of one resource are consistent with each other. Raises KafkaError INVALID_CONFIG."""
     if rules == 0 or resource_type is not ResourceType.TOPIC:
         return
     shortest, longest = (_number(values, name) for name in ("min.compaction.lag.ms", "max.compaction.lag.ms"))
@@ -130,7 +131,7 @@ def _number(values: Mapping[str, str], name: str) -> int:
 
 
 def elements(rules: int, resource_type: ResourceType, name: str, value: str | None) -> list[str]:
-    """The elements of a list-valued key; of its default when `value` is None. Raises KafkaError INVALID_CONFIG."""
+    """Split the value of a list key, or its default if `value` is None. Raises KafkaError INVALID_CONFIG."""
     key = known_key(rules, resource_type, name)
     if key is None or key.type is not ConfigType.LIST:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is no list: nothing can be appended or subtracted")

@@ -1,10 +1,10 @@
-"""Configurations of topics, brokers, groups and client metrics are altered, step by step or as a whole.
+"""Alter the configs of topics, brokers, groups and client metrics, incrementally or by replacement. No I/O.
 
-The steps for one resource become true together or not at all; resources are decided on their own. What a change means
-for partitions follows in the same entry: allowing unclean election elects leaders where there are none, and a lower
-min.insync.replicas empties ELRs that are no longer needed.
+The changes to one resource are atomic, and resources succeed or fail independently. Any resulting partition changes are
+part of the same entry: enabling unclean election elects leaders for leaderless partitions, and lowering
+min.insync.replicas clears ELRs that are no longer needed.
 
-Pure. Source: KIP-133, KIP-339.
+Source: KIP-133, KIP-339.
 """
 
 from collections import Counter
@@ -35,24 +35,24 @@ from controller.elections import Changes, standing_of
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
-#: Of the name of a group, or of a subscription to client metrics, that has a configuration.
+#: Maximum length of the name of a group or client metrics subscription that has a config.
 NAME_BYTES_MAX = 1000
-#: Resources with configurations of their own from which on groups and subscriptions to client metrics get no more.
+#: Once this many resources have configs, no further groups or client metrics subscriptions can get one.
 CONFIGURED_MAX = 50_000
 
 
 def decide_incremental_alter_configs(context: Context, command: IncrementalAlterConfigs) -> Decision:
-    requests = [((item.resource_type, item.resource_name), _Steps(item.changes)) for item in command.resources]
+    requests = [((item.resource_type, item.resource_name), _Incremental(item.changes)) for item in command.resources]
     return _decide(context, requests, command.validate_only)
 
 
 def decide_replace_configs(context: Context, command: ReplaceConfigs) -> Decision:
-    requests = [((item.resource_type, item.resource_name), _Whole(item)) for item in command.resources]
+    requests = [((item.resource_type, item.resource_name), _Replacement(item)) for item in command.resources]
     return _decide(context, requests, command.validate_only)
 
 
-class _Steps:
-    """New values from old ones by steps. Raises KafkaError on the first bad one."""
+class _Incremental:
+    """Computes new values by applying incremental changes. Raises KafkaError at the first invalid change."""
 
     def __init__(self, changes: tuple[ConfigChange, ...]) -> None:
         self._changes = changes
@@ -64,7 +64,7 @@ class _Steps:
         new = dict(old)
         for change in self._changes:
             if change.operation is ConfigOperation.DELETE:
-                # What is not there is gone already, and a key that an older version stored may be unknown by now.
+                # Deleting needs no validation: the key may be absent, or may have been stored by an older version.
                 if rules == 0 and change.key not in new:
                     known_key(rules, kind, change.key)
                 new.pop(change.key, None)
@@ -79,8 +79,8 @@ class _Steps:
         return new
 
 
-class _Whole:
-    """New values in place of old ones."""
+class _Replacement:
+    """Computes new values that replace all old values."""
 
     def __init__(self, replacement: ConfigReplacement) -> None:
         self._replacement = replacement
@@ -103,7 +103,7 @@ class _Whole:
 
 
 def _combined(rules: int, kind: ResourceType, change: ConfigChange, old: str | None) -> str:
-    """A list with elements appended that it lacks, or without those subtracted."""
+    """Return the list value after an APPEND, which skips existing elements, or a SUBTRACT."""
     current = elements(rules, kind, change.key, old)
     given = elements(rules, kind, change.key, change.value)
     if change.operation is ConfigOperation.APPEND:
@@ -111,7 +111,9 @@ def _combined(rules: int, kind: ResourceType, change: ConfigChange, old: str | N
     return ",".join(element for element in current if element not in given)
 
 
-def _decide(context: Context, requests: Sequence[tuple[ConfigKey, _Steps | _Whole]], validate_only: bool) -> Decision:
+def _decide(
+    context: Context, requests: Sequence[tuple[ConfigKey, _Incremental | _Replacement]], validate_only: bool
+) -> Decision:
     if len(requests) > RESOURCES_MAX:
         return refuse(ErrorCode.INVALID_REQUEST, f"{len(requests)} resources; {RESOURCES_MAX} are allowed")
     rules = context.stamp.rules
@@ -138,7 +140,7 @@ def _decide(context: Context, requests: Sequence[tuple[ConfigKey, _Steps | _Whol
         results.append(result)
     if validate_only:
         records = []
-    records += _consequences(context, records)
+    records += _partition_changes(context, records)
     return Decision(result=ConfigsAltered(resources=tuple(results)), records=tuple(records))
 
 
@@ -160,7 +162,7 @@ def _check_resource(image: MetadataImage, kind: ResourceType, name: str) -> None
 
 
 def _check_min_insync(kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]) -> None:
-    """Brokers and controller must agree on the default: it is set for all brokers and never unset (KIP-966)."""
+    """Keep the default min.insync.replicas cluster-wide and always set, so brokers and controller agree (KIP-966)."""
     if kind is not ResourceType.BROKER:
         return
     if name and MIN_INSYNC_REPLICAS in new:
@@ -185,8 +187,8 @@ def _difference(kind: ResourceType, name: str, old: Mapping[str, str], new: Mapp
     ]
 
 
-def _consequences(context: Context, records: list[CausedRecord]) -> list[CausedRecord]:
-    """Elections that the new configuration calls for."""
+def _partition_changes(context: Context, records: list[CausedRecord]) -> list[CausedRecord]:
+    """Return the partition changes, such as elections, that the new configs cause."""
     topics: set[str] = set()
     everywhere = False
     for item in records:

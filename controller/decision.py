@@ -1,7 +1,7 @@
-"""What deciding a command takes and gives. The deciding itself is in the modules named after their subjects.
+"""The input and output types of the functions that decide commands, and their shared helpers. No I/O.
 
-Pure. A decision function gets a `Context` and a command and returns a `Decision`; it reads no clock, no chance and no
-configuration but what the context holds, and iterates nothing whose order is not fixed.
+A decision function takes a `Context` and a command and returns a `Decision`. It must be deterministic: it takes time,
+randomness and config only from the context, and iterates only over collections with a fixed order.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,17 +21,17 @@ UNCLEAN_ELECTION = "unclean.leader.election.enable"
 NUM_PARTITIONS = "num.partitions"
 DEFAULT_REPLICATION_FACTOR = "default.replication.factor"
 
-#: Why a broker may not lead; None if it may.
+#: Maps a broker id to the reason why that broker cannot lead, or to None if it can.
 Standing = Callable[[int], str | None]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Context:
-    """The moment at which a command is decided."""
+    """The state against which a command is decided."""
 
     image: MetadataImage
     stamp: Stamp
-    #: Where the command stands in the Raft log: the offset of the entry that comes of it.
+    #: The command's index in the Raft log, which becomes the offset of the resulting entry.
     index: int
 
     def replace_image(self, image: MetadataImage) -> "Context":
@@ -40,7 +40,7 @@ class Context:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """The records to become true together, and the answer. A refusal has no records."""
+    """The result of a command and the records to apply atomically. A rejected command has no records."""
 
     result: CommandResult = field(default_factory=Done)
     records: tuple[CausedRecord, ...] = ()
@@ -55,16 +55,16 @@ def caused(record: MetadataRecord, event: str, rule: str = "", rejected: tuple[R
 
 
 def apply_records(context: Context, records: Iterable[CausedRecord]) -> Context:
-    """The same moment, with `records` already true."""
-    facts = [item.record for item in records]
-    if not facts:
+    """Return `context` with `records` applied to its image."""
+    plain_records = [item.record for item in records]
+    if not plain_records:
         return context
-    image = context.image.apply(facts, context.index, context.image.controller_epoch)
+    image = context.image.apply(plain_records, context.index, context.image.controller_epoch)
     return context.replace_image(image)
 
 
 def current_broker(context: Context, broker_id: int, broker_epoch: int) -> BrokerImage | Decision:
-    """The broker, if `broker_epoch` names its current incarnation; otherwise the refusal."""
+    """Return the broker if `broker_epoch` is its current epoch, otherwise a decision that rejects the command."""
     broker = context.image.brokers.get(broker_id)
     if broker is None:
         return refuse(ErrorCode.BROKER_ID_NOT_REGISTERED, f"broker {broker_id} is not registered")
@@ -78,19 +78,19 @@ def current_broker(context: Context, broker_id: int, broker_epoch: int) -> Broke
 
 
 def in_replica_order(replicas: Sequence[int], members: Iterable[int]) -> tuple[int, ...]:
-    """Those of `members` that are among `replicas`, in their order."""
-    wanted = frozenset(members)
-    return tuple([replica for replica in replicas if replica in wanted])
+    """Return the `replicas` that are in `members`, keeping the order of `replicas`."""
+    member_set = frozenset(members)
+    return tuple([replica for replica in replicas if replica in member_set])
 
 
 def cluster_number(context: Context, key: str, fallback: int) -> int:
-    """A dynamic cluster-wide number, or `fallback`, which comes from the stamp."""
+    """Return a numeric cluster-wide dynamic config, or `fallback` if it is not set."""
     text = context.image.configs.get((ResourceType.BROKER, ""), {}).get(key)
     return fallback if text is None else _number(key, text, fallback)
 
 
 def min_insync_replicas(context: Context, topic: str) -> int:
-    """What the topic asks for; may exceed its replicas."""
+    """Return the topic's effective min.insync.replicas, which may exceed its replication factor."""
     fallback = cluster_number(context, MIN_INSYNC_REPLICAS, context.stamp.min_insync_replicas)
     text = context.image.topic_config(topic).get(MIN_INSYNC_REPLICAS)
     return fallback if text is None else _number(MIN_INSYNC_REPLICAS, text, fallback)
@@ -106,7 +106,7 @@ def unclean_election_allowed(context: Context, topic: str) -> bool:
 
 
 def _number(key: str, text: str, fallback: int) -> int:
-    """Stored values were validated when they were set, perhaps by another version."""
+    """Parse a stored value. Return `fallback` if it is invalid, as another version may have stored it."""
     known = TOPIC_KEYS.get(key) or BROKER_KEYS[key]
     try:
         value = known.parse(text)

@@ -1,7 +1,7 @@
-"""Feature levels: which of the cluster's abilities may be used, raised only when every broker has them (KIP-584).
+"""Update feature levels. A level is raised only if every broker supports it (KIP-584). No I/O.
 
-Pure. The level of `blumfeld.version` is never lowered: what a higher level wrote, a lower one may not understand. That
-of `transaction.version` may be, as in Kafka: transactions that are open go on as they began.
+`blumfeld.version` is never lowered, because a lower level may not understand data written at a higher one.
+`transaction.version` can be lowered, as in Kafka: open transactions continue with the protocol that they started with.
 """
 
 from typing import Final
@@ -15,7 +15,8 @@ from controller.decision import Context, Decision, caused, refuse
 BLUMFELD_VERSION = "blumfeld.version"
 #: The highest level of `blumfeld.version` that this software knows.
 LEVEL_MAX = 1
-#: The first of `Stamp.rules` that know `transaction.version`. While a broker is left that does not, older ones hold.
+#: The first version of `Stamp.rules` that supports `transaction.version`. Older rules apply until all brokers support
+#: it.
 TRANSACTION_VERSION_RULES: Final = 2
 
 
@@ -24,7 +25,7 @@ def supported_by_software(level: int) -> bool:
 
 
 def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
-    """Set the level of a feature. The same level again changes nothing."""
+    """Set the level of a feature. Setting the current level has no effect."""
     if command.name == TRANSACTION_VERSION and context.stamp.rules >= TRANSACTION_VERSION_RULES:
         return _decide_transaction_version(context, command)
     image = context.image
@@ -48,7 +49,7 @@ def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
 
 
 def _decide_transaction_version(context: Context, command: UpdateFeature) -> Decision:
-    """Every broker knows all levels, or older rules would hold."""
+    """Set `transaction.version`. Brokers need no check: these rules apply only if all of them support it."""
     current = context.image.transaction_version
     problem = ""
     if not 0 <= command.level <= TRANSACTION_VERSION_MAX:

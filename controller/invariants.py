@@ -1,7 +1,7 @@
-"""What is always true of the metadata, as assertions for tests and simulations. Pure.
+"""Invariants of the metadata, as assertions for tests and simulations. No I/O.
 
-`check_image` looks at one state, `check_step` at two that follow each other. The names are those of the claims:
-monotone epochs, the shape of the ISR, one epoch for each incarnation.
+`check_image` checks a single image, and `check_step` two consecutive images. They cover monotonic epochs, valid ISRs,
+and one broker epoch per incarnation.
 """
 
 from cluster.metadata.image import MetadataImage, PartitionImage
@@ -9,7 +9,7 @@ from cluster.metadata.records import NO_LEADER
 
 
 def check_image(image: MetadataImage) -> None:
-    """Raises AssertionError that names the partition and what is wrong with it."""
+    """Raise AssertionError, naming the partition and the problem, if `image` violates an invariant."""
     assert set(image.topic_ids.values()) == set(image.topics), "names and ids of topics differ"
     assert len(image.topic_ids) == len(image.topics), "two names for one topic"
     for name, topic_id in image.topic_ids.items():
@@ -21,7 +21,7 @@ def check_image(image: MetadataImage) -> None:
 
 
 def check_step(old: MetadataImage, new: MetadataImage) -> None:
-    """Raises AssertionError when `new` cannot come after `old`."""
+    """Raise AssertionError if `new` is not a valid successor of `old`."""
     assert new.offset >= old.offset, "the offset fell"
     assert new.next_producer_id >= old.next_producer_id, "producer ids were given back"
     assert old.cluster_id in ("", new.cluster_id), "the cluster id changed"
@@ -43,12 +43,12 @@ def _check_partition(image: MetadataImage, where: str, partition: PartitionImage
     replicas, isr, elr = set(partition.replicas), set(partition.isr), set(partition.elr)
     assert partition.replicas, f"{where} has no replicas"
     assert len(replicas) == len(partition.replicas), f"{where} has a replica twice"
-    assert len(isr) == len(partition.isr), f"{where}: somebody is in the ISR twice"
-    assert len(elr) == len(partition.elr), f"{where}: somebody is in the ELR twice"
-    assert isr | elr <= replicas, f"{where}: somebody in the ISR or ELR is no replica"
+    assert len(isr) == len(partition.isr), f"{where}: a replica is in the ISR twice"
+    assert len(elr) == len(partition.elr), f"{where}: a replica is in the ELR twice"
+    assert isr | elr <= replicas, f"{where}: an ISR or ELR member is not a replica"
     assert not isr & elr, f"{where}: ISR and ELR overlap"
     assert partition.leader == NO_LEADER or partition.leader in isr, f"{where}: the leader is not in the ISR"
-    assert isr or partition.leader == NO_LEADER, f"{where}: led by somebody with an empty ISR"
+    assert isr or partition.leader == NO_LEADER, f"{where}: has a leader but an empty ISR"
     dead = [member for member in sorted(isr) if member not in image.brokers or image.brokers[member].fenced]
     assert not dead, f"{where}: {dead} are in the ISR and not alive"
     if partition.leader == NO_LEADER:

@@ -1,10 +1,10 @@
-"""Leaders change their ISR, by compare-and-set.
+"""Apply the ISR changes that partition leaders propose, by compare-and-set. No I/O.
 
-A proposal counts only from the current incarnation of the current leader, for the current leader epoch and partition
-epoch; a repeat of one whose outcome its sender does not know is answered with what it became. A replica joins only if
-it is unfenced, not shutting down, and the very incarnation that the leader saw catching up.
+A proposal is accepted only from the current incarnation of the current leader, with the current leader epoch and
+partition epoch. A retry of a proposal that was already applied returns the current state. A replica can join the ISR
+only if its broker is unfenced, not shutting down, and still the incarnation that the leader saw catching up.
 
-Pure. Source: KIP-497, KIP-704, KIP-841, KIP-903.
+Source: KIP-497, KIP-704, KIP-841, KIP-903.
 """
 
 from cluster.errors import ErrorCode
@@ -21,10 +21,10 @@ PARTITIONS_MAX = 10_000
 def decide_alter_partitions(context: Context, command: AlterPartitions) -> Decision:
     broker = current_broker(context, command.broker_id, command.broker_epoch)
     if isinstance(broker, Decision):
-        # KIP-903: for a leader, not being registered and being registered anew are the same.
+        # KIP-903: an unregistered leader gets the same error as one with a stale epoch.
         return refuse(ErrorCode.STALE_BROKER_EPOCH, f"broker {command.broker_id} is not the current incarnation")
-    asked = [(item.topic_id, item.partition) for item in command.partitions]
-    if len(asked) > PARTITIONS_MAX or len(set(asked)) < len(asked):
+    requested = [(item.topic_id, item.partition) for item in command.partitions]
+    if len(requested) > PARTITIONS_MAX or len(set(requested)) < len(requested):
         return refuse(ErrorCode.INVALID_REQUEST, "a partition is there twice, or there are too many of them")
     changes = Changes(context, standing_of(context.image))
     records: list[CausedRecord] = []
@@ -47,7 +47,7 @@ def _alter(
         code = ErrorCode.UNKNOWN_TOPIC_ID if topic is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         return _failed(item, code), None
     isr = in_replica_order(partition.replicas, [member.broker_id for member in item.isr])
-    code = _refusal(leader, item, partition, isr)
+    code = _validate(leader, item, partition, isr)
     if code is ErrorCode.INVALID_UPDATE_VERSION and _is_repeat(item, partition, isr):
         return _current(item, partition), None
     if code is ErrorCode.NONE:
@@ -56,10 +56,10 @@ def _alter(
         return _failed(item, code), None
     target = isr
     if why_not(leader) is not None and len(isr) > 1:
-        # A leader that is shutting down hands over as soon as somebody has caught up.
+        # A leader that is shutting down hands over as soon as another replica has caught up.
         target = tuple(member for member in isr if member != leader)
-    wanted = Wanted(_event(leader, partition, isr), isr=target, recovery_state=item.recovery_state)
-    record = changes.change(topic, item.partition, wanted)
+    request = Wanted(_event(leader, partition, isr), isr=target, recovery_state=item.recovery_state)
+    record = changes.change(topic, item.partition, request)
     if record is None:
         return _current(item, partition), None
     assert isinstance(record.record, PartitionChangeRecord), "a partition changes by its own record"
@@ -69,12 +69,12 @@ def _alter(
     return _current(item, after), record
 
 
-def _refusal(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> ErrorCode:
-    """Why the proposal is out of date or malformed; NONE if it is neither."""
+def _validate(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> ErrorCode:
+    """Return the error code for a stale or malformed proposal, otherwise NONE."""
     if item.leader_epoch < partition.leader_epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
-    # Differs from Kafka, which answers NOT_CONTROLLER: what is decided here is decided on the committed state, so an
-    # epoch that is ahead of it was never given out by this cluster.
+    # Differs from Kafka, which returns NOT_CONTROLLER: commands are decided against the committed state, so this
+    # cluster never issued a higher epoch.
     if item.leader_epoch > partition.leader_epoch:
         return ErrorCode.UNKNOWN_LEADER_EPOCH
     if partition.leader != leader:
@@ -90,7 +90,7 @@ def _refusal(leader: int, item: PartitionAlteration, partition: PartitionImage, 
 
 
 def _is_repeat(item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> bool:
-    """Whether the proposal became true already: the same leadership, and the ISR that it asks for."""
+    """Return whether the proposal is a retry of one that was already applied."""
     return (
         item.partition_epoch < partition.partition_epoch
         and isr == partition.isr
@@ -104,9 +104,9 @@ def _ineligible(
 ) -> ErrorCode:
     for member in item.isr:
         broker = image.brokers.get(member.broker_id)
-        other_life = broker is None or member.broker_epoch not in (-1, broker.broker_epoch)
+        is_stale = broker is None or member.broker_epoch not in (-1, broker.broker_epoch)
         joins = member.broker_id not in partition.isr
-        if other_life or (joins and why_not(member.broker_id) is not None):
+        if is_stale or (joins and why_not(member.broker_id) is not None):
             return ErrorCode.INELIGIBLE_REPLICA
     return ErrorCode.NONE
 

@@ -1,7 +1,8 @@
-"""Tells a Kafka client that connects to a controller's listener to use a broker instead.
+"""Respond to a Kafka client that connects to a controller's listener with an error that points it to a broker.
 
-Differs from Kafka, whose controllers serve some admin requests (KIP-919): here brokers serve all of them. The responses
-are those that end Java's admin client at once. After a closed connection it would retry until its timeout.
+Differs from Kafka, whose controllers serve some admin requests (KIP-919): in Blumfeld, brokers serve all of them. The
+responses make Java's admin client fail immediately; if the connection were just closed, it would retry until its
+timeout.
 """
 
 import asyncio
@@ -21,13 +22,13 @@ REFUSAL: Final = (
     "this is a controller's listener, which serves other nodes only: use --bootstrap-server with the address of a "
     "broker, which serves all admin requests"
 )
-#: Limits of one connection: all that it may send, and how long it may stay.
+#: Per-connection limits on received bytes and lifetime.
 _RECEIVED_BYTES_MAX: Final = 16 * 1024
 _LIFETIME_S: Final = 10.0
 
 
 class KafkaClientRefusal(asyncio.Protocol):
-    """One connection. `complain` logs a line."""
+    """Handles one connection from a Kafka client. `complain` logs a warning."""
 
     def __init__(self, complain: Callable[[str], None]) -> None:
         self._complain = complain
@@ -51,7 +52,7 @@ class KafkaClientRefusal(asyncio.Protocol):
             self._transport.close()
 
     def _respond(self) -> bool:
-        """Respond to the complete requests. Returns False at one that gets no response."""
+        """Respond to all complete requests. Return False at the first malformed or unsupported request."""
         received = memoryview(bytes(self._received))
         while True:
             try:
@@ -69,7 +70,7 @@ class KafkaClientRefusal(asyncio.Protocol):
 
 
 def _response(header: RequestHeader) -> tuple[Response, int] | None:
-    """The response, and the version to encode it in."""
+    """Return the response and its version, or None if the request is not supported."""
     version = header.api_version
     if header.api_key == API_VERSIONS.key:
         served = [_versions(API_VERSIONS), _versions(DESCRIBE_CLUSTER)]

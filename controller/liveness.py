@@ -1,16 +1,16 @@
-"""Which brokers are alive: leases, suspicion, probes. Decides what to propose; the metadata decides what is.
+"""Track broker liveness with leases and probes, and decide when to propose fencing or unfencing.
 
-- A heartbeat renews a broker's lease. When the lease runs out, the broker is fenced.
-- A broken session makes a broker suspect at once: it is probed at its endpoint, and fenced when nobody or another
-  incarnation answers. When the same incarnation answers, the lease goes on, and so do the probes until it is back.
-- A controller that has just become active grants every unfenced broker a fresh lease, and soon probes those that did
-  not open a session. The broker on the node of the former controller is probed at once: the two often die together.
-- Leases do not run while this process itself is late: it cannot tell who was silent from what it did not hear.
-- A fenced broker that heartbeats is unfenced when it holds the metadata of its own fencing or registration.
+- A heartbeat renews a broker's lease. When the lease expires, the broker is fenced.
+- When a session stream breaks, the broker is probed immediately. It is fenced if there is no response or a different
+  incarnation responds. Otherwise its lease keeps running, and it is probed until it reconnects.
+- A newly active controller grants every unfenced broker a fresh lease, and soon probes the brokers that have not opened
+  a session. It probes the broker on the former controller's node immediately, as both often fail together.
+- Leases are paused while this process is stalled, because it may have missed heartbeats.
+- A fenced broker that sends heartbeats is unfenced once it has applied its own fencing or registration.
 
-State machine: events and `now_ms` (monotonic) in, effects out. Every effect is safe to repeat, and is repeated while
-the metadata does not show it. Differs from Kafka, which knows leases only: noticing death by its broken stream is what
-makes failover take less than a second.
+This is a state machine without I/O: it takes events and the monotonic `now_ms`, and returns effects. Effects are
+idempotent and are repeated until the metadata reflects them. Differs from Kafka, which uses only leases: detecting the
+broken stream is what makes failover take less than a second.
 """
 
 from cluster.ids import Endpoint, Uuid
@@ -18,13 +18,13 @@ from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
 from cluster.value_class import value_class
 
-_RIVAL = "another incarnation asks to be registered"
+_COMPETING_REGISTRATION = "another incarnation asks to be registered"
 _STOPPED = "its controlled shutdown is complete"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class LivenessSettings:
-    """Times in ms; `tick_ms` is how often `on_tick` is promised."""
+    """Timing settings in ms. `tick_ms` is the interval at which the caller must call `on_tick`."""
 
     session_timeout_ms: int = 2000
     connect_grace_ms: int = 300
@@ -35,7 +35,7 @@ class LivenessSettings:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Probe:
-    """Ask who is at `endpoint`, and report with `on_probe`."""
+    """Effect: probe the broker at `endpoint` and pass the result to `on_probe`."""
 
     broker_id: int
     broker_epoch: int
@@ -57,7 +57,7 @@ class ProposeUnfence:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ProposeShutdown:
-    """Begin or continue the broker's controlled shutdown, and report with `on_shutdown_progress`."""
+    """Effect: start or continue a controlled shutdown and pass the result to `on_shutdown_progress`."""
 
     broker_id: int
     broker_epoch: int
@@ -66,148 +66,148 @@ class ProposeShutdown:
 Effect = Probe | ProposeFence | ProposeUnfence | ProposeShutdown
 
 
-class _Watched:
-    """What is known of one incarnation of a broker beyond the metadata."""
+class _BrokerState:
+    """The in-memory liveness state of one broker incarnation."""
 
     def __init__(self, broker: BrokerImage, lease_until_ms: int, catch_up_offset: int) -> None:
         self.broker = broker
         self.lease_until_ms = lease_until_ms
-        #: Number of its open session.
+        #: The number of the broker's open session, if any.
         self.session: int | None = None
         self.applied_offset = -1
-        #: A fenced broker is unfenced when it has applied this.
+        #: A fenced broker is unfenced once it has applied this offset.
         self.catch_up_offset = catch_up_offset
         self.wants_shutdown = False
-        #: Set when it leads nothing any more: the offset at which that can be seen.
+        #: The metadata offset at which the broker's controlled shutdown completed; None until then.
         self.idle_offset: int | None = None
         self.was_allowed_to_stop = False
         self.is_probed = False
         self.probe_at_ms = 0
-        #: Why it is probed, for the record of its fencing.
-        self.suspicion = ""
-        #: Until then the same is not proposed for it again.
-        self.quiet_until_ms: dict[type, int] = {}
+        #: Why the broker is being probed. Becomes part of the reason if it is fenced.
+        self.probe_reason = ""
+        #: For each proposal type, the time before which it is not repeated.
+        self.repeat_after_ms: dict[type, int] = {}
 
 
 class Liveness:
-    """Inactive until `activate`; an inactive one ignores events and knows nobody."""
+    """The liveness state of all brokers. Events are ignored until `activate` is called."""
 
     def __init__(self, settings: LivenessSettings) -> None:
         self._settings = settings
-        self._watched: dict[int, _Watched] = {}
+        self._brokers: dict[int, _BrokerState] = {}
         self._active = False
         self._ticked_ms = 0
 
     def activate(self, image: MetadataImage, now_ms: int) -> None:
-        """This controller became the active one, with `image`."""
+        """Start tracking the brokers in `image`. Called when this controller becomes active."""
         self._active = True
-        self._watched.clear()
+        self._brokers.clear()
         self._ticked_ms = now_ms
         self.on_image(image, now_ms)
-        for watched in self._watched.values():
-            watched.probe_at_ms = now_ms + self._settings.connect_grace_ms
-            watched.suspicion = "it opened no session with the new controller"
+        for state in self._brokers.values():
+            state.probe_at_ms = now_ms + self._settings.connect_grace_ms
+            state.probe_reason = "it opened no session with the new controller"
 
     def on_controller_replaced(self, node_id: int, now_ms: int) -> list[Effect]:
-        """This controller has just taken over from the one of that node, which may have a broker as well."""
-        watched = self._watched.get(node_id)
-        return [] if watched is None or watched.broker.fenced else self._probe(watched, now_ms)
+        """Probe the broker on node `node_id`, whose controller this one has just replaced."""
+        state = self._brokers.get(node_id)
+        return [] if state is None or state.broker.fenced else self._probe(state, now_ms)
 
     def deactivate(self) -> None:
         self._active = False
-        self._watched.clear()
+        self._brokers.clear()
 
     def on_image(self, image: MetadataImage, now_ms: int) -> None:
-        """The metadata changed: brokers registered, were fenced, were unfenced, or are gone."""
+        """Update the tracked brokers from a new metadata image."""
         if not self._active:
             return
-        for broker_id in [known for known in self._watched if known not in image.brokers]:
-            del self._watched[broker_id]
+        for broker_id in [known for known in self._brokers if known not in image.brokers]:
+            del self._brokers[broker_id]
         for broker_id, broker in image.brokers.items():
-            watched = self._watched.get(broker_id)
-            if watched is None or watched.broker.broker_epoch != broker.broker_epoch:
+            state = self._brokers.get(broker_id)
+            if state is None or state.broker.broker_epoch != broker.broker_epoch:
                 lease_until_ms = now_ms + self._settings.session_timeout_ms
-                self._watched[broker_id] = _Watched(broker, lease_until_ms, image.offset)
+                self._brokers[broker_id] = _BrokerState(broker, lease_until_ms, image.offset)
                 continue
-            if watched.broker.fenced != broker.fenced:
-                watched.quiet_until_ms.clear()
+            if state.broker.fenced != broker.fenced:
+                state.repeat_after_ms.clear()
                 if broker.fenced:
-                    watched.catch_up_offset = image.offset
-            watched.broker = broker
+                    state.catch_up_offset = image.offset
+            state.broker = broker
 
     def on_heartbeat(self, session: int, heartbeat: Heartbeat, now_ms: int) -> list[Effect]:
-        """A broker spoke on the session with this number; see `answer` for what to tell it."""
-        watched = self._current(heartbeat)
-        if watched is None:
+        """Handle a heartbeat received on `session`. `answer` builds the response."""
+        state = self._current(heartbeat)
+        if state is None:
             return []
-        watched.session = session
-        watched.lease_until_ms = now_ms + self._settings.session_timeout_ms
-        watched.applied_offset = max(watched.applied_offset, heartbeat.applied_offset)
-        watched.wants_shutdown = heartbeat.wants_shutdown
-        broker = watched.broker
-        if watched.wants_shutdown and watched.idle_offset is None:
+        state.session = session
+        state.lease_until_ms = now_ms + self._settings.session_timeout_ms
+        state.applied_offset = max(state.applied_offset, heartbeat.applied_offset)
+        state.wants_shutdown = heartbeat.wants_shutdown
+        broker = state.broker
+        if state.wants_shutdown and state.idle_offset is None:
             shutdown = ProposeShutdown(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch)
-            return self._once(watched, shutdown, now_ms)
-        stopping = watched.wants_shutdown or broker.in_controlled_shutdown
-        if broker.fenced and not stopping and watched.applied_offset >= watched.catch_up_offset:
+            return self._unless_recent(state, shutdown, now_ms)
+        stopping = state.wants_shutdown or broker.in_controlled_shutdown
+        if broker.fenced and not stopping and state.applied_offset >= state.catch_up_offset:
             unfence = ProposeUnfence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch)
-            return self._once(watched, unfence, now_ms)
+            return self._unless_recent(state, unfence, now_ms)
         return []
 
     def answer(self, heartbeat: Heartbeat) -> HeartbeatAnswer:
-        watched = self._current(heartbeat)
-        if watched is None:
+        state = self._current(heartbeat)
+        if state is None:
             return HeartbeatAnswer(registered=False, fenced=True, shutdown_allowed=False)
-        allowed = watched.idle_offset is not None and self._others_applied(heartbeat.broker_id, watched.idle_offset)
-        watched.was_allowed_to_stop = watched.was_allowed_to_stop or allowed
-        return HeartbeatAnswer(registered=True, fenced=watched.broker.fenced, shutdown_allowed=allowed)
+        allowed = state.idle_offset is not None and self._others_applied(heartbeat.broker_id, state.idle_offset)
+        state.was_allowed_to_stop = state.was_allowed_to_stop or allowed
+        return HeartbeatAnswer(registered=True, fenced=state.broker.fenced, shutdown_allowed=allowed)
 
     def on_session_broken(self, session: int, broker_id: int, now_ms: int) -> list[Effect]:
-        """The session ended. It means nothing when the broker has opened another one since."""
-        watched = self._watched.get(broker_id)
-        if watched is None or watched.session != session:
+        """Handle the end of a session. It is ignored if the broker has opened a newer one."""
+        state = self._brokers.get(broker_id)
+        if state is None or state.session != session:
             return []
-        watched.session = None
-        if watched.broker.fenced:
+        state.session = None
+        if state.broker.fenced:
             return []
-        if watched.was_allowed_to_stop:
-            return self._fence(watched, _STOPPED, now_ms)
-        watched.suspicion = "its session stream broke"
-        return self._probe(watched, now_ms)
+        if state.was_allowed_to_stop:
+            return self._fence(state, _STOPPED, now_ms)
+        state.probe_reason = "its session stream broke"
+        return self._probe(state, now_ms)
 
     def on_rival(self, broker_id: int, incarnation_id: Uuid, now_ms: int) -> list[Effect]:
-        """Another incarnation asks to be registered as this broker: is the one that we know still there?"""
-        watched = self._watched.get(broker_id)
-        if watched is None or watched.broker.fenced or watched.broker.incarnation_id == incarnation_id:
+        """Probe the registered incarnation of a broker, because another one is trying to register with its id."""
+        state = self._brokers.get(broker_id)
+        if state is None or state.broker.fenced or state.broker.incarnation_id == incarnation_id:
             return []
-        if now_ms < watched.probe_at_ms and watched.suspicion == _RIVAL:
+        if now_ms < state.probe_at_ms and state.probe_reason == _COMPETING_REGISTRATION:
             return []
-        watched.suspicion = _RIVAL
-        return self._probe(watched, now_ms)
+        state.probe_reason = _COMPETING_REGISTRATION
+        return self._probe(state, now_ms)
 
     def on_probe(self, broker_id: int, broker_epoch: int, found: Uuid | None, now_ms: int) -> list[Effect]:
-        """Who answered the probe: an incarnation, or None for nobody."""
-        watched = self._watched.get(broker_id)
-        if watched is None or watched.broker.broker_epoch != broker_epoch:
+        """Handle a probe result. `found` is the incarnation that responded, or None if there was no response."""
+        state = self._brokers.get(broker_id)
+        if state is None or state.broker.broker_epoch != broker_epoch:
             return []
-        watched.is_probed = False
-        watched.probe_at_ms = now_ms + self._settings.probe_interval_ms
-        if watched.broker.fenced or found == watched.broker.incarnation_id:
+        state.is_probed = False
+        state.probe_at_ms = now_ms + self._settings.probe_interval_ms
+        if state.broker.fenced or found == state.broker.incarnation_id:
             return []
         if found is not None:
-            return self._fence(watched, f"{watched.suspicion} and another incarnation answers at its address", now_ms)
-        if watched.session is not None or self._is_late(now_ms):
+            return self._fence(state, f"{state.probe_reason} and another incarnation answers at its address", now_ms)
+        if state.session is not None or self._is_late(now_ms):
             return []
-        return self._fence(watched, f"{watched.suspicion} and the probe found nobody", now_ms)
+        return self._fence(state, f"{state.probe_reason} and the probe found nobody", now_ms)
 
     def on_shutdown_progress(self, broker_id: int, broker_epoch: int, remaining: int, offset: int) -> None:
-        """The broker's controlled shutdown stands at `remaining` leaderships, as of `offset`."""
-        watched = self._watched.get(broker_id)
-        if watched is not None and watched.broker.broker_epoch == broker_epoch and remaining == 0:
-            watched.idle_offset = offset
+        """Record that a broker that is shutting down has `remaining` leaderships left as of `offset`."""
+        state = self._brokers.get(broker_id)
+        if state is not None and state.broker.broker_epoch == broker_epoch and remaining == 0:
+            state.idle_offset = offset
 
     def on_tick(self, now_ms: int) -> list[Effect]:
-        """Time passed; called every `tick_ms`, or as near to it as this process manages."""
+        """Expire leases and start the probes that are due. Called about every `tick_ms`."""
         if not self._active:
             return []
         timeout_ms = self._settings.session_timeout_ms
@@ -215,63 +215,63 @@ class Liveness:
         self._ticked_ms = now_ms
         fresh_ms = now_ms + timeout_ms
         effects: list[Effect] = []
-        for _, watched in sorted(self._watched.items()):
-            watched.lease_until_ms = fresh_ms if is_late else min(watched.lease_until_ms + late_ms, fresh_ms)
-            if watched.broker.fenced:
+        for _, state in sorted(self._brokers.items()):
+            state.lease_until_ms = fresh_ms if is_late else min(state.lease_until_ms + late_ms, fresh_ms)
+            if state.broker.fenced:
                 continue
-            if now_ms >= watched.lease_until_ms:
-                effects += self._fence(watched, f"nothing was heard of it for {timeout_ms} ms", now_ms)
-            elif watched.session is None and watched.was_allowed_to_stop:
-                effects += self._fence(watched, _STOPPED, now_ms)
-            elif watched.session is None and now_ms >= watched.probe_at_ms:
-                effects += self._probe(watched, now_ms)
+            if now_ms >= state.lease_until_ms:
+                effects += self._fence(state, f"nothing was heard of it for {timeout_ms} ms", now_ms)
+            elif state.session is None and state.was_allowed_to_stop:
+                effects += self._fence(state, _STOPPED, now_ms)
+            elif state.session is None and now_ms >= state.probe_at_ms:
+                effects += self._probe(state, now_ms)
         return effects
 
     def lowest_applied_offset(self) -> int | None:
-        """What every unfenced broker has applied; None when there is no such broker."""
-        offsets = [watched.applied_offset for watched in self._watched.values() if not watched.broker.fenced]
+        """Return the offset that all unfenced brokers have applied, or None if there is no unfenced broker."""
+        offsets = [state.applied_offset for state in self._brokers.values() if not state.broker.fenced]
         return min(offsets, default=None)
 
     def _late_ms(self, now_ms: int) -> int:
-        """By how much the tick that is due, or under way, comes too late."""
+        """Return by how much the current tick is overdue."""
         return max(0, now_ms - self._ticked_ms - self._settings.tick_ms)
 
     def _is_late(self, now_ms: int) -> bool:
-        """Whether this process stood still for so long that what it did not hear means nothing."""
+        """Return whether this process was stalled for so long that missing responses prove nothing."""
         return self._late_ms(now_ms) > self._settings.session_timeout_ms // 2
 
-    def _current(self, heartbeat: Heartbeat) -> _Watched | None:
-        watched = self._watched.get(heartbeat.broker_id)
-        if watched is None:
+    def _current(self, heartbeat: Heartbeat) -> _BrokerState | None:
+        state = self._brokers.get(heartbeat.broker_id)
+        if state is None:
             return None
-        broker = watched.broker
+        broker = state.broker
         same = (broker.broker_epoch, broker.incarnation_id) == (heartbeat.broker_epoch, heartbeat.incarnation_id)
-        return watched if same else None
+        return state if same else None
 
     def _others_applied(self, broker_id: int, offset: int) -> bool:
         return all(
-            watched.applied_offset >= offset
-            for other, watched in self._watched.items()
-            if other != broker_id and watched.broker.active
+            state.applied_offset >= offset
+            for other, state in self._brokers.items()
+            if other != broker_id and state.broker.active
         )
 
-    def _fence(self, watched: _Watched, reason: str, now_ms: int) -> list[Effect]:
-        broker = watched.broker
+    def _fence(self, state: _BrokerState, reason: str, now_ms: int) -> list[Effect]:
+        broker = state.broker
         fence = ProposeFence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch, reason=reason)
-        return self._once(watched, fence, now_ms)
+        return self._unless_recent(state, fence, now_ms)
 
-    def _probe(self, watched: _Watched, now_ms: int) -> list[Effect]:
-        if watched.is_probed:
+    def _probe(self, state: _BrokerState, now_ms: int) -> list[Effect]:
+        if state.is_probed:
             return []
-        watched.is_probed = True
-        watched.probe_at_ms = now_ms + self._settings.probe_interval_ms
-        broker = watched.broker
+        state.is_probed = True
+        state.probe_at_ms = now_ms + self._settings.probe_interval_ms
+        broker = state.broker
         return [Probe(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch, endpoint=broker.node_endpoint)]
 
-    def _once(self, watched: _Watched, proposal: Effect, now_ms: int) -> list[Effect]:
-        """The proposal, unless its like was made a moment ago and may still be on its way."""
+    def _unless_recent(self, state: _BrokerState, proposal: Effect, now_ms: int) -> list[Effect]:
+        """Return the proposal, unless one of the same type was made recently and may still be in flight."""
         kind = type(proposal)
-        if now_ms < watched.quiet_until_ms.get(kind, now_ms):
+        if now_ms < state.repeat_after_ms.get(kind, now_ms):
             return []
-        watched.quiet_until_ms[kind] = now_ms + self._settings.repeat_ms
+        state.repeat_after_ms[kind] = now_ms + self._settings.repeat_ms
         return [proposal]

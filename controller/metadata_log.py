@@ -1,8 +1,8 @@
-"""The latest entries of the metadata, for brokers that watch and for people who ask why.
+"""A bounded in-memory history of metadata entries. It serves the brokers' Watch streams and history requests.
 
-Owns a bounded history in memory. Whoever holds less than the history gets a snapshot instead. An entry is encoded
-once, when the first watcher needs it. A watcher has no queue: it is sent what it lacks whenever its stream takes more,
-so that a slow one costs nothing but its own time, and is cut off when its stream takes nothing for too long.
+A watcher that is further behind than the history gets a snapshot. Each entry is encoded once, when a watcher first
+needs it. Watchers have no queues: the next update is built when the stream can accept it, so a slow watcher uses no
+extra memory. A watcher whose stream stays blocked for too long is disconnected.
 """
 
 import asyncio
@@ -40,25 +40,25 @@ from cluster.seams import Clock, Stream, StreamBroken
 
 log = logging.getLogger(__name__)
 
-#: What the history holds; the newest entry is always there, however many records it has.
+#: Size limits of the history. The newest entry is always kept, however many records it has.
 ENTRIES_MAX = 10_000
 RECORDS_MAX = 20_000
-#: Entries are gathered into one update up to about this size.
+#: Entries are batched into updates of up to about this size.
 UPDATE_BYTES = 2**20
 CHUNK_BYTES = 2**20
-#: A watcher whose stream takes no chunk for this long is cut off.
+#: A watcher is disconnected if sending one chunk takes longer than this.
 SEND_TIMEOUT_MS = 5000
 WATCHERS_MAX = 1000
 
 _ENTRY = codec(MetadataEntry)
 _UPDATE = codec(WatchUpdate)
 _CHUNK = codec(WatchChunk)
-#: Watchers act upon records. Causes are for people, who ask for the history; they are half of an entry.
-_UNTOLD: Final = Cause(event="")
+#: Watchers get this empty cause: they need only the records, and causes make up half of an entry's size.
+_EMPTY_CAUSE: Final = Cause(event="")
 
 
-class _Held:
-    """An entry of the history."""
+class _CachedEntry:
+    """An entry of the history with its cached encoding."""
 
     __slots__ = ("_encoded", "entry")
 
@@ -68,21 +68,21 @@ class _Held:
 
     @property
     def encoded(self) -> bytes:
-        """For watchers, without its causes."""
+        """The entry as it is sent to watchers, without its causes."""
         if self._encoded is None:
-            facts = tuple([CausedRecord(record=each.record, cause=_UNTOLD) for each in self.entry.records])
-            self._encoded = _ENTRY.encode(replace(self.entry, records=facts))
+            records = tuple([CausedRecord(record=each.record, cause=_EMPTY_CAUSE) for each in self.entry.records])
+            self._encoded = _ENTRY.encode(replace(self.entry, records=records))
         return self._encoded
 
 
 class MetadataLog:
-    """Filled by the machine, read by watchers. One event loop."""
+    """The history. The state machine appends to it and watchers read it, all on one event loop."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._image = MetadataImage()
         #: All entries above `_base_offset`, in order.
-        self._history: deque[_Held] = deque()
+        self._history: deque[_CachedEntry] = deque()
         self._record_count = 0
         self._base_offset = -1
         self._changed: asyncio.Future[None] | None = None
@@ -94,7 +94,7 @@ class MetadataLog:
         return self._image
 
     def on_entry(self, entry: MetadataEntry, image: MetadataImage) -> None:
-        self._history.append(_Held(entry))
+        self._history.append(_CachedEntry(entry))
         self._record_count += len(entry.records)
         while len(self._history) > 1 and (len(self._history) > ENTRIES_MAX or self._record_count > RECORDS_MAX):
             dropped = self._history.popleft().entry
@@ -104,7 +104,7 @@ class MetadataLog:
         self._wake()
 
     def on_snapshot(self, image: MetadataImage) -> None:
-        """History that was replaced by a snapshot is gone."""
+        """Clear the history, because a snapshot has replaced the state."""
         self._history.clear()
         self._record_count = 0
         self._base_offset = image.offset
@@ -112,38 +112,38 @@ class MetadataLog:
         self._wake()
 
     def update_after(self, offset: int) -> tuple[int, WatchUpdate] | None:
-        """What somebody who holds `offset` lacks, and what is held then; None if nothing is lacking.
+        """Return the next update for a watcher at `offset`, and the watcher's offset after that update.
 
-        Holding more than there is here means that this controller is behind: it catches up by itself.
+        Return None if the watcher is up to date, or is ahead of this controller.
         """
         if offset >= self._image.offset:
             return None
         if offset < self._base_offset:
             return self._image.offset, WatchUpdate(snapshot=self._encoded_snapshot())
-        lacking = 0
-        for held in reversed(self._history):
-            if held.entry.offset <= offset:
+        missing = 0
+        for cached in reversed(self._history):
+            if cached.entry.offset <= offset:
                 break
-            lacking += 1
+            missing += 1
         entries: list[bytes] = []
         size = 0
-        for held in islice(self._history, len(self._history) - lacking, None):
-            if entries and size + len(held.encoded) > UPDATE_BYTES:
+        for cached in islice(self._history, len(self._history) - missing, None):
+            if entries and size + len(cached.encoded) > UPDATE_BYTES:
                 break
-            entries.append(held.encoded)
-            size += len(held.encoded)
-            offset = held.entry.offset
+            entries.append(cached.encoded)
+            size += len(cached.encoded)
+            offset = cached.entry.offset
         return offset, WatchUpdate(entries=tuple(entries))
 
     async def serve_watch(self, peer: str, stream: Stream) -> None:
-        """The handler of the Watch stream."""
+        """Serve a Watch stream."""
         if self._watchers >= WATCHERS_MAX:
             log.warning("watch: %s is refused, there are %d watchers", peer, self._watchers)
             return
         self._watchers += 1
         try:
             request = codec(WatchRequest).decode(await stream.recv())
-            # Nothing more is expected: this ends with the stream.
+            # The broker sends nothing more, so this completes only when the stream ends.
             end = asyncio.ensure_future(stream.recv())
             try:
                 await self._push(stream, request.offset, end)
@@ -160,12 +160,12 @@ class MetadataLog:
             self._watchers -= 1
 
     def history(self, request: HistoryRequest) -> HistoryResponse:
-        """Changes of one partition, or of a topic; those of deleted topics of the name too."""
+        """Return the recent changes of a partition or topic, including deleted topics with the same name."""
         current = self._image.topic_ids.get(request.topic)
         topic_ids = {current} if current is not None else set()
         items: list[HistoryItem] = []
-        for held in self._history:
-            entry = held.entry
+        for cached in self._history:
+            entry = cached.entry
             for change in entry.records:
                 record = change.record
                 if isinstance(record, TopicRecord) and record.name == request.topic:
@@ -200,7 +200,7 @@ class MetadataLog:
                     timer.cancel()
 
     def _change(self) -> "asyncio.Future[None]":
-        """Done at the next change."""
+        """Return a future that completes at the next metadata change."""
         if self._changed is None:
             self._changed = asyncio.get_running_loop().create_future()
         return self._changed

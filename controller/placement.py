@@ -1,11 +1,11 @@
-"""Where the replicas of new partitions go: spread over racks, over brokers and over leaders.
+"""Place the replicas of new partitions, balanced across racks, brokers and leaders. No I/O.
 
-Each partition takes its replicas from one rack after the other, beginning one rack further than the partition before
-it, and from each rack the next broker in turn. So every rack gets a replica while there are enough racks, every broker
-leads as often as its rack's size allows, and the followers of one leader differ. Fenced brokers are used only where a
-rack has no active one left, and never as a preferred leader.
+Each partition takes its replicas from the racks in turn, starting one rack later than the previous partition, and takes
+the brokers of each rack round-robin. As a result, replicas span as many racks as possible, leaders are spread as evenly
+as rack sizes allow, and a leader's followers vary. Fenced brokers are used only if a rack has no active broker left,
+and never as the preferred leader.
 
-Pure; chance comes from a seed. Source: KRaft's striped placer (KIP-631) in outline.
+Randomness comes from a seed. Source: loosely based on KRaft's striped placer (KIP-631).
 """
 
 import hashlib
@@ -17,7 +17,7 @@ from cluster.value_class import value_class
 
 @value_class(frozen=True, slots=True)
 class Candidate:
-    """A registered broker. `active` ones are preferred."""
+    """A registered broker. Active brokers are preferred."""
 
     broker_id: int
     rack: str | None
@@ -25,14 +25,14 @@ class Candidate:
 
 
 class Dice:
-    """Numbers that follow from a seed, the same on every machine and in every version."""
+    """A seeded random number generator whose output is the same on every machine and in every version."""
 
     def __init__(self, seed: bytes) -> None:
         self._seed = seed
         self._count = 0
 
     def below(self, limit: int) -> int:
-        """0 <= number < limit; even enough for limits far below 2**64."""
+        """Return a number in [0, limit). The modulo bias is negligible for limits far below 2**64."""
         self._count += 1
         digest = hashlib.blake2b(self._seed + self._count.to_bytes(8, "big"), digest_size=8).digest()
         return int.from_bytes(digest, "big") % limit
@@ -44,11 +44,11 @@ class Dice:
 
 
 class _Rack:
-    """The brokers of one rack and whose turn it is."""
+    """The brokers of one rack and its round-robin positions."""
 
-    def __init__(self, active: list[int], fenced: list[int], dice: Dice) -> None:
-        dice.shuffle(active)
-        dice.shuffle(fenced)
+    def __init__(self, active: list[int], fenced: list[int], rng: Dice) -> None:
+        rng.shuffle(active)
+        rng.shuffle(fenced)
         self._active = active
         self._fenced = fenced
         self._leads = 0
@@ -60,7 +60,7 @@ class _Rack:
         return bool(self._active)
 
     def begin(self, leads: bool) -> None:
-        """Line up for one partition. Whole rounds are offset against each other, so that pairs of brokers vary."""
+        """Order the brokers for the next partition. Each full round is shifted, so that broker pairs vary."""
         if leads:
             turn, size = self._leads, len(self._active)
             leader, *rest = _rotated(self._active, turn)
@@ -73,7 +73,7 @@ class _Rack:
         self._left += _rotated(self._fenced, turn)
 
     def take(self) -> int | None:
-        """The next broker that this partition does not have yet, active ones first."""
+        """Return the next broker for this partition, active brokers first, or None if all are used."""
         return self._left.pop(0) if self._left else None
 
 
@@ -85,9 +85,9 @@ def _rotated(items: list[int], turn: int) -> list[int]:
 def place(
     candidates: Sequence[Candidate], partitions: int, replication_factor: int, seed: bytes
 ) -> list[tuple[int, ...]]:
-    """Replicas for each of `partitions`; the first of each is active.
+    """Return a replica list for each new partition. The first replica of each is on an active broker.
 
-    Raises KafkaError INVALID_REPLICATION_FACTOR when there are too few brokers, or none that is active.
+    Raises KafkaError INVALID_REPLICATION_FACTOR if there are too few brokers, or none is active.
     """
     active = sum(candidate.active for candidate in candidates)
     if replication_factor > len(candidates):
@@ -101,15 +101,15 @@ def place(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"Unable to place replicas: none of the {len(candidates)} registered broker(s) is active.",
         )
-    dice = Dice(seed)
+    rng = Dice(seed)
     names = sorted({candidate.rack or "" for candidate in candidates})
     order = list(range(len(names)))
-    dice.shuffle(order)
+    rng.shuffle(order)
     racks = [
         _Rack(
             sorted(c.broker_id for c in candidates if c.active and (c.rack or "") == names[position]),
             sorted(c.broker_id for c in candidates if not c.active and (c.rack or "") == names[position]),
-            dice,
+            rng,
         )
         for position in order
     ]

@@ -1,4 +1,4 @@
-"""Producer ids, handed out in blocks so that brokers need not ask for each (KIP-730). Pure."""
+"""Allocate producer ids to brokers in blocks, so that brokers need not request each id (KIP-730). No I/O."""
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AllocateProducerIds
@@ -11,7 +11,7 @@ PRODUCER_ID_MAX = 2**63 - 1
 
 
 def decide_allocate_producer_ids(context: Context, command: AllocateProducerIds) -> Decision:
-    """The next block; an id is never given twice, also when the block is lost with its broker."""
+    """Allocate the next block. Ids are never reused, even if the broker fails before using them."""
     broker = current_broker(context, command.broker_id, command.broker_epoch)
     if isinstance(broker, Decision):
         return broker

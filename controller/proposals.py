@@ -1,7 +1,6 @@
-"""Commands on their way into the log: stamped, encoded, counted.
+"""Stamp, encode and propose commands to the Raft log, and limit the number in flight.
 
-Owns the stamp, which is where a controller's time, chance and static configuration enter the replicated state, and the
-limit of commands in flight.
+The stamp is the only way in which a controller's clock, randomness and static config enter the replicated state.
 """
 
 from cluster.ids import ZERO_UUID, Uuid
@@ -17,7 +16,7 @@ IN_FLIGHT_MAX = 256
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class StampDefaults:
-    """This node's static configuration, as far as decisions fall back to it."""
+    """The static config values of this node that decisions use as defaults."""
 
     num_partitions: int = 1
     default_replication_factor: int = 1
@@ -26,11 +25,11 @@ class StampDefaults:
 
 
 class TooManyInFlight(Exception):
-    """The proposal was definitely not, and will never be, applied: too many others are in flight."""
+    """Too many proposals are in flight. This proposal was not applied and never will be."""
 
 
 class Proposer:
-    """Puts commands into the quorum's log. Usable while this voter leads."""
+    """Proposes commands to the quorum. Proposals succeed only while this voter is the leader."""
 
     def __init__(self, quorum: Quorum, clock: Clock, rng: Rng, defaults: StampDefaults) -> None:
         self._quorum = quorum
@@ -48,7 +47,10 @@ class Proposer:
         sequence: int = 0,
         settled_below: int = 0,
     ) -> AppliedCommand:
-        """Raises NotLeader, UnknownOutcome, TooManyInFlight, or ValueError when the command is too long."""
+        """Propose `command` and return its result.
+
+        Raises NotLeader, UnknownOutcome, TooManyInFlight, or ValueError if the command is too large.
+        """
         if self._in_flight >= IN_FLIGHT_MAX:
             raise TooManyInFlight
         envelope = CommandEnvelope(

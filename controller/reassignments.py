@@ -1,10 +1,9 @@
-"""Partitions are moved to other brokers on request.
+"""Start, replace and cancel partition reassignments. No I/O.
 
-Each partition is decided on its own. A request starts a reassignment, or replaces or cancels the one under way; whether
-it is over is looked at with every change of the partition (see `elections`), so that one that only removes or reorders
-replicas is over at once.
+Each partition succeeds or fails independently. Completion is checked at every change of a partition (see `elections`),
+so a reassignment that only removes or reorders replicas completes immediately.
 
-Pure. Source: KIP-455, KIP-860 (allow_replication_factor_change).
+Source: KIP-455, KIP-860 (allow_replication_factor_change).
 """
 
 from cluster.errors import ErrorCode, KafkaError
@@ -16,7 +15,7 @@ from controller.decision import Context, Decision, refuse
 from controller.elections import Changes, Wanted, standing_of
 from controller.replica_sets import is_reassigning, keeps_records, reassigned, replicas_before, reverted
 
-#: Partitions of one command.
+#: Maximum number of partitions per command.
 PARTITIONS_MAX = 10_000
 
 
@@ -50,22 +49,22 @@ def decide_alter_partition_reassignments(context: Context, command: AlterPartiti
 def _alter(
     image: MetadataImage, item: PartitionReassignment, changes: Changes, *, allow_change: bool
 ) -> CausedRecord | None:
-    """Raises KafkaError."""
+    """Return the record for one reassignment, or None if nothing changes. Raises KafkaError."""
     topic, partition = _find(image, item)
-    wanted = item.replicas
-    if wanted is None:
+    target = item.replicas
+    if target is None:
         if not is_reassigning(partition):
             raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, "")
         moved, event = reverted(partition), "the reassignment was cancelled"
     else:
-        _check(image, wanted)
+        _check(image, target)
         factor = len(replicas_before(partition))
-        if len(wanted) != factor and not allow_change:
+        if len(target) != factor and not allow_change:
             raise KafkaError(
                 ErrorCode.INVALID_REPLICATION_FACTOR,
-                f"the partition has {factor} replicas and {len(wanted)} are wanted, which this request does not allow",
+                f"the partition has {factor} replicas and {len(target)} are wanted, which this request does not allow",
             )
-        moved, event = reassigned(partition, wanted), f"a reassignment to {list(wanted)} was asked for"
+        moved, event = reassigned(partition, target), f"a reassignment to {list(target)} was asked for"
     if not keeps_records(partition, moved, changes.why_not):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
@@ -84,12 +83,12 @@ def _find(image: MetadataImage, item: PartitionReassignment) -> tuple[TopicImage
     return topic, topic.partitions[item.partition]
 
 
-def _check(image: MetadataImage, wanted: tuple[int, ...]) -> None:
-    unknown = [broker_id for broker_id in wanted if broker_id not in image.brokers]
-    if not wanted:
+def _check(image: MetadataImage, target: tuple[int, ...]) -> None:
+    unknown = [broker_id for broker_id in target if broker_id not in image.brokers]
+    if not target:
         problem = "the list of replicas is empty"
-    elif len(set(wanted)) < len(wanted):
-        problem = f"a broker is there twice: {list(wanted)}"
+    elif len(set(target)) < len(target):
+        problem = f"a broker is there twice: {list(target)}"
     elif unknown:
         problem = f"broker {unknown[0]} is not registered"
     else:

@@ -1,8 +1,7 @@
-"""Returns leadership to preferred replicas: now and then everywhere, and soon after a broker came back.
+"""Move leadership back to preferred replicas, both periodically and soon after a broker is unfenced.
 
-A broker that was unfenced catches up and rejoins its ISRs within seconds; some quick passes move its partitions back
-as they become movable. Without them it would idle until the next regular pass. What is to move is decided in
-`controller/balancing.py`.
+An unfenced broker rejoins its ISRs within seconds. A series of quick passes returns its leaderships as it does, so that
+it is not idle until the next periodic pass. `controller/balancing.py` selects the partitions.
 """
 
 import logging
@@ -21,18 +20,18 @@ PROPOSAL_TIMEOUT_MS = 5000
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class RebalanceSettings:
-    """`enabled` False leaves leadership where failures put it."""
+    """Settings for leader rebalancing. If `enabled` is False, leadership is never moved back automatically."""
 
     enabled: bool = True
     check_interval_ms: int = 300_000
     imbalance_percentage: int = 10
-    #: After a broker was unfenced, this many passes this far apart; 0 passes wait for the regular one.
+    #: The number and interval of the quick passes after a broker is unfenced. 0 disables them.
     quick_passes: int = 15
     quick_interval_ms: int = 2000
 
 
 class Rebalancer:
-    """Works while this controller is active."""
+    """Runs preferred leader elections while this controller is active."""
 
     def __init__(self, clock: Clock, proposer: Proposer, settings: RebalanceSettings) -> None:
         self._clock = clock
@@ -64,7 +63,7 @@ class Rebalancer:
                 self._quick_passes_left = self._settings.quick_passes
 
     async def run(self) -> None:
-        """Runs for ever."""
+        """Run the passes until the task is cancelled."""
         while self._settings.enabled:
             await self._clock.sleep_ms(self._settings.quick_interval_ms)
             image = self._image

@@ -1,11 +1,10 @@
-"""What a reassignment makes of a partition's replicas: who comes, who goes, and when it is over.
+"""Compute a partition's replica lists as a reassignment starts, completes or is cancelled. No I/O.
 
-While it lasts the replicas are the wanted ones, in their order, and behind them those that will go; all of them
-replicate. It is over as soon as everybody who comes is in the ISR and somebody who stays can lead: then those that go
-are dropped. A new reassignment replaces one that is under way and starts from what was there before that one; reverting
-leads back to it.
+During a reassignment, the replicas are the target replicas in their order, followed by the replicas being removed. The
+reassignment completes once all added replicas are in the ISR and a target replica can lead; the removed replicas are
+then dropped. Replacing or cancelling a reassignment starts from the replicas that the partition had before it.
 
-Pure. Each function takes a partition and returns it with other replicas, everything else as it was. Source: KIP-455.
+Source: KIP-455.
 """
 
 from collections.abc import Sequence
@@ -17,29 +16,29 @@ from controller.decision import Standing
 
 
 def replicas_before(partition: PartitionImage) -> tuple[int, ...]:
-    """The replicas without those that a reassignment is adding."""
+    """Return the replicas, excluding any that a reassignment is adding."""
     return tuple(replica for replica in partition.replicas if replica not in partition.adding_replicas)
 
 
-def reassigned(partition: PartitionImage, wanted: Sequence[int]) -> PartitionImage:
-    """On the way to the replicas `wanted`, which are not empty and each there once."""
+def reassigned(partition: PartitionImage, target: Sequence[int]) -> PartitionImage:
+    """Return the partition with a reassignment to `target` started. `target` must be non-empty and unique."""
     before = replicas_before(partition)
-    removing = tuple(replica for replica in before if replica not in wanted)
+    removing = tuple(replica for replica in before if replica not in target)
     return replace(
         partition,
-        replicas=(*wanted, *removing),
-        adding_replicas=tuple(replica for replica in wanted if replica not in before),
+        replicas=(*target, *removing),
+        adding_replicas=tuple(replica for replica in target if replica not in before),
         removing_replicas=removing,
     )
 
 
 def reverted(partition: PartitionImage) -> PartitionImage:
-    """Back where the reassignment under way began."""
+    """Return the partition with its ongoing reassignment cancelled."""
     return replace(partition, replicas=replicas_before(partition), adding_replicas=(), removing_replicas=())
 
 
 def settled(partition: PartitionImage, isr: Sequence[int], why_not: Standing) -> PartitionImage:
-    """With the reassignment completed, if the ISR `isr` allows it."""
+    """Return the partition with its reassignment completed if `isr` allows that, otherwise unchanged."""
     if not is_reassigning(partition):
         return partition
     final = tuple(replica for replica in partition.replicas if replica not in partition.removing_replicas)
@@ -54,7 +53,7 @@ def is_reassigning(partition: PartitionImage) -> bool:
 
 
 def keeps_records(old: PartitionImage, new: PartitionImage, why_not: Standing) -> bool:
-    """Whether nothing acknowledged is lost, and a partition with a leader keeps one, when `new` replicas are left."""
+    """Return whether changing to the replicas of `new` keeps all acknowledged records and, if it has one, a leader."""
     if old.leader != NO_LEADER:
         return any(member in new.replicas and why_not(member) is None for member in old.isr)
     holders = old.isr or old.elr or old.last_known_elr

@@ -1,4 +1,4 @@
-"""What is known of users' passwords is set and removed. Pure. Source: KIP-554."""
+"""Set and delete SCRAM credentials. No I/O. Source: KIP-554."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,9 +17,9 @@ _BYTES_MAX: Final = 1000
 
 
 def decide_alter_scram_credentials(context: Context, command: AlterScramCredentials) -> Decision:
-    """Each is decided on its own; what one command says twice of a user is not done at all."""
-    times = Counter(item.user for item in command.credentials)
-    outcomes = [_outcome(context.image, item, times) for item in command.credentials]
+    """Decide each item independently. If a user appears more than once, all of that user's items fail."""
+    counts = Counter(item.user for item in command.credentials)
+    outcomes = [_outcome(context.image, item, counts) for item in command.credentials]
     good = [item for item, outcome in zip(command.credentials, outcomes, strict=True) if not outcome.error_code]
     return Decision(
         result=Outcomes(items=tuple(outcomes)),
@@ -35,8 +35,8 @@ def records_of(credentials: Sequence[UserCredential]) -> Iterator[ScramCredentia
         yield ScramCredentialRecord(user=item.user, mechanism=item.mechanism, credential=item.credential)
 
 
-def _outcome(image: MetadataImage, item: UserCredential, times: Mapping[str, int]) -> Outcome:
-    if times[item.user] > 1:
+def _outcome(image: MetadataImage, item: UserCredential, counts: Mapping[str, int]) -> Outcome:
+    if counts[item.user] > 1:
         return Outcome(
             error_code=ErrorCode.DUPLICATE_RESOURCE,
             error_message="A user credential cannot be altered twice in the same request",

@@ -1,7 +1,4 @@
-"""A whole controller: the state machine, its quorum, and the service in front of it, put together and started.
-
-Owns the wiring and the order of starting and stopping, nothing else.
-"""
+"""Assemble, start and stop a controller: its state machine, its quorum and its RPC service."""
 
 import logging
 from collections.abc import Callable
@@ -27,7 +24,7 @@ log = logging.getLogger(__name__)
 
 
 class RunningQuorum(Quorum, Protocol):
-    """A quorum that is started and stopped by its owner."""
+    """A `Quorum` that can be started and stopped."""
 
     async def start(self) -> None: ...
 
@@ -35,10 +32,10 @@ class RunningQuorum(Quorum, Protocol):
 
 
 class ControllerServer:
-    """One controller process. Construct inside the running event loop; `start` once, `stop` once.
+    """One controller process. Construct it inside the running event loop, and call `start` and `stop` once each.
 
-    `quorum` makes the quorum around a state machine; without it there is the real one on `disk`. `is_new`: this node
-    never was part of a cluster, so an empty `disk` is that of a new controller, and not of one that lost its metadata.
+    `quorum` is an optional factory that replaces the real quorum on `disk`. `is_new` means that this node has never
+    been part of a cluster, so an empty `disk` does not indicate lost metadata.
     """
 
     def __init__(
@@ -83,7 +80,7 @@ class ControllerServer:
 
     @property
     def image(self) -> MetadataImage:
-        """What this controller has applied."""
+        """The metadata that this controller has applied."""
         return self._metadata_log.image
 
     @property
@@ -91,7 +88,7 @@ class ControllerServer:
         return self._service.is_active
 
     async def start(self) -> None:
-        """Serve, recover from the disk and take part in the quorum. Raises OSError, or what the quorum raises."""
+        """Start listening, recover from the disk and join the quorum. Raises OSError or the quorum's storage errors."""
         bound = await self._net.start(self._listen)
         await self._quorum.start()
         self._spawner.spawn(self._service.run(), "controller-role")
@@ -100,14 +97,14 @@ class ControllerServer:
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
 
     async def stop(self) -> None:
-        """Hand over leadership, then end everything."""
+        """Transfer the leadership, then stop all tasks and the network."""
         await self._quorum.stop()
         await self._spawner.cancel_all()
         await self._net.stop()
 
 
 def founding(config: NodeConfig, rng: Rng) -> Bootstrap:
-    """What makes a cluster of these settings, should there be none."""
+    """Return the Bootstrap command that creates the cluster if it does not exist yet."""
     users = first_users(config.properties.string("blumfeld.first.users") or "", rng.uuid)
     return Bootstrap(
         cluster_id=config.cluster_id or format_uuid(rng.uuid()),
@@ -130,7 +127,7 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
 def liveness_settings(config: NodeConfig) -> LivenessSettings:
     return LivenessSettings(
         session_timeout_ms=config.properties.integer("broker.session.timeout.ms"),
-        # Brokers find a new controller in less. To probe one that does not costs nothing: if it lives, it answers.
+        # Brokers find a new controller faster than this. An early probe is harmless, because a live broker responds.
         connect_grace_ms=50,
     )
 

@@ -1,8 +1,8 @@
-"""The controller as others see it: commands are submitted, status and history asked for.
+"""The controller's RPC service: submitted commands, status requests and history requests.
 
-Owns being active: a controller is active from the moment at which it leads and has applied everything that was
-committed before, until it hears that it no longer leads. Only an active controller accepts commands and sessions; any
-controller serves watchers. Founds the cluster when there is none.
+A controller is *active* from the time it is the Raft leader and has applied all earlier entries, until it learns that
+it has lost the leadership. Only the active controller accepts commands and sessions, but any controller serves
+watchers. The first active controller bootstraps the cluster.
 """
 
 import asyncio
@@ -49,18 +49,18 @@ log = logging.getLogger(__name__)
 WAIT_APPLIED_MS_MAX = 1000
 PROPOSAL_TIMEOUT_MS_MAX = 60_000
 BARRIER_TIMEOUT_MS = 2000
-#: Between attempts to become active after a failed one.
+#: Backoff after a failed attempt to become active.
 RETRY_MS = 50
 
-#: What a broker says of itself, and nobody else may say of it.
-_OF_ITSELF = (RegisterBroker, BeginControlledShutdown, AlterPartitions, AllocateProducerIds)
+#: Commands that a broker may submit only for its own id.
+_OWN_BROKER_ONLY = (RegisterBroker, BeginControlledShutdown, AlterPartitions, AllocateProducerIds)
 
 _REQUEST = codec(SubmitRequest)
 _RESPONSE = codec(SubmitResponse)
 
 
 class MetadataFanOut:
-    """Tells the machine's changes to everybody who needs them, in a fixed order."""
+    """Forwards metadata changes to the log, the sessions and the rebalancer, in that order."""
 
     def __init__(self, metadata_log: MetadataLog) -> None:
         self._log = metadata_log
@@ -68,19 +68,19 @@ class MetadataFanOut:
         self._rebalancer: Rebalancer | None = None
 
     def attach(self, sessions: Sessions, rebalancer: Rebalancer) -> None:
-        """These need the quorum, which needs the machine, which needs this object."""
+        """Add the remaining observers. They depend on the quorum, which is constructed after this object."""
         self._sessions = sessions
         self._rebalancer = rebalancer
 
     def on_entry(self, entry: MetadataEntry, image: MetadataImage) -> None:
         self._log.on_entry(entry, image)
-        self._tell(image)
+        self._notify(image)
 
     def on_snapshot(self, image: MetadataImage) -> None:
         self._log.on_snapshot(image)
-        self._tell(image)
+        self._notify(image)
 
-    def _tell(self, image: MetadataImage) -> None:
+    def _notify(self, image: MetadataImage) -> None:
         if self._sessions is not None:
             self._sessions.on_image(image)
         if self._rebalancer is not None:
@@ -88,7 +88,7 @@ class MetadataFanOut:
 
 
 class ControllerService:
-    """Handlers of the controller's methods, and the watch over its own leadership."""
+    """Handles the controller's RPCs, and activates or deactivates the controller as leadership changes."""
 
     def __init__(
         self,
@@ -102,7 +102,7 @@ class ControllerService:
         rebalancer: Rebalancer,
         founding: Bootstrap,
     ) -> None:
-        """`founding` makes the cluster when there is none yet."""
+        """Register the handlers. `founding` is proposed if the cluster does not exist yet."""
         self._clock = clock
         self._quorum = quorum
         self._proposer = proposer
@@ -126,7 +126,7 @@ class ControllerService:
         return self._active_term is not None
 
     async def run(self) -> None:
-        """Follow the quorum's role; runs for ever."""
+        """Activate this controller whenever it becomes the leader. Runs until cancelled."""
         self._role_changed.set()
         while True:
             await self._role_changed.wait()
@@ -145,7 +145,7 @@ class ControllerService:
         self._role_changed.set()
 
     async def _become_active(self, term: int) -> bool:
-        """Whether there is nothing more to try in this role."""
+        """Try to become active in `term`. Return False if the attempt should be retried."""
         try:
             await self._quorum.barrier(BARRIER_TIMEOUT_MS)
             if not self._log.image.cluster_id:
@@ -175,7 +175,7 @@ class ControllerService:
             if len(data) > COMMAND_SIZE_BYTES_MAX:
                 raise ValueError(f"a command of {len(data)} bytes; {COMMAND_SIZE_BYTES_MAX} are allowed")
             request = _REQUEST.decode(data)
-            if isinstance(request.command, _OF_ITSELF) and peer != f"broker-{request.command.broker_id}":
+            if isinstance(request.command, _OWN_BROKER_ONLY) and peer != f"broker-{request.command.broker_id}":
                 raise ValueError(f"only broker {request.command.broker_id} itself may say so")
         except ValueError as error:
             log.warning("a command of %s is refused: %s", peer, error)
@@ -213,7 +213,7 @@ class ControllerService:
         return _RESPONSE.encode(SubmitResponse(outcome=AppliedCommand(offset=self._log.image.offset, result=failed)))
 
     def _other_leader(self) -> int | None:
-        """Whom to ask instead; a leader that is not active yet names nobody."""
+        """Return the controller to redirect to, or None if there is no leader or it is this controller."""
         leader_id = self._quorum.leader_id
         return None if leader_id == self._quorum.node_id else leader_id
 

@@ -1,10 +1,9 @@
-"""Topics are created, extended and deleted.
+"""Create topics, add partitions and delete topics. No I/O.
 
-Each topic of a request is decided on its own; what earlier topics of the same request became is seen by later ones.
-A topic made again under a deleted name begins above every leader epoch that the name ever had, because clients ignore
-metadata whose leader epoch falls.
+Each topic in a request succeeds or fails independently. A topic that is recreated under a deleted name starts above the
+highest leader epoch of that name, because clients ignore metadata with a lower leader epoch.
 
-Pure. Source: KIP-4, KIP-195, KIP-464, KIP-516, KIP-525.
+Source: KIP-4, KIP-195, KIP-464, KIP-516, KIP-525.
 """
 
 import hashlib
@@ -53,12 +52,12 @@ from controller.decision import (
 )
 from controller.placement import Candidate, place
 
-#: New partitions of one request.
+#: Maximum number of new partitions per request.
 PARTITIONS_MAX = 10_000
-#: Topics that one request creates, extends or deletes.
+#: Maximum number of topics per request.
 TOPICS_MAX = 10_000
 REPLICAS_MAX = 32_767
-#: Names with more dots and underscores than this are compared with those of all topics.
+#: For a name with more dot- or underscore-separated parts than this, collisions are found by scanning all topics.
 _PIECES_MAX = 8
 
 
@@ -67,25 +66,25 @@ def decide_create_topics(context: Context, command: CreateTopics) -> Decision:
     if len(names) > TOPICS_MAX:
         return refuse(ErrorCode.POLICY_VIOLATION, f"{len(names)} topics in one request; {TOPICS_MAX} are allowed")
     twice = _repeated(names)
-    wanted = sum(_partitions_wanted(context, topic) for topic in command.topics)
-    if wanted > PARTITIONS_MAX:
-        return _too_many(wanted)
+    requested = sum(_partition_count(context, topic) for topic in command.topics)
+    if requested > PARTITIONS_MAX:
+        return _too_many(requested)
     records: list[CausedRecord] = []
     results: list[CreatedTopic] = []
-    #: What names of this request are in metrics, as long as an earlier release decides with us.
+    #: Topics created by this request, by metric name. Only rules version 0 checks them for collisions.
     earlier: dict[str, str] = {}
     for position, topic in enumerate(command.topics):
         try:
             if topic.name in twice:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} is in the request twice")
             _check_name(context, topic.name, earlier)
-            created, facts = _create_topic(context, topic, _draw_id(context, position))
+            created, topic_records = _create_topic(context, topic, _new_topic_id(context, position))
             if context.stamp.rules == 0:
                 earlier[_metric_name(topic.name)] = topic.name
         except KafkaError as error:
             results.append(CreatedTopic(name=topic.name, error_code=error.code, error_message=error.message))
             continue
-        records += facts
+        records += topic_records
         results.append(created)
     if command.validate_only:
         records = []
@@ -94,12 +93,12 @@ def decide_create_topics(context: Context, command: CreateTopics) -> Decision:
 
 def decide_create_partitions(context: Context, command: CreatePartitions) -> Decision:
     names = [topic.name for topic in command.topics]
-    wanted = 0
+    requested = 0
     for topic in command.topics:
-        known = context.image.topic(topic.name)
-        wanted += max(0, topic.count - (len(known.partitions) if known else 0))
-    if len(names) > TOPICS_MAX or wanted > PARTITIONS_MAX:
-        return _too_many(wanted)
+        existing = context.image.topic(topic.name)
+        requested += max(0, topic.count - (len(existing.partitions) if existing else 0))
+    if len(names) > TOPICS_MAX or requested > PARTITIONS_MAX:
+        return _too_many(requested)
     records: list[CausedRecord] = []
     results: list[ExtendedTopic] = []
     twice = _repeated(names)
@@ -118,7 +117,7 @@ def decide_create_partitions(context: Context, command: CreatePartitions) -> Dec
 
 
 def decide_delete_topics(context: Context, command: DeleteTopics) -> Decision:
-    """By name or id. A topic that the request mentions twice stays."""
+    """Delete topics by name or id. A topic that appears twice in the request is not deleted."""
     if len(command.topics) > TOPICS_MAX:
         return refuse(
             ErrorCode.POLICY_VIOLATION, f"{len(command.topics)} topics in one request; {TOPICS_MAX} are allowed"
@@ -152,7 +151,7 @@ def _check_name(context: Context, name: str, earlier: Mapping[str, str]) -> None
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is the controllers' own log, and no topic")
     if name in context.image.topic_ids:
         raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-    other = earlier.get(_metric_name(name)) or _namesake(context.image, name)
+    other = earlier.get(_metric_name(name)) or _colliding_topic(context.image, name)
     if other is not None:
         raise KafkaError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -177,7 +176,7 @@ def _create_topic(context: Context, topic: NewTopic, topic_id: Uuid) -> tuple[Cr
     for number, brokers in enumerate(replicas):
         _check_assignment(context, number, brokers, len(replicas[0]))
         records.append(caused(_partition_record(context, topic_id, number, brokers, epoch), event, rule))
-    # Of a key that is there twice the last value holds.
+    # If a key appears twice, the last value wins.
     configs: dict[str, str] = {}
     for config in topic.configs:
         if config.value is None:
@@ -197,17 +196,17 @@ def _create_topic(context: Context, topic: NewTopic, topic_id: Uuid) -> tuple[Cr
 
 
 def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[CausedRecord]:
-    known = context.image.topic(topic.name)
-    if known is None:
+    existing = context.image.topic(topic.name)
+    if existing is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {topic.name}")
-    current = len(known.partitions)
+    current = len(existing.partitions)
     added = topic.count - current
     if added <= 0:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS,
             f"The topic {topic.name} currently has {current} partition(s); {topic.count} would not be an increase.",
         )
-    replication_factor = len(known.partitions[0].replicas) - len(known.partitions[0].removing_replicas)
+    replication_factor = len(existing.partitions[0].replicas) - len(existing.partitions[0].removing_replicas)
     event = "a client added partitions"
     if topic.assignments:
         if len(topic.assignments) != added:
@@ -224,7 +223,7 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
     records = []
     for offset, brokers in enumerate(replicas):
         _check_assignment(context, current + offset, brokers, replication_factor)
-        record = _partition_record(context, known.topic_id, current + offset, brokers, epoch)
+        record = _partition_record(context, existing.topic_id, current + offset, brokers, epoch)
         records.append(caused(record, event, rule))
     return records
 
@@ -233,7 +232,7 @@ def _repeated(names: list[str]) -> set[str]:
     return {name for name, count in Counter(names).items() if count > 1}
 
 
-def _partitions_wanted(context: Context, topic: NewTopic) -> int:
+def _partition_count(context: Context, topic: NewTopic) -> int:
     if topic.assignments:
         return len(topic.assignments)
     if topic.partitions == -1:
@@ -242,7 +241,7 @@ def _partitions_wanted(context: Context, topic: NewTopic) -> int:
 
 
 def _placed(context: Context, topic: NewTopic, topic_id: Uuid) -> list[tuple[int, ...]]:
-    count = _partitions_wanted(context, topic)
+    count = _partition_count(context, topic)
     factor = topic.replication_factor
     if factor == -1:
         factor = cluster_number(context, DEFAULT_REPLICATION_FACTOR, context.stamp.default_replication_factor)
@@ -290,7 +289,7 @@ def _check_assignment(context: Context, number: int, replicas: tuple[int, ...], 
 def _partition_record(
     context: Context, topic_id: Uuid, number: int, replicas: tuple[int, ...], leader_epoch: int
 ) -> PartitionRecord:
-    """Active replicas make the ISR; fenced ones join it when they are back."""
+    """Return the record for a new partition. Its ISR consists of the replicas on active brokers."""
     isr = tuple(broker_id for broker_id in replicas if context.image.brokers[broker_id].active)
     return PartitionRecord(
         topic_id=topic_id,
@@ -331,8 +330,8 @@ def _seed(context: Context, position: int) -> bytes:
     return hashlib.blake2b(context.stamp.seed + position.to_bytes(4, "big"), digest_size=16).digest()
 
 
-def _draw_id(context: Context, position: int) -> Uuid:
-    """A topic id from the stamp's seed. Like Kafka's, its text has no leading dash, which tools take for a flag."""
+def _new_topic_id(context: Context, position: int) -> Uuid:
+    """Derive a topic id from the stamp's seed. As in Kafka, its text never starts with a dash."""
     seed = _seed(context, position)
     while seed[0] >> 2 == 62 or Uuid(seed) == ZERO_UUID or Uuid(seed) in context.image.topics:
         seed = hashlib.blake2b(seed, digest_size=16).digest()
@@ -343,10 +342,10 @@ def _metric_name(name: str) -> str:
     return name.replace(".", "_")
 
 
-def _namesake(image: MetadataImage, name: str) -> str | None:
-    """An existing topic that has the same name in metrics. Costs the same however many topics there are.
+def _colliding_topic(image: MetadataImage, name: str) -> str | None:
+    """Return an existing topic whose name collides with `name` in metrics, usually without scanning all topics.
 
-    Of several, which one request can have made, it is the last: earlier releases say so, and must decide the same.
+    If there are several, return the last, because earlier releases do and all controllers must agree.
     """
     metric_name = _metric_name(name)
     pieces = metric_name.split("_")
@@ -362,8 +361,8 @@ def _namesake(image: MetadataImage, name: str) -> str | None:
     return same[-1] if same else None
 
 
-def _too_many(wanted: int) -> Decision:
+def _too_many(requested: int) -> Decision:
     return refuse(
         ErrorCode.POLICY_VIOLATION,
-        f"Excessively large number of partitions per request: {wanted}; {PARTITIONS_MAX} are allowed.",
+        f"Excessively large number of partitions per request: {requested}; {PARTITIONS_MAX} are allowed.",
     )

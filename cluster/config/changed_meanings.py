@@ -1,6 +1,6 @@
-"""Warnings about values that releases before 0.3.0 read in another way than Kafka and this release do. Pure.
+"""Warn about config values that releases before 0.3.0 parsed differently from Kafka and this release. No I/O.
 
-A warning names the variable or key and never its value, which may be a password.
+A warning names the variable or key, but never its value, which may be a password.
 """
 
 import re
@@ -8,16 +8,16 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 _CONTINUATION: Final = re.compile(r"\\(?:\r\n|\r|\n)")
-#: Quotes around a value, and fields that were taken for the rest of the value before them.
+#: Matches quoted values and salt fields, which earlier releases treated as part of the name or password.
 _FIRST_USERS: Final = re.compile(r'(?:name|password)="|,(?:salt|saltedpassword)=')
-#: Parts of a pattern that matched letters of all alphabets.
+#: Matches regex constructs that also matched non-ASCII letters in earlier releases.
 _ANY_LETTER: Final = re.compile(r"\\[wWbB]|\(\?[a-z]*i")
 
 
 def escape_warnings(variable: str, text: str) -> Iterator[str]:
-    """For the `text` of a variable, before its escapes are resolved."""
+    """Yield a warning if `text`, the raw value of an environment variable, contains backslash escapes."""
     if "-----BEGIN " in text:
-        # PEM with backslashes was refused, and so were login modules with continued lines.
+        # No warning is needed: earlier releases rejected PEM with backslashes, and JAAS text with continued lines.
         return
     if "\\" in (_CONTINUATION.sub("", text) if variable.endswith("JAAS_CONFIG") else text):
         yield (
@@ -28,7 +28,7 @@ def escape_warnings(variable: str, text: str) -> Iterator[str]:
 
 
 def value_warnings(values: Mapping[str, str]) -> Iterator[str]:
-    """For the keys of a node, from whatever source."""
+    """Yield warnings about the node's config values, whether they came from a file or the environment."""
     for key, value in values.items():
         if key == "blumfeld.first.users" and _FIRST_USERS.search(value):
             yield (

@@ -1,4 +1,4 @@
-"""max.connections.per.ip.overrides: how many connections single addresses may have."""
+"""Parse `max.connections.per.ip.overrides`, the connection limits for individual addresses."""
 
 from collections.abc import Mapping
 from functools import lru_cache
@@ -9,7 +9,7 @@ from cluster.config.values import ConfigError
 
 @lru_cache(maxsize=16)
 def connection_overrides(text: str) -> Mapping[str, int]:
-    """By address. Raises ConfigError."""
+    """Return the connection limit for each address in `text`. Raises ConfigError."""
     found: dict[str, int] = {}
     for entry in filter(None, map(str.strip, text.split(","))):
         address, separator, count = entry.rpartition(":")

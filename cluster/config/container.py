@@ -1,9 +1,8 @@
-"""What a container is to run, by the habits of the images of Apache, Confluent and Bitnami.
+"""Complete a container's config following the conventions of the Apache, Confluent and Bitnami images. No I/O.
 
-Their users leave out what those images fill in: listeners, the folder of the data, the host that clients are told.
-`read_environment` says which variable is which key; this module adds the keys that are missing, refuses what a
-container would wrongly be believed to do, and reads KAFKA_CREATE_TOPICS. Pure: receives the environment and what is
-mounted.
+Users of those images omit the settings that the images fill in: listeners, the data directory and the advertised host.
+`read_environment` maps variables to keys. This module adds the missing keys, rejects settings that would silently have
+no effect, and parses KAFKA_CREATE_TOPICS.
 """
 
 import re
@@ -20,7 +19,7 @@ from cluster.topic_names import is_legal_name
 from cluster.value_class import value_class
 
 CREATE_TOPICS: Final = "KAFKA_CREATE_TOPICS"
-#: Where a file is mounted for the images of Apache, Bitnami and Confluent, and for this one.
+#: Paths at which the Apache, Bitnami and Confluent images expect a mounted config file.
 MOUNTED_FILES: Final = (
     "/mnt/shared/config/server.properties",
     "/opt/kafka/config/server.properties",
@@ -30,13 +29,13 @@ MOUNTED_FILES: Final = (
     "/etc/kafka/kafka.properties",
 )
 OWN_FILE: Final = "/etc/blumfeld/server.properties"
-#: What that file says as long as nobody has put another one in its place.
+#: The content of OWN_FILE as shipped in the image.
 SHIPPED: Final = {
     "log.dir": "/var/lib/blumfeld",
     "listeners": "PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:9093",
 }
 
-#: Where a volume may be mounted -> the folder for the data on it.
+#: Maps each known volume mount point to the data directory on that volume.
 VOLUMES: Final = {
     "/var/lib/kafka/data": "/var/lib/kafka/data",
     "/var/lib/kafka": "/var/lib/kafka/data",
@@ -46,13 +45,13 @@ VOLUMES: Final = {
 }
 
 _JAVA: Final = re.compile(r"(?:KAFKA_(?:.*_)?OPTS|KAFKA_JMX_.*|KAFKA_(?:TOOLS_)?LOG4J_.*|JMX_PORT|JAVA_.*OPT.*)")
-_ANY: Final = ("0.0.0.0", "[::]")
+_WILDCARD_HOSTS: Final = ("0.0.0.0", "[::]")
 _POLICIES: Final = ("compact", "delete")
 
 
 @value_class(frozen=True, slots=True)
 class WantedTopic:
-    """A topic of KAFKA_CREATE_TOPICS. -1 is the default of the brokers."""
+    """A topic listed in KAFKA_CREATE_TOPICS. -1 selects the broker default."""
 
     name: str
     partitions: int = -1
@@ -62,17 +61,17 @@ class WantedTopic:
 
 @value_class(frozen=True, slots=True)
 class Additions:
-    """Keys that a container's node needs beside those that it was given."""
+    """Config keys that a node in a container needs in addition to the ones that the user set."""
 
     values: Mapping[str, str]
-    #: More of them: users and certificates, with passwords.
+    #: Additional keys for users and certificates, which contain passwords.
     secrets: Mapping[str, str] = field(repr=False)
-    #: Sentences about variables that change nothing.
+    #: Messages about variables that have no effect.
     notes: tuple[str, ...]
 
 
 def config_file(present: Collection[str]) -> str | None:
-    """The one file that was mounted for this node, of those `present`. Raises ConfigError when there are two."""
+    """Choose the node's config file from the paths in `present`. Raises ConfigError if several files are mounted."""
     found = [file for file in MOUNTED_FILES if file in present]
     if len(found) > 1:
         raise ConfigError(f"{' and '.join(found)} are {len(found)} configurations of one node: mount one of them")
@@ -87,21 +86,21 @@ def additions(
     volumes: Collection[str],
     files: Mapping[str, bytes] | None = None,
 ) -> Additions:
-    """What to add to the keys of the file and of the environment, and what of those to replace.
+    """Return the keys that add to or override those from the config file and the environment.
 
-    `volumes` are the folders of `VOLUMES` at which something is mounted, `files` what is in those of `wanted_files`.
-    Raises ConfigError when the container must not run.
+    `volumes` lists the mount points of `VOLUMES` that are in use. `files` holds the content of the files named by
+    `wanted_files`. Raises ConfigError if the container must not start.
     """
-    told = read_environment(environment)
-    given = {key: value.strip() for key, value in {**file_values, **told.values}.items() if value.strip()}
+    from_environment = read_environment(environment)
+    given = {key: value.strip() for key, value in {**file_values, **from_environment.values}.items() if value.strip()}
     values: dict[str, str] = {}
     if not given.keys() & {"log.dir", "log.dirs"}:
         values["log.dir"] = next((VOLUMES[at] for at in VOLUMES if at in volumes), SHIPPED["log.dir"])
-    # Who says what a node is has a file for Kafka; without that, it is a node for the clients of this machine.
+    # A config that sets process.roles was written for Kafka. Any other is for a node that serves only local clients.
     for_kafka = "process.roles" in given
     listeners = given.get("listeners")
     if listeners is None:
-        derived = for_kafka and not told.variables.get("advertised.listeners", "").startswith("KAFKA_CFG_")
+        derived = for_kafka and not from_environment.variables.get("advertised.listeners", "").startswith("KAFKA_CFG_")
         listeners = values["listeners"] = _listeners(given, given.get("advertised.listeners") if derived else None)
     advertised = _advertised(given, listeners, _own_host(given) or hostname, for_kafka)
     if advertised != given.get("advertised.listeners", ""):
@@ -113,77 +112,79 @@ def additions(
 
 
 def _listeners(given: Mapping[str, str], advertised: str | None) -> str:
-    """The listeners of a node that names none: those that it advertises, and one of its controller."""
-    roles = _words(given.get("process.roles", "broker,controller"))
-    names = _words(given.get("controller.listener.names", "CONTROLLER"))
+    """Return the default for `listeners`: one for each advertised listener, plus one for the controller."""
+    roles = _split_commas(given.get("process.roles", "broker,controller"))
+    names = _split_commas(given.get("controller.listener.names", "CONTROLLER"))
     found = []
     if "broker" in roles:
-        for name, _, port in _split(advertised or "PLAINTEXT://:9092"):
+        for name, _, port in _split_listeners(advertised or "PLAINTEXT://:9092"):
             found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
         port = _own_voter(given).rpartition(":")[2] or "9093"
-        is_alone = len(_words(given.get("controller.quorum.voters", ""))) < 2
+        is_alone = len(_split_commas(given.get("controller.quorum.voters", ""))) < 2
         found.append(f"{next(iter(names), 'CONTROLLER')}://{'127.0.0.1' if is_alone else '0.0.0.0'}:{port}")
     return ",".join(found)
 
 
 def _own_voter(given: Mapping[str, str]) -> str:
-    """host:port of this node's controller as the others know it, "" when they know none."""
+    """Return the host:port of this node in controller.quorum.voters, or an empty string if it is not listed."""
     number = given.get("node.id", given.get("broker.id", BROKER_KEYS["node.id"].default))
-    voters = dict(text.partition("@")[::2] for text in _words(given.get("controller.quorum.voters", "")))
+    voters = dict(text.partition("@")[::2] for text in _split_commas(given.get("controller.quorum.voters", "")))
     return voters.get(number or "", "")
 
 
 def _own_host(given: Mapping[str, str]) -> str | None:
     host = _own_voter(given).rpartition(":")[0]
-    return host if host not in ("", "localhost", "127.0.0.1", "[::1]", *_ANY) else None
+    return host if host not in ("", "localhost", "127.0.0.1", "[::1]", *_WILDCARD_HOSTS) else None
 
 
 def _advertised(given: Mapping[str, str], listeners: str, own_host: str, for_kafka: bool) -> str:
-    """advertised.listeners, in which an empty host is this container, as in Kafka."""
+    """Return advertised.listeners with each empty host replaced by this container's host, as Kafka does."""
     advertised = given.get("advertised.listeners", "")
     if not advertised and for_kafka:
-        controllers = {name.upper() for name in _words(given.get("controller.listener.names", "CONTROLLER"))}
-        clients = [each for each in _split(listeners) if each[0].upper() not in controllers]
+        controllers = {name.upper() for name in _split_commas(given.get("controller.listener.names", "CONTROLLER"))}
+        clients = [each for each in _split_listeners(listeners) if each[0].upper() not in controllers]
         if not any(host == "" for _, host, _ in clients):
             return ""
-        advertised = ",".join(f"{name}://{host}:{port}" for name, host, port in clients if host not in _ANY)
+        advertised = ",".join(f"{name}://{host}:{port}" for name, host, port in clients if host not in _WILDCARD_HOSTS)
     return re.sub(r"://(?=:[0-9]+(?:\s*,|\s*$))", f"://{own_host}", advertised)
 
 
 def _protocols(given: Mapping[str, str], listeners: str) -> tuple[dict[str, str], dict[str, str]]:
-    """The security protocols by name: of the listeners for clients, and of the controllers' listener."""
-    told = dict(text.partition(":")[::2] for text in _words(given.get("listener.security.protocol.map", "").upper()))
-    controllers = _words(given.get("controller.listener.names", "CONTROLLER").upper())
-    clients = [name.upper() for name, _, _ in _split(listeners) if name.upper() not in controllers]
+    """Return the security protocols by listener name: one dict for the client listeners, one for the controller."""
+    protocol_map = dict(
+        text.partition(":")[::2] for text in _split_commas(given.get("listener.security.protocol.map", "").upper())
+    )
+    controllers = _split_commas(given.get("controller.listener.names", "CONTROLLER").upper())
+    clients = [name.upper() for name, _, _ in _split_listeners(listeners) if name.upper() not in controllers]
 
-    def spoken(names: list[str]) -> dict[str, str]:
-        return {name: told.get(name, name if name in PROTOCOLS else "PLAINTEXT").strip() for name in names}
+    def protocols_of(names: list[str]) -> dict[str, str]:
+        return {name: protocol_map.get(name, name if name in PROTOCOLS else "PLAINTEXT").strip() for name in names}
 
-    return spoken(clients), spoken(controllers[:1])
+    return protocols_of(clients), protocols_of(controllers[:1])
 
 
-def _split(listeners: str) -> list[tuple[str, str, str]]:
-    """Name, host and port of each; what is none is left for the checks of a node to refuse."""
+def _split_listeners(listeners: str) -> list[tuple[str, str, str]]:
+    """Split each listener into name, host and port. Malformed entries are rejected later, by `node_config`."""
     found = []
-    for text in _words(listeners):
+    for text in _split_commas(listeners):
         name, _, address = text.partition("://")
         host, _, port = address.rpartition(":")
         found.append((name, host, port))
     return found
 
 
-def _words(text: str) -> list[str]:
+def _split_commas(text: str) -> list[str]:
     return [word for word in map(str.strip, text.split(",")) if word]
 
 
 def wanted_topics(text: str) -> tuple[WantedTopic, ...]:
-    """`name:partitions:replicas:key=value:...` of KAFKA_CREATE_TOPICS, comma-separated.
+    """Parse KAFKA_CREATE_TOPICS: comma-separated entries of the form `name:partitions:replicas:key=value:...`.
 
-    In place of a key and its value, compact and delete are policies of cleaning up. Raises ConfigError.
+    A bare `compact` or `delete` instead of `key=value` sets cleanup.policy. Raises ConfigError.
     """
     topics: dict[str, WantedTopic] = {}
-    for entry in _words(text.replace("\n", ",")):
+    for entry in _split_commas(text.replace("\n", ",")):
         topic = _wanted_topic(entry)
         if topic.name in topics:
             raise ConfigError(f"{CREATE_TOPICS} names {topic.name} twice; remove one of them")
@@ -195,14 +196,14 @@ def _wanted_topic(entry: str) -> WantedTopic:
     name, *rest = map(str.strip, entry.split(":"))
     if not is_legal_name(name):
         raise ConfigError(
-            f"{CREATE_TOPICS}: {entry[:80]!r} begins with no name of a topic: write name:partitions:replicas, with "
+            f"{CREATE_TOPICS}: {entry[:80]!r} lacks a valid topic name: write name:partitions:replicas, with "
             "letters, digits, dots, underscores and dashes in the name, and a comma between topics"
         )
     numbers = [-1, -1]
     for place, (what, number) in enumerate(zip(("partitions", "replicas"), rest, strict=False)):
         if number and not (number.isascii() and number.isdigit() and 0 < int(number[:10]) < 2**15):
             raise ConfigError(
-                f"{CREATE_TOPICS}: {number[:80]!r} is no number of {what} for {name}; write one from 1 on"
+                f"{CREATE_TOPICS}: {number[:80]!r} is not a valid number of {what} for {name}; it must be 1 or more"
             )
         numbers[place] = int(number or -1)
     configs = {}
@@ -212,7 +213,7 @@ def _wanted_topic(entry: str) -> WantedTopic:
             key, value = "cleanup.policy", text
         if key not in TOPIC_KEYS:
             hint = did_you_mean(key, TOPIC_KEYS)
-            raise ConfigError(f"{CREATE_TOPICS}: {key[:80]!r} is no key of a topic, which {name} asks for{hint}")
+            raise ConfigError(f"{CREATE_TOPICS}: {key[:80]!r} is not a topic config, but is set for {name}{hint}")
         TOPIC_KEYS[key].parse(value)
         configs[key] = value
     return WantedTopic(name, numbers[0], numbers[1], configs)

@@ -1,8 +1,8 @@
-"""Keys of server.properties in environment variables, by the conventions of the known container images.
+"""Read server.properties keys from environment variables, as the common Kafka container images do. No I/O.
 
-`KAFKA_NODE_ID` is node.id (Apache, Confluent), and so is `KAFKA_CFG_NODE_ID` (Bitnami). All three images copy a
-value unchanged into a properties file, so backslashes in it are escapes. Variables with the same prefix that are meant
-for tools or for Java, or set by Kubernetes, are skipped. Pure: receives the environment.
+Both `KAFKA_NODE_ID` (Apache, Confluent) and `KAFKA_CFG_NODE_ID` (Bitnami) set node.id. All three images copy values
+verbatim into a properties file, so backslashes are escapes. Variables that have the same prefix but are meant for tools
+or Java, or are set by Kubernetes, are skipped.
 """
 
 import re
@@ -18,48 +18,48 @@ from cluster.ids import parse_uuid
 from cluster.value_class import value_class
 
 _PREFIXES: Final = ("KAFKA_CFG_", "KAFKA_")
-#: Variables that hold the id of the cluster, the most telling first.
+#: Variables that may hold the cluster id, in order of precedence.
 _CLUSTER_IDS: Final = ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID", "CLUSTER_ID")
-#: Endings of the keys whose values usually have several lines.
+#: Suffixes of the keys whose values usually span several lines.
 _MULTILINE: Final = (".jaas.config", ".keystore.key", ".certificate.chain", ".certificates", ".first.users")
-#: For Java, for the scripts of Kafka and of images, for clients.
+#: Variables meant for Java, for the scripts of Kafka and its images, or for clients.
 _TOOLS: Final = re.compile(
     r"KAFKA_(?:(?:.*_)?OPTS|LOG4J_.*|TOOLS_LOG4J_.*|JMX_.*|BOOTSTRAP_SERVERS?|BROKERS|DEBUG|HOME|VERSION|SCALA_VERSION|USER"
     r"|GROUP|(?:BASE|CONF|DATA|VOLUME|INITSCRIPTS|MOUNTED_CONF|CERTS)_DIR|(?:CONF|PID)_FILE|DAEMON_(?:USER|GROUP)"
     r"|ENABLE_KRAFT|EXTRA_FLAGS|ZOOKEEPER_(?:TLS_.*|PROTOCOL))"
 )
-#: What Kubernetes tells every container about a service whose name begins with kafka.
+#: Variables that Kubernetes sets in every container for a service whose name starts with "kafka".
 _KUBERNETES: Final = re.compile(r"KAFKA_(?:.*_)?(?:SERVICE_(?:HOST|PORT)(?:_.*)?|PORT(?:_[0-9]+_(?:TCP|UDP)(?:_.*)?)?)")
 
 
 @value_class(frozen=True, slots=True)
 class EnvironmentSettings:
-    """Keys of server.properties with their values, and the variable of each."""
+    """The config values found in the environment, and the variable that set each key."""
 
     values: Mapping[str, str]
     variables: Mapping[str, str]
-    #: Sentences about variables that look like settings of a node and are none, or may not mean what they seem to.
+    #: Warnings about variables that look like node settings but are not, or whose values may be misread.
     warnings: tuple[str, ...]
 
 
 def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
-    """Raises ConfigError when two variables contradict each other, or one has a bad escape or cluster id."""
+    """Map variables to config keys. Raises ConfigError on conflicting variables, a bad escape or a bad cluster id."""
     values: dict[str, str] = {}
     variables: dict[str, str] = {}
     warnings = []
     for prefix in _PREFIXES:
         for variable, text in sorted(environment.items()):
-            if not variable.startswith(prefix) or variable in _CLUSTER_IDS or _is_of_others(variable, text):
+            if not variable.startswith(prefix) or variable in _CLUSTER_IDS or _is_unrelated(variable, text):
                 continue
             if prefix == "KAFKA_" and variable.startswith("KAFKA_CFG_"):
                 continue
             key = _key_of(variable.removeprefix(prefix))
             if prefix == "KAFKA_CFG_":
-                # With Bitnami's image nobody can write an underscore, so that it knows these two names of listeners.
+                # Bitnami's image has no escape for an underscore, so it special-cases these two listener names.
                 key = key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext")
             if key not in BROKER_KEYS and not is_foreign(key):
                 hint = did_you_mean(key, BROKER_KEYS)
-                warnings.append(f"{variable} would be the key {key}, which there is not, and is ignored{hint}")
+                warnings.append(f"{variable} maps to the unknown key {key} and is ignored{hint}")
                 continue
             value = parse_value(text, variable)
             if values.get(key, value) != value:
@@ -74,9 +74,11 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
             continue
         if not _is_uuid(text):
             if variable == "CLUSTER_ID" and not values:
-                # A name that others use, too, and nothing else here speaks of Kafka.
+                # Other software also uses CLUSTER_ID. Ignore it if no other variable configures Kafka.
                 continue
-            raise ConfigError(f"{variable}={text!r} is no cluster id: it takes 22 characters, as in {_EXAMPLE}")
+            raise ConfigError(
+                f"{variable}={text!r} is not a valid cluster id: it must have 22 characters, as in {_EXAMPLE}"
+            )
         values["blumfeld.cluster.id"], variables["blumfeld.cluster.id"] = text, variable
     return EnvironmentSettings(values, variables, tuple(warnings))
 
@@ -84,15 +86,15 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
 _EXAMPLE: Final = "5L6g3nShT-eMCtK--X86sw"
 
 
-def _is_of_others(variable: str, value: str) -> bool:
+def _is_unrelated(variable: str, value: str) -> bool:
     if _KUBERNETES.fullmatch(variable):
-        # KAFKA_PORT was a setting once: with a plain number it is somebody's wish.
+        # KAFKA_PORT used to be a Kafka setting. Kubernetes sets it to a URL, so a plain number came from the user.
         return variable != "KAFKA_PORT" or "://" in value
     return _TOOLS.fullmatch(variable) is not None
 
 
 def _key_of(name: str) -> str:
-    """`LOG_RETENTION_MS` is log.retention.ms; as in Apache's image __ is an underscore, and ___ a hyphen."""
+    """Convert `LOG_RETENTION_MS` to log.retention.ms. As in Apache's image, __ is an underscore and ___ a hyphen."""
     return name.lower().replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
 
 

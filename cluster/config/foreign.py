@@ -1,20 +1,19 @@
-"""Keys of Apache Kafka that this server does not have: which of them change nothing here, and which must be refused.
+"""Classify the Apache Kafka config keys that Blumfeld does not implement as either ignored or rejected.
 
-A key is refused when whoever wrote it would believe in something that is not so: who may read, which cluster this is,
-where data lies.
+A key is rejected if ignoring it would mislead the operator about access control, cluster membership or data location.
 """
 
 from collections.abc import Mapping
 from typing import Final
 
-#: Key -> why it is refused, and what to do instead.
+#: Maps each rejected key to the reason and the fix.
 _REFUSED: Final = {
-    "create.topic.policy.class.name": "classes of Java cannot check new topics here; remove the key",
-    "alter.config.policy.class.name": "classes of Java cannot check configurations here; remove the key",
-    "config.providers": "values are not fetched from elsewhere here; remove the key, and write the values themselves",
+    "create.topic.policy.class.name": "Java policy classes are not supported; remove the key",
+    "alter.config.policy.class.name": "Java policy classes are not supported; remove the key",
+    "config.providers": "config providers are not supported; remove the key and set the values directly",
 }
 
-#: Beginnings of Kafka's keys that tune or describe what works in another way here, or what does not exist here.
+#: Prefixes of Kafka keys that are ignored, because the feature works differently in Blumfeld or does not exist.
 _WITHOUT_EFFECT: Final = (
     "add.partitions.to.txn.", "alter.log.dirs.", "background.threads", "client.quota.callback.class", "confluent.",
     "controller.performance.", "controller.quorum.", "controller.quota.", "controller.socket.", "cordoned.log.dirs",
@@ -31,12 +30,12 @@ _WITHOUT_EFFECT: Final = (
     "zookeeper.",
 )  # fmt: skip
 
-#: How brokers find each other without ZooKeeper.
+#: Keys that locate the controller quorum when ZooKeeper is not used.
 _QUORUM: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 
 
 def refusal(given: Mapping[str, str]) -> str | None:
-    """Why a node must not start with these keys, of which none is known here; None when it may."""
+    """Return why a node must not start with the config `given`, or None if it contains no rejected key."""
     for name, reason in _REFUSED.items():
         value = given.get(name, "").strip()
         if value:
@@ -50,10 +49,10 @@ def refusal(given: Mapping[str, str]) -> str | None:
 
 
 def is_foreign(name: str) -> bool:
-    """Whether it is a key of Kafka, of those that are not known here."""
+    """Return whether `name` is a Kafka key that Blumfeld ignores or rejects."""
     return name in _REFUSED or is_without_effect(name)
 
 
 def is_without_effect(name: str) -> bool:
-    """Whether Kafka knows the key, and nothing here depends on it."""
+    """Return whether `name` is a Kafka key that Blumfeld ignores."""
     return name.startswith(_WITHOUT_EFFECT)

@@ -1,10 +1,9 @@
-"""Users and certificates, as people tell the images of Apache, Confluent and Bitnami of them.
+"""Translate the security settings of the Apache, Confluent and Bitnami images into config keys. No I/O.
 
-Those images make keys out of variables and mounted files when they start; this module makes the same ones. What would
-have let somebody in, kept somebody out or encrypted something there does so here, or is refused: nobody may rely on a
-password that nobody asks for. Passwords that those images choose themselves, which all the world knows, are not taken.
-
-Pure: receives the environment and what is in the files that `wanted_files` names.
+At startup, those images derive keys from variables and mounted files; this module derives the same keys. Every setting
+that affects authentication or encryption there either has the same effect here or is rejected, so that a configured
+password is never silently ignored. The images' well-known default passwords are not used. The caller passes in the
+environment and the content of the files named by `wanted_files`.
 """
 
 import re
@@ -19,14 +18,14 @@ from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse_file, render
 from cluster.value_class import value_class
 
-#: Variables that are no keys, and are taken here.
-_OWN: Final = re.compile(
+#: Variables that this module handles and that do not map directly to config keys.
+_HANDLED_VARIABLES: Final = re.compile(
     r"KAFKA_(?:CLIENT_(?:USERS|PASSWORDS|LISTENER_NAME)|INTER_BROKER_(?:USER|PASSWORD)|CONTROLLER_(?:USER|PASSWORD)"
     r"|CERTIFICATE_PASSWORD|TLS_.+|KRAFT_BOOTSTRAP_SCRAM_USERS)(?:_FILE)?"
     r"|KAFKA_SSL_(?:KEYSTORE_FILENAME|TRUSTSTORE_FILENAME|(?:KEY|KEYSTORE|TRUSTSTORE)_CREDENTIALS)"
 )
-#: Bitnami's variables that may name a file instead, under the name with _FILE.
-_IN_FILES: Final = (
+#: Bitnami variables whose value can instead be read from the file named by the variable with the suffix _FILE.
+_FILE_VARIABLES: Final = (
     "KAFKA_CLIENT_USERS",
     "KAFKA_CLIENT_PASSWORDS",
     "KAFKA_INTER_BROKER_USER",
@@ -35,19 +34,19 @@ _IN_FILES: Final = (
     "KAFKA_CONTROLLER_PASSWORD",
     "KAFKA_CERTIFICATE_PASSWORD",
 )
-#: Where the images of Apache and Confluent look for stores and for files with their passwords.
+#: The directory in which the Apache and Confluent images look for stores and their password files.
 _SECRETS: Final = "/etc/kafka/secrets"
 _CREDENTIALS: Final = {
     "KAFKA_SSL_KEYSTORE_CREDENTIALS": "ssl.keystore.password",
     "KAFKA_SSL_KEY_CREDENTIALS": "ssl.key.password",
     "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
 }
-#: Where the image of Bitnami does.
+#: The directories in which the Bitnami image looks for stores.
 _CERTIFICATES: Final = ("/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs")
 _STORES: Final = ("kafka.keystore.jks", "kafka.truststore.jks")
 _PEM: Final = ("kafka.keystore.key", "kafka.keystore.pem", "kafka.truststore.pem")
 
-#: How Java is told of a file with users.
+#: The Java option that names a JAAS file.
 _JAAS: Final = re.compile(r"-Djava\.security\.auth\.login\.config==?[\"']?([^\s\"']+)")
 #: The login module of each mechanism.
 _MODULES: Final = {
@@ -60,27 +59,27 @@ _MODULES: Final = {
 
 @value_class(frozen=True, slots=True)
 class ImageSecurity:
-    #: Keys of a node. Some hold passwords.
+    #: The derived config keys, some of which contain passwords.
     values: Mapping[str, str] = field(repr=False)
-    #: Sentences about variables that change nothing.
+    #: Messages about variables that have no effect.
     notes: tuple[str, ...]
 
 
 def is_taken(variable: str) -> bool:
-    """Whether a variable is for this module, and is no key."""
-    return _OWN.fullmatch(variable) is not None
+    """Return whether this module handles `variable`, which then is not a config key."""
+    return _HANDLED_VARIABLES.fullmatch(variable) is not None
 
 
 def wanted_files(environment: Mapping[str, str]) -> Sequence[str]:
-    """Files that may be there and have to be known."""
-    named = [environment.get(f"{name}_FILE", "") for name in _IN_FILES]
+    """Return the files that the caller must read, if they exist, and pass to `image_security`."""
+    named = [environment.get(f"{name}_FILE", "") for name in _FILE_VARIABLES]
     named += [f"{_SECRETS}/{environment[name]}" for name in _CREDENTIALS if environment.get(name)]
-    named += [f"{folder}/{name}" for folder in _CERTIFICATES for name in (*_STORES, *_PEM)]
-    return [name for name in (*named, _users_file(environment)) if name]
+    named += [f"{directory}/{name}" for directory in _CERTIFICATES for name in (*_STORES, *_PEM)]
+    return [name for name in (*named, _jaas_file(environment)) if name]
 
 
 def without_users(options: str) -> str:
-    """Options of Java, without the one that is understood."""
+    """Return the Java `options` without the JAAS file option, which is the only one that is supported."""
     return _JAAS.sub("", options).strip()
 
 
@@ -91,14 +90,14 @@ def image_security(
     controller_protocols: Mapping[str, str],
     files: Mapping[str, bytes],
 ) -> ImageSecurity:
-    """What to add to the keys that were `given`, or to put in their place.
+    """Return the security keys that add to or override the keys in `given`.
 
-    `protocols` are those of the listeners for clients by name, `controller_protocols` that of the controllers' one.
-    Raises ConfigError.
+    `protocols` maps the name of each client listener to its security protocol. `controller_protocols` does the same for
+    the controller listener. Raises ConfigError.
     """
     environment = {**environment, **_from_files(environment, files)}
     given = {key.lower(): value for key, value in given.items()}
-    logins, controller_logins = (
+    sasl_listeners, controller_sasl_listeners = (
         [name.lower() for name, protocol in each.items() if protocol.startswith("SASL_")]
         for each in (protocols, controller_protocols)
     )
@@ -109,28 +108,34 @@ def image_security(
             values |= _bitnami_stores(environment, files)
         values |= _client_auth(environment, {**protocols, **controller_protocols})
     broker_login = _node_login(environment, "KAFKA_INTER_BROKER", "user")
-    values |= _logins(_users(environment, given, logins), broker_login, given, logins)
+    values |= _sasl_keys(_users(environment, given, sasl_listeners), broker_login, given, sasl_listeners)
     if controller_login := _node_login(environment, "KAFKA_CONTROLLER", "controller_user"):
-        values |= _controller_logins(controller_login, given, controller_logins)
-    values |= _of_jaas_file(environment, {**given, **values}, [*logins, *controller_logins], files)
-    return ImageSecurity(values, (*_notes(environment, logins, controller_logins), *_escapes(environment, files)))
+        values |= _controller_sasl_keys(controller_login, given, controller_sasl_listeners)
+    values |= _keys_from_jaas_file(
+        environment, {**given, **values}, [*sasl_listeners, *controller_sasl_listeners], files
+    )
+    return ImageSecurity(
+        values, (*_notes(environment, sasl_listeners, controller_sasl_listeners), *_escapes(environment, files))
+    )
 
 
-def _notes(environment: Mapping[str, str], logins: Sequence[str], controller_logins: Sequence[str]) -> Iterator[str]:
-    if environment.get("KAFKA_INTER_BROKER_USER") and not logins:
+def _notes(
+    environment: Mapping[str, str], sasl_listeners: Sequence[str], controller_sasl_listeners: Sequence[str]
+) -> Iterator[str]:
+    if environment.get("KAFKA_INTER_BROKER_USER") and not sasl_listeners:
         yield "KAFKA_INTER_BROKER_USER changes nothing: the listener between brokers asks for no login"
-    if environment.get("KAFKA_CONTROLLER_USER") and not controller_logins:
+    if environment.get("KAFKA_CONTROLLER_USER") and not controller_sasl_listeners:
         yield "KAFKA_CONTROLLER_USER changes nothing: the listener of the controllers asks for no login"
     if environment.get("KAFKA_CLIENT_LISTENER_NAME"):
         yield "KAFKA_CLIENT_LISTENER_NAME changes nothing: it is for the scripts of another image"
-    if _users_file(environment) and not logins and not controller_logins:
-        yield "KAFKA_OPTS names a file with users, but no listener asks who somebody is"
+    if _jaas_file(environment) and not sasl_listeners and not controller_sasl_listeners:
+        yield "KAFKA_OPTS names a file with users, but no listener authenticates clients"
 
 
 def _from_files(environment: Mapping[str, str], files: Mapping[str, bytes]) -> dict[str, str]:
-    """Variables whose values are in files."""
+    """Return the values of the variables that are set through a _FILE variable."""
     values = {}
-    for name in _IN_FILES:
+    for name in _FILE_VARIABLES:
         path = environment.get(f"{name}_FILE")
         if path:
             if path not in files:
@@ -143,7 +148,7 @@ def _from_files(environment: Mapping[str, str], files: Mapping[str, bytes]) -> d
 
 
 def _stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
-    """Those of the images of Apache and Confluent."""
+    """Yield the store keys, following the conventions of the Apache and Confluent images."""
     for store in ("keystore", "truststore"):
         name = environment.get(f"KAFKA_SSL_{store.upper()}_FILENAME")
         if name:
@@ -152,13 +157,13 @@ def _stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Itera
         if environment.get(variable):
             content = files.get(f"{_SECRETS}/{environment[variable]}")
             if content is None:
-                # Some write the password itself there, so it is not shown.
-                raise ConfigError(f"{variable} is no name of a file in {_SECRETS}, where the password should be")
+                # Do not show the value: some users put the password itself in this variable.
+                raise ConfigError(f"{variable} does not name a file in {_SECRETS}, where the password should be")
             yield key, parse_value(_text(content), variable)
 
 
 def _escapes(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[str]:
-    """Warnings about backslashes in the passwords of stores, which the images copy into a properties file."""
+    """Yield warnings about backslashes in store passwords, which the images copy into a properties file."""
     yield from escape_warnings("KAFKA_CERTIFICATE_PASSWORD", environment.get("KAFKA_CERTIFICATE_PASSWORD", ""))
     for variable in _CREDENTIALS:
         content = files.get(f"{_SECRETS}/{environment.get(variable)}", b"")
@@ -168,16 +173,16 @@ def _escapes(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iter
 def _bitnami_stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
     is_pem = environment.get("KAFKA_TLS_TYPE", "").upper() == "PEM"
     needed = _PEM[:2] if is_pem else _STORES[:1]
-    folder = next((each for each in _CERTIFICATES if all(f"{each}/{name}" in files for name in needed)), None)
-    if folder is None:
-        # The checks of a node say what is missing.
+    directory = next((each for each in _CERTIFICATES if all(f"{each}/{name}" in files for name in needed)), None)
+    if directory is None:
+        # `node_config` reports the missing store later.
         return
     if is_pem:
-        yield "ssl.keystore.key", _text(files[f"{folder}/{_PEM[0]}"])
-        yield "ssl.keystore.certificate.chain", _text(files[f"{folder}/{_PEM[1]}"])
+        yield "ssl.keystore.key", _text(files[f"{directory}/{_PEM[0]}"])
+        yield "ssl.keystore.certificate.chain", _text(files[f"{directory}/{_PEM[1]}"])
     else:
-        yield "ssl.keystore.location", f"{folder}/{_STORES[0]}"
-    trusted = f"{folder}/{_PEM[2] if is_pem else _STORES[1]}"
+        yield "ssl.keystore.location", f"{directory}/{_STORES[0]}"
+    trusted = f"{directory}/{_PEM[2] if is_pem else _STORES[1]}"
     yield "ssl.truststore.location", environment.get("KAFKA_TLS_TRUSTSTORE_FILE") or trusted
     password = environment.get("KAFKA_CERTIFICATE_PASSWORD")
     if password:
@@ -191,57 +196,57 @@ def _client_auth(environment: Mapping[str, str], protocols: Mapping[str, str]) -
     if environment.get("KAFKA_TLS_CLIENT_AUTH"):
         yield "ssl.client.auth", environment["KAFKA_TLS_CLIENT_AUTH"]
     for name in protocols:
-        wanted = environment.get(f"KAFKA_TLS_{name.upper()}_CLIENT_AUTH")
-        if wanted:
-            yield f"listener.name.{name.lower()}.ssl.client.auth", wanted
+        client_auth = environment.get(f"KAFKA_TLS_{name.upper()}_CLIENT_AUTH")
+        if client_auth:
+            yield f"listener.name.{name.lower()}.ssl.client.auth", client_auth
 
 
 # Users.
 
 
-def _users(environment: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]) -> dict[str, str]:
-    """Name -> password."""
-    names, passwords = (_words(environment.get(f"KAFKA_CLIENT_{what}", "")) for what in ("USERS", "PASSWORDS"))
+def _users(environment: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]) -> dict[str, str]:
+    """Return the password of each user, by name."""
+    names, passwords = (_split_list(environment.get(f"KAFKA_CLIENT_{what}", "")) for what in ("USERS", "PASSWORDS"))
     if len(names) != len(passwords):
         raise ConfigError(
             f"KAFKA_CLIENT_USERS has {len(names)} names and KAFKA_CLIENT_PASSWORDS {len(passwords)} passwords: write "
             "one for each"
         )
-    if names and not logins:
+    if names and not sasl_listeners:
         raise ConfigError(
-            "KAFKA_CLIENT_USERS names users, but no listener asks who somebody is: in listener.security.protocol.map "
+            "KAFKA_CLIENT_USERS names users, but no listener authenticates clients: in listener.security.protocol.map "
             "write SASL_SSL or SASL_PLAINTEXT for one of them, or remove the variable"
         )
     users = dict(zip(names, passwords, strict=True))
     own = _node_login(environment, "KAFKA_INTER_BROKER", "user")
     by_protocol = given.get("security.inter.broker.protocol", "").startswith("SASL_")
-    if own and (by_protocol or given.get("inter.broker.listener.name", "INTERNAL").lower() in logins):
-        # Programs may log in as this user as well.
+    if own and (by_protocol or given.get("inter.broker.listener.name", "INTERNAL").lower() in sasl_listeners):
+        # Clients may also authenticate as the inter-broker user.
         users[own["username"]] = own["password"]
     return users
 
 
 def _node_login(environment: Mapping[str, str], prefix: str, default_user: str) -> dict[str, str]:
-    """The options of a login module for Bitnami's PREFIX_USER and PREFIX_PASSWORD; empty without a password."""
+    """Return login module options from Bitnami's PREFIX_USER and PREFIX_PASSWORD, or none if there is no password."""
     password = environment.get(f"{prefix}_PASSWORD")
     return {"username": environment.get(f"{prefix}_USER") or default_user, "password": password} if password else {}
 
 
-def _controller_logins(
-    own: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]
+def _controller_sasl_keys(
+    own: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """The keys with which nodes log in to controllers."""
+    """Yield the keys with which nodes authenticate to controllers."""
     mechanism = given.get("sasl.mechanism.controller.protocol", PLAIN)
-    for name in logins:
+    for name in sasl_listeners:
         yield "sasl.mechanism.controller.protocol", mechanism
         if mechanism in _MODULES and _jaas_key(name, mechanism) not in given:
             yield _jaas_key(name, mechanism), render(LoginModule(_MODULES[mechanism], "required", own))
 
 
-def _logins(
-    users: Mapping[str, str], own: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str]
+def _sasl_keys(
+    users: Mapping[str, str], own: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """The keys that let `users` log in by each mechanism with passwords, and this broker with the options `own`."""
+    """Yield the keys that let `users` authenticate with PLAIN and SCRAM. `own` holds this broker's credentials."""
     if not users:
         return
     mechanisms = given.get("sasl.enabled.mechanisms")
@@ -249,29 +254,30 @@ def _logins(
         mechanisms = ",".join(name for name in MECHANISMS if name != OAUTHBEARER)
         yield "sasl.enabled.mechanisms", mechanisms
     enabled = {
-        name: _words(given.get(f"listener.name.{name}.sasl.enabled.mechanisms", mechanisms).upper()) for name in logins
+        name: _split_list(given.get(f"listener.name.{name}.sasl.enabled.mechanisms", mechanisms).upper())
+        for name in sasl_listeners
     }
     options = {PLAIN: {**own, **{f"user_{name}": users[name] for name in users}}}
     options |= {mechanism: dict(own) for mechanism in MECHANISMS if own and mechanism.startswith("SCRAM-")}
-    for name in logins:
+    for name in sasl_listeners:
         for mechanism in options:
             if mechanism in enabled[name] and _jaas_key(name, mechanism) not in given:
                 yield (
                     _jaas_key(name, mechanism),
                     render(LoginModule(_MODULES[mechanism], "required", options[mechanism])),
                 )
-    salted = sorted({each for names in enabled.values() for each in names if each.startswith("SCRAM-")})
-    if salted and "blumfeld.first.users" not in given:
-        first = [f"{each}=[name={name},password={users[name]}]" for each in salted for name in users]
+    scram_mechanisms = sorted({each for names in enabled.values() for each in names if each.startswith("SCRAM-")})
+    if scram_mechanisms and "blumfeld.first.users" not in given:
+        first = [f"{each}=[name={name},password={users[name]}]" for each in scram_mechanisms for name in users]
         yield "blumfeld.first.users", ";".join(first)
 
 
-def _of_jaas_file(
-    environment: Mapping[str, str], given: Mapping[str, str], logins: Sequence[str], files: Mapping[str, bytes]
+def _keys_from_jaas_file(
+    environment: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str], files: Mapping[str, bytes]
 ) -> Iterator[tuple[str, str]]:
-    """The login modules in the file that KAFKA_OPTS names."""
-    path = _users_file(environment)
-    if not path or not logins:
+    """Yield `sasl.jaas.config` keys for the login modules in the JAAS file that KAFKA_OPTS names."""
+    path = _jaas_file(environment)
+    if not path or not sasl_listeners:
         return
     if path not in files:
         raise ConfigError(f"KAFKA_OPTS names {path}, a file with users that is not there")
@@ -279,7 +285,7 @@ def _of_jaas_file(
         sections = parse_file(_text(files[path]))
     except JaasError as error:
         raise ConfigError(f"{path}, which KAFKA_OPTS names, {error}") from None
-    for name in logins:
+    for name in sasl_listeners:
         modules = sections.get(f"{name}.KafkaServer", sections.get("KafkaServer"))
         if modules is None:
             raise ConfigError(f"{path}, which KAFKA_OPTS names, has no section KafkaServer with the users")
@@ -289,7 +295,7 @@ def _of_jaas_file(
                 yield _jaas_key(name, mechanism), render(found[0])
 
 
-def _users_file(environment: Mapping[str, str]) -> str:
+def _jaas_file(environment: Mapping[str, str]) -> str:
     found = _JAAS.search(environment.get("KAFKA_OPTS", ""))
     return "" if found is None else found[1]
 
@@ -298,10 +304,10 @@ def _jaas_key(listener: str, mechanism: str) -> str:
     return f"listener.name.{listener}.{mechanism.lower()}.sasl.jaas.config"
 
 
-def _words(text: str) -> list[str]:
+def _split_list(text: str) -> list[str]:
     return re.split(r"[,;\s]+", text.strip(" ,;\n")) if text.strip(" ,;\n") else []
 
 
 def _text(content: bytes) -> str:
-    """What a shell makes of it, which leaves out line ends at its end."""
+    """Decode a file and strip trailing line breaks, as shell command substitution does."""
     return content.decode("utf-8", "replace").rstrip("\r\n")

@@ -1,8 +1,8 @@
-"""How nodes secure their connections to each other: to controllers, and to brokers. Pure.
+"""The security settings of a node's connections to controllers and to brokers. No I/O.
 
-The keys are Kafka's. Connections to controllers follow the first listener of `controller.listener.names`; connections
-to brokers follow the inter-broker listener. Differs from Kafka: `security.inter.broker.protocol=SSL` secures both with
-the node's own `ssl.*` stores, whatever the listeners speak to clients.
+The keys are Kafka's. Connections to controllers use the settings of the first listener in `controller.listener.names`.
+Connections to brokers use those of the inter-broker listener. Differs from Kafka: `security.inter.broker.protocol=SSL`
+secures both kinds with the node's own `ssl.*` stores, regardless of the protocols that the listeners use for clients.
 """
 
 from collections.abc import Mapping
@@ -23,31 +23,32 @@ _CONTROLLER_MECHANISM_KEY: Final = "sasl.mechanism.controller.protocol"
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NodeLogin:
-    """The SASL login that this node uses with other nodes, and expects of them."""
+    """The SASL credentials that this node presents to other nodes and accepts from them."""
 
     mechanism: str
     username: str
     password: str = field(repr=False)
-    #: Name -> password of the listener's other PLAIN users.
+    #: The passwords of the listener's other PLAIN users, by name.
     users: Mapping[str, str] = field(repr=False)
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NodeLink:
-    """The security of the connections to one role. Without `tls` and `login` they are plaintext."""
+    """The security settings for connections to one role. Without `tls` and `login`, they are plaintext."""
 
     protocol: str = "PLAINTEXT"
     tls: TlsSettings | None = None
-    #: Whether the caller checks that the certificate is for the host that it dialled.
+    #: Whether the connecting node verifies the host name in the peer's certificate.
     verifies_host: bool = True
     login: NodeLogin | None = None
 
 
 def inter_broker_listener(properties: BrokerProperties, protocols: Mapping[str, str]) -> str:
-    """The name of the listener on which brokers reach each other. Raises ConfigError.
+    """Return the name of the inter-broker listener. Raises ConfigError.
 
-    `protocols` has the security protocol of each client listener, by name. Kafka takes the listener that the key names,
-    or else the one named like the protocol, and stops if there is none. Here the first listener that fits comes next.
+    `protocols` maps each client listener to its security protocol. Kafka uses the listener named by
+    inter.broker.listener.name, or else the one named after the protocol, and fails if there is none. Blumfeld then
+    falls back to the first listener with that protocol, and finally to the first listener.
     """
     name = properties.string(LISTENER_KEY)
     if name is not None:
@@ -61,7 +62,7 @@ def inter_broker_listener(properties: BrokerProperties, protocols: Mapping[str, 
 
 
 def broker_link(properties: BrokerProperties, listener: str, listener_protocol: str) -> NodeLink:
-    """The security of connections to brokers, given the inter-broker listener. Raises ConfigError."""
+    """Return the security settings for connections to brokers, given the inter-broker listener. Raises ConfigError."""
     follows_listener = LISTENER_KEY in properties.explicit and PROTOCOL_KEY not in properties.explicit
     protocol = listener_protocol if follows_listener else properties.string(PROTOCOL_KEY) or "PLAINTEXT"
     if (link := cluster_wide_link(properties)) is not None:
@@ -77,12 +78,12 @@ def broker_link(properties: BrokerProperties, listener: str, listener_protocol: 
 
 
 def controller_link(properties: BrokerProperties, listener: str, listener_protocol: str) -> NodeLink:
-    """The security of connections to controllers, given their listener. Raises ConfigError."""
+    """Return the security settings for connections to controllers, given their listener. Raises ConfigError."""
     return cluster_wide_link(properties) or _link(properties, listener, listener_protocol, _CONTROLLER_MECHANISM_KEY)
 
 
 def cluster_wide_link(properties: BrokerProperties) -> NodeLink | None:
-    """The one link of `security.inter.broker.protocol=SSL` with the node's own stores; None without them."""
+    """Return the settings for all connections if security.inter.broker.protocol=SSL and node-wide stores are set."""
     stores = certificate_stores(properties) if properties.string(PROTOCOL_KEY) == "SSL" else None
     if stores is None:
         return None
@@ -102,7 +103,7 @@ def _link(properties: BrokerProperties, listener: str, protocol: str, mechanism_
     if tls is not None and protocol == "SSL":
         if tls.stores.trust_store is None:
             raise _no_stores(f"SSL between nodes on listener {listener}")
-        # The certificate is a node's only proof, so a node must show one even where clients need not.
+        # The certificate is the only authentication between nodes, so require it even if clients need none.
         tls = replace(tls, client_auth=ClientAuth.REQUIRED)
     return NodeLink(
         protocol=protocol,
@@ -119,18 +120,18 @@ def _verifies_host(properties: BrokerProperties) -> bool:
 def _login(properties: BrokerProperties, listener: str, protocol: str, mechanism_key: str) -> NodeLogin | None:
     if not protocol.startswith("SASL_"):
         return None
-    wanted = properties.string(mechanism_key)
-    if wanted and (wanted not in MECHANISMS or wanted == OAUTHBEARER):
+    configured = properties.string(mechanism_key)
+    if configured and (configured not in MECHANISMS or configured == OAUTHBEARER):
         raise ConfigError(
-            f"{mechanism_key}={wanted} is refused: nodes log in to each other by PLAIN, SCRAM-SHA-256 or "
+            f"{mechanism_key}={configured} is refused: nodes log in to each other by PLAIN, SCRAM-SHA-256 or "
             "SCRAM-SHA-512, or use certificates"
         )
-    sasl = sasl_settings(properties, listener, protocol, wanted)
+    sasl = sasl_settings(properties, listener, protocol, configured)
     assert sasl is not None, "the protocol has SASL"
     for mechanism, settings in sasl.mechanisms.items():
         if (login := _login_by(mechanism, settings)) is not None:
             return login
-    mechanism = (wanted or next(iter(sasl.mechanisms))).lower()
+    mechanism = (configured or next(iter(sasl.mechanisms))).lower()
     raise ConfigError(
         f'nodes log in to each other on listener {listener}, and this one has no credentials: write username="NAME" '
         f'password="PASSWORD" in the login module of listener.name.{listener.lower()}.{mechanism}.sasl.jaas.config'

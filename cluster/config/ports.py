@@ -1,4 +1,4 @@
-"""Every port that a node opens, who may use it, and what is unprotected, for `config check` and the log. Pure."""
+"""Describe each port that a node opens and how it is protected, for `config check` and the log. No I/O."""
 
 from collections.abc import Iterator
 
@@ -8,13 +8,13 @@ from cluster.config.tls import ClientAuth
 
 
 def describe_ports(config: NodeConfig) -> Iterator[str]:
-    """One line for each use of a port. The node opens no other."""
+    """Yield one line for each use of a port. The node opens no other ports."""
     has_authorizer = bool(config.properties.string("authorizer.class.name"))
     for listener in config.listeners:
-        told = listener.advertised
+        advertised = listener.advertised
         yield (
-            f"listener {told.name} at {listener.bind}{_client_proof(listener)}, told to clients as "
-            f"{told.host}:{told.port}: {_client_rights(listener, has_authorizer)}"
+            f"listener {advertised.name} at {listener.bind}{_client_security(listener)}, advertised as "
+            f"{advertised.host}:{advertised.port}: {_client_access(listener, has_authorizer)}"
         )
     if (shared := config.inter_broker_listener) is not None:
         place = f"on listener {shared.advertised.name}"
@@ -22,26 +22,27 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
             place = f"at {config.node_bind} (blumfeld.node.port{'' if config.node_bind.port else '=0: any free port'})"
         link = config.broker_link
         if link.protocol != "PLAINTEXT":
-            proof = _node_proof(link)
+            protection = _node_security(link)
         elif config.requires_node_key:
-            proof = "not encrypted; callers show a key that they get from the controllers"
+            protection = "not encrypted; callers show a key that they get from the controllers"
         else:
-            proof = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
-        yield f"other nodes reach this broker {place}: {proof}"
+            protection = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
+        yield f"other nodes reach this broker {place}: {protection}"
     if config.controller_bind is not None:
         link = config.controller_link
-        proof = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
-        yield f"controller at {config.controller_bind}: {proof if link.protocol == 'PLAINTEXT' else _node_proof(link)}"
+        protection = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
+        protection = protection if link.protocol == "PLAINTEXT" else _node_security(link)
+        yield f"controller at {config.controller_bind}: {protection}"
 
 
-def _client_proof(listener: BoundListener) -> str:
+def _client_security(listener: BoundListener) -> str:
     words = "" if listener.tls is None else " by TLS"
     if listener.tls is not None and listener.tls.client_auth is not ClientAuth.NONE:
         words += f" with a certificate, which is {listener.tls.client_auth.value}"
     return words if listener.sasl is None else f"{words} with a login by {' or '.join(listener.sasl.mechanisms)}"
 
 
-def _client_rights(listener: BoundListener, has_authorizer: bool) -> str:
+def _client_access(listener: BoundListener, has_authorizer: bool) -> str:
     needs_certificate = listener.tls is not None and listener.tls.client_auth is ClientAuth.REQUIRED
     if listener.sasl is not None or needs_certificate:
         return "ACLs decide what each user may do" if has_authorizer else "every user may do everything"
@@ -51,7 +52,7 @@ def _client_rights(listener: BoundListener, has_authorizer: bool) -> str:
     return f"unprotected: {anyone} may do everything"
 
 
-def _node_proof(link: NodeLink) -> str:
+def _node_security(link: NodeLink) -> str:
     encryption = "not encrypted" if link.tls is None else "TLS"
     if link.login is None:
         return f"{encryption}; callers show a trusted certificate"

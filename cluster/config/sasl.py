@@ -1,7 +1,7 @@
-"""By which mechanisms clients log in on a listener, and what is needed for each. Pure.
+"""The SASL mechanisms of a listener and the settings of each. No I/O.
 
-Kafka keeps the users of PLAIN in the options of a login module; there is a plain key for those who have none to paste.
-Those of SCRAM are in the metadata, and OAUTHBEARER takes anybody whom a token names.
+PLAIN users come from the options of a login module, as in Kafka, or from the simpler `blumfeld.sasl.plain.users`. SCRAM
+users are stored in the cluster metadata. OAUTHBEARER accepts any user named in a valid token.
 """
 
 from collections.abc import Mapping
@@ -19,14 +19,14 @@ OAUTHBEARER: Final = "OAUTHBEARER"
 MECHANISMS: Final = (PLAIN, "SCRAM-SHA-256", "SCRAM-SHA-512", OAUTHBEARER)
 
 _SECURITY: Final = "org.apache.kafka.common.security."
-#: What a login module is for.
+#: The mechanisms that each login module supports.
 _MODULES: Final = {
     f"{_SECURITY}plain.PlainLoginModule": (PLAIN,),
     f"{_SECURITY}scram.ScramLoginModule": ("SCRAM-SHA-256", "SCRAM-SHA-512"),
     f"{_SECURITY}oauthbearer.OAuthBearerLoginModule": (OAUTHBEARER,),
 }
 _UNSECURED: Final = f"{_SECURITY}oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
-#: Kafka's own handlers, under their names in all of its releases.
+#: Kafka's built-in callback handlers, including their names in earlier Kafka releases.
 _HANDLERS: Final = {
     PLAIN: (f"{_SECURITY}plain.internals.PlainServerCallbackHandler",),
     "SCRAM-SHA-256": (f"{_SECURITY}scram.internals.ScramServerCallbackHandler",),
@@ -41,13 +41,13 @@ _VALIDATORS: Final = (
     f"{_SECURITY}oauthbearer.DefaultJwtValidator",
     f"{_SECURITY}oauthbearer.BrokerJwtValidator",
 )
-#: An option of the login module that names a user of PLAIN.
+#: Prefix of the login module options that define PLAIN users.
 _USER_OPTION: Final = "user_"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class KeySetSettings:
-    """Where the keys are that tokens are signed with, and how often they are read."""
+    """The location of the JWKS (the keys that sign tokens), and its refresh and retry intervals."""
 
     url: str
     refresh_ms: int
@@ -57,15 +57,15 @@ class KeySetSettings:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class TokenSettings:
-    """Which tokens of OAUTHBEARER are believed."""
+    """The settings for validating OAUTHBEARER tokens."""
 
-    #: None: tokens are not signed, and whoever comes is whom they say. For development.
+    #: None means that unsigned tokens are accepted, so a client can claim any identity. For development only.
     keys: KeySetSettings | None
-    #: Empty: a token must not be for anybody in particular.
+    #: The accepted audiences. If empty, a token must not have an audience.
     audiences: tuple[str, ...]
     issuer: str | None
     scope_claim: str
-    #: All of them must be in the token.
+    #: The scopes that every token must have.
     required_scope: frozenset[str]
     user_claim: str
     clock_skew_ms: int
@@ -73,42 +73,42 @@ class TokenSettings:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MechanismSettings:
-    """Of one mechanism on one listener."""
+    """The settings of one SASL mechanism on one listener."""
 
-    #: How long a login holds; 0 is for ever.
+    #: The time after which a client must reauthenticate; 0 means never.
     session_ms_max: int
-    #: Name -> password, for PLAIN.
+    #: Passwords by user name, for PLAIN.
     users: Mapping[str, str] = field(default_factory=dict, repr=False)
     #: For OAUTHBEARER.
     tokens: TokenSettings | None = None
-    #: The options of the login module with which this node logs in to other nodes.
+    #: The credentials from the login module, with which this node authenticates to other nodes.
     username: str | None = None
     password: str | None = field(default=None, repr=False)
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class SaslSettings:
-    """Of one listener."""
+    """The SASL settings of one listener."""
 
-    #: By name, in the order in which clients are told of them; never empty.
+    #: The enabled mechanisms by name, in the order in which they are advertised. Never empty.
     mechanisms: Mapping[str, MechanismSettings]
-    #: Largest request of a client that is not logged in.
+    #: Maximum request size before authentication.
     request_bytes_max: int
 
 
 def sasl_settings(
     properties: BrokerProperties, listener: str, protocol: str, only: str | None = None
 ) -> SaslSettings | None:
-    """For a listener that speaks `protocol`, None without SASL. Raises ConfigError.
+    """Return the SASL settings of a listener, or None if `protocol` does not use SASL. Raises ConfigError.
 
-    `only` names one mechanism to use in place of `sasl.enabled.mechanisms`.
+    If `only` is given, that mechanism is used instead of `sasl.enabled.mechanisms`.
     """
     if protocol not in ("SASL_PLAINTEXT", "SASL_SSL"):
         return None
     names = (only,) if only else properties.of_listener(listener).list("sasl.enabled.mechanisms")
     for name in names:
         if name not in MECHANISMS:
-            what = "is what Kafka takes when none is named, and needs Kerberos" if name == "GSSAPI" else "is not there"
+            what = "is Kafka's default and needs Kerberos" if name == "GSSAPI" else "is not supported"
             raise ConfigError(
                 f"sasl.enabled.mechanisms of listener {listener}: {name} {what}; write some of {', '.join(MECHANISMS)}"
             )
@@ -121,11 +121,13 @@ def sasl_settings(
 
 
 def _mechanism(properties: BrokerProperties, listener: str, name: str) -> MechanismSettings:
-    own = properties.of_listener(listener, name)
-    check_classes(own, listener, {"principal.builder.class": f"{_SECURITY}authenticator.DefaultKafkaPrincipalBuilder"})
-    handler = own.string("sasl.server.callback.handler.class")
+    scoped = properties.of_listener(listener, name)
+    check_classes(
+        scoped, listener, {"principal.builder.class": f"{_SECURITY}authenticator.DefaultKafkaPrincipalBuilder"}
+    )
+    handler = scoped.string("sasl.server.callback.handler.class")
     if handler and handler not in _HANDLERS[name]:
-        # Set for all mechanisms, it may be meant for another one; a class that nobody knows is meant for some.
+        # A built-in handler may be meant for another mechanism, so ignore it. Reject any other class.
         if any(handler in known for known in _HANDLERS.values()):
             handler = None
         else:
@@ -133,20 +135,20 @@ def _mechanism(properties: BrokerProperties, listener: str, name: str) -> Mechan
                 f"sasl.server.callback.handler.class={handler} is refused, as there is no Java here that could run it: "
                 f"{name} on listener {listener} is checked by this server itself; remove the key"
             )
-    module = _login_module(own, listener, name)
+    module = _login_module(scoped, listener, name)
     options = {} if module is None else module.options
     return MechanismSettings(
-        session_ms_max=own.integer("connections.max.reauth.ms"),
-        users=_users(own, options) if name == PLAIN else {},
-        tokens=_tokens(own, listener, options, handler) if name == OAUTHBEARER else None,
+        session_ms_max=scoped.integer("connections.max.reauth.ms"),
+        users=_users(scoped, options) if name == PLAIN else {},
+        tokens=_tokens(scoped, listener, options, handler) if name == OAUTHBEARER else None,
         username=options.get("username"),
         password=options.get("password"),
     )
 
 
-def _login_module(own: BrokerProperties, listener: str, mechanism: str) -> LoginModule | None:
-    """The module that is configured for a mechanism, if there is one."""
-    text = own.string("sasl.jaas.config")
+def _login_module(scoped: BrokerProperties, listener: str, mechanism: str) -> LoginModule | None:
+    """Return the login module that is configured for `mechanism`, if any."""
+    text = scoped.string("sasl.jaas.config")
     if not text:
         return None
     try:
@@ -160,7 +162,7 @@ def _login_module(own: BrokerProperties, listener: str, mechanism: str) -> Login
         )
     if mechanism in _MODULES[module.name]:
         return module
-    if "sasl.jaas.config" in own.own_of_listener(listener, mechanism):
+    if "sasl.jaas.config" in scoped.own_of_listener(listener, mechanism):
         raise ConfigError(
             f"sasl.jaas.config of {mechanism} on listener {listener} names {module.name}, which is for "
             f"{' and '.join(_MODULES[module.name])}"
@@ -168,9 +170,9 @@ def _login_module(own: BrokerProperties, listener: str, mechanism: str) -> Login
     return None
 
 
-def _users(own: BrokerProperties, options: Mapping[str, str]) -> dict[str, str]:
+def _users(scoped: BrokerProperties, options: Mapping[str, str]) -> dict[str, str]:
     users = {}
-    for number, entry in enumerate((own.string("blumfeld.sasl.plain.users") or "").split(","), start=1):
+    for number, entry in enumerate((scoped.string("blumfeld.sasl.plain.users") or "").split(","), start=1):
         name, colon, password = entry.strip().partition(":")
         if not colon and not name:
             continue
@@ -183,14 +185,14 @@ def _users(own: BrokerProperties, options: Mapping[str, str]) -> dict[str, str]:
     return users
 
 
-def _tokens(own: BrokerProperties, listener: str, options: Mapping[str, str], handler: str | None) -> TokenSettings:
-    validator = own.string("sasl.oauthbearer.jwt.validator.class")
+def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str], handler: str | None) -> TokenSettings:
+    validator = scoped.string("sasl.oauthbearer.jwt.validator.class")
     if validator and validator not in _VALIDATORS:
         raise ConfigError(
             f"sasl.oauthbearer.jwt.validator.class={validator} is refused, as there is no Java here that could run it: "
             "remove the key"
         )
-    url = own.string("sasl.oauthbearer.jwks.endpoint.url")
+    url = scoped.string("sasl.oauthbearer.jwks.endpoint.url")
     if handler == _UNSECURED or (not url and any(name.startswith("unsecured") for name in options)):
         if url:
             raise ConfigError(
@@ -205,27 +207,29 @@ def _tokens(own: BrokerProperties, listener: str, options: Mapping[str, str], ha
             'unsecuredValidatorPrincipalClaimName="sub" of OAuthBearerLoginModule in sasl.jaas.config'
         )
     if not url.startswith(("http://", "https://", "file:")):
-        raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url of listener {listener} is none of http, https and file")
+        raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url of listener {listener} must use http, https or file")
     return TokenSettings(
         keys=KeySetSettings(
             url=url,
-            refresh_ms=own.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
-            retry_ms=own.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
-            retry_ms_max=own.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
+            refresh_ms=scoped.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
+            retry_ms=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
+            retry_ms_max=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
         ),
-        audiences=own.list("sasl.oauthbearer.expected.audience"),
-        issuer=own.string("sasl.oauthbearer.expected.issuer") or None,
-        scope_claim=own.string("sasl.oauthbearer.scope.claim.name") or "scope",
+        audiences=scoped.list("sasl.oauthbearer.expected.audience"),
+        issuer=scoped.string("sasl.oauthbearer.expected.issuer") or None,
+        scope_claim=scoped.string("sasl.oauthbearer.scope.claim.name") or "scope",
         required_scope=frozenset(),
-        user_claim=own.string("sasl.oauthbearer.sub.claim.name") or "sub",
-        clock_skew_ms=1000 * own.integer("sasl.oauthbearer.clock.skew.seconds"),
+        user_claim=scoped.string("sasl.oauthbearer.sub.claim.name") or "sub",
+        clock_skew_ms=1000 * scoped.integer("sasl.oauthbearer.clock.skew.seconds"),
     )
 
 
 def _unsecured_tokens(listener: str, options: Mapping[str, str]) -> TokenSettings:
     skew = options.get("unsecuredValidatorAllowableClockSkewMs", "").strip() or "0"
     if not (skew.isascii() and skew.isdigit() and len(skew) < 10):
-        raise ConfigError(f"unsecuredValidatorAllowableClockSkewMs of listener {listener} is no number of milliseconds")
+        raise ConfigError(
+            f"unsecuredValidatorAllowableClockSkewMs of listener {listener} is not a time in milliseconds"
+        )
     return TokenSettings(
         keys=None,
         audiences=(),

@@ -1,4 +1,4 @@
-"""What a listener with TLS is configured to show, to believe and to speak. Pure: files are read by others."""
+"""The TLS settings of a listener: key store, trust store, client authentication and versions. No files are read."""
 
 from collections.abc import Mapping
 from dataclasses import field
@@ -10,8 +10,8 @@ from cluster.config.values import ConfigError
 from cluster.security.principal_rules import PrincipalRules, RuleError
 from cluster.value_class import value_class
 
-#: Classes that Kafka uses when none is named; any other would have to run here.
-_OWN_CLASSES: Final = {
+#: Kafka's default classes. Any other value is rejected, because Java classes cannot be loaded.
+_DEFAULT_CLASSES: Final = {
     "ssl.engine.factory.class": "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory",
     "principal.builder.class": "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
     "security.providers": "",
@@ -20,15 +20,15 @@ _OWN_CLASSES: Final = {
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Store:
-    """Where keys and certificates are: in a file, or in the configuration itself."""
+    """A key store or trust store, given either as a file or inline in the config."""
 
-    #: What it is called in errors: the key that names it.
+    #: The config key that defines the store, for error messages.
     key: str
-    #: None when `text` has it all.
+    #: None if the store is given inline as `text`.
     path: str | None = None
-    #: Of a PKCS#12 or JKS file.
+    #: The password of a PKCS#12 or JKS file.
     password: str | None = field(default=None, repr=False)
-    #: PEM.
+    #: The inline content, in PEM format.
     text: str | None = field(default=None, repr=False)
 
     def __str__(self) -> str:
@@ -36,22 +36,22 @@ class Store:
 
     @property
     def source(self) -> str:
-        """For errors: the key, and the file that it names."""
+        """The config key and the file path, for error messages."""
         return f"{self.key}={self.path}" if self.path else self.key
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class CertificateStores:
-    """What proves this side, and whom it believes."""
+    """The key store that identifies this node, and the trust store that verifies its peers."""
 
     key_store: Store
     trust_store: Store | None
-    #: Of a private key in PEM or JKS.
+    #: The password of a private key in PEM or JKS format.
     key_password: str | None = field(default=None, repr=False)
 
 
 class ClientAuth(Enum):
-    """Whether clients show certificates."""
+    """Whether clients must present a certificate."""
 
     NONE = "none"
     REQUESTED = "requested"
@@ -60,30 +60,30 @@ class ClientAuth(Enum):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class TlsSettings:
-    """Of one listener."""
+    """The TLS settings of one listener."""
 
     stores: CertificateStores
     client_auth: ClientAuth
-    #: Some of TLSv1.2 and TLSv1.3.
+    #: The enabled versions: TLSv1.2, TLSv1.3 or both.
     versions: frozenset[str]
     principal_rules: PrincipalRules
 
 
 def tls_settings(properties: BrokerProperties, listener: str, protocol: str) -> TlsSettings | None:
-    """For a listener that speaks `protocol`, None without TLS. Raises ConfigError."""
+    """Return the TLS settings of a listener, or None if `protocol` does not use TLS. Raises ConfigError."""
     if protocol not in ("SSL", "SASL_SSL"):
         return None
-    own = properties.of_listener(listener)
-    check_classes(own, listener, _OWN_CLASSES)
-    if own.list("ssl.cipher.suites"):
+    scoped = properties.of_listener(listener)
+    check_classes(scoped, listener, _DEFAULT_CLASSES)
+    if scoped.list("ssl.cipher.suites"):
         raise ConfigError(
-            f"ssl.cipher.suites is refused on listener {listener}: OpenSSL knows which ciphers are good; remove the key"
+            f"ssl.cipher.suites is refused on listener {listener}: OpenSSL's defaults are always used; remove the key"
         )
-    client_auth = ClientAuth(own.string("ssl.client.auth"))
+    client_auth = ClientAuth(scoped.string("ssl.client.auth"))
     if protocol == "SASL_SSL" and "ssl.client.auth" not in properties.own_of_listener(listener):
-        # As in Kafka: who logs in needs no certificate, unless this very listener wants one.
+        # As in Kafka, a SASL listener requests client certificates only if that is set for this specific listener.
         client_auth = ClientAuth.NONE
-    stores = certificate_stores(own)
+    stores = certificate_stores(scoped)
     if stores is None:
         raise ConfigError(
             f"listener {listener} speaks {protocol} and has no certificate: name a file with its private key and "
@@ -92,15 +92,15 @@ def tls_settings(properties: BrokerProperties, listener: str, protocol: str) -> 
     if stores.trust_store is None and client_auth is not ClientAuth.NONE:
         raise ConfigError(
             f"ssl.client.auth={client_auth.value} on listener {listener} needs ssl.truststore.location, with the "
-            "authorities whose certificates clients may show"
+            "CAs that sign the client certificates"
         )
-    rules = principal_rules(own)
-    versions = frozenset(own.list("ssl.enabled.protocols")) or frozenset({"TLSv1.2", "TLSv1.3"})
+    rules = principal_rules(scoped)
+    versions = frozenset(scoped.list("ssl.enabled.protocols")) or frozenset({"TLSv1.2", "TLSv1.3"})
     return TlsSettings(stores=stores, client_auth=client_auth, versions=versions, principal_rules=rules)
 
 
 def principal_rules(properties: BrokerProperties) -> PrincipalRules:
-    """How the name in a certificate becomes a user name. Raises ConfigError."""
+    """Return the rules that map a certificate's subject to a user name. Raises ConfigError."""
     try:
         return PrincipalRules(properties.string("ssl.principal.mapping.rules") or "DEFAULT")
     except RuleError as error:
@@ -108,7 +108,7 @@ def principal_rules(properties: BrokerProperties) -> PrincipalRules:
 
 
 def certificate_stores(properties: BrokerProperties) -> CertificateStores | None:
-    """The stores that keys name, None without a private key. Raises ConfigError when two contradict each other."""
+    """Return the configured stores, or None if there is no key store. Raises ConfigError if keys conflict."""
     key, chain = properties.string("ssl.keystore.key"), properties.string("ssl.keystore.certificate.chain")
     if bool(key) != bool(chain):
         raise ConfigError("ssl.keystore.key and ssl.keystore.certificate.chain belong together: set both, or neither")
@@ -132,11 +132,11 @@ def _store(properties: BrokerProperties, prefix: str, part: str, text: str | Non
     return Store(key=f"{prefix}.location", path=path, password=password) if path else None
 
 
-def check_classes(properties: BrokerProperties, listener: str, own_classes: Mapping[str, str]) -> None:
-    """Raise ConfigError for a class that would decide who somebody is, and cannot run here."""
-    for key, own in own_classes.items():
+def check_classes(properties: BrokerProperties, listener: str, default_classes: Mapping[str, str]) -> None:
+    """Raise ConfigError if a key in `default_classes` names a custom Java class, which cannot be loaded."""
+    for key, default in default_classes.items():
         name = properties.string(key)
-        if name and name != own:
+        if name and name != default:
             raise ConfigError(
                 f"{key}={name} is refused, as there is no Java here that could run it for listener {listener}: "
                 "remove the key"

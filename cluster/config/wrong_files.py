@@ -1,6 +1,6 @@
-"""Recognises files that are not the configuration of a node. Pure.
+"""Detect files that were passed as a node's config by mistake. No I/O.
 
-Nearly any text is a valid properties file, and a node has a default for every key, so neither of them tells.
+Parsing cannot detect this, because almost any text is a valid properties file and every key has a default.
 """
 
 import re
@@ -10,15 +10,18 @@ from typing import Final
 
 from cluster.config.keys import BROKER_KEYS
 
-#: A line of YAML that opens a mapping or a list.
+#: Matches a YAML line that starts a mapping or a list.
 _YAML_PARENT: Final = re.compile(r"(?:- +)?[\w.-]+:")
 _CLIENT_KEYS: Final = frozenset(("bootstrap.servers", "security.protocol"))
-#: Keys that no client has.
+#: Keys that appear only in a node's config, never in a client's.
 _NODE_KEYS: Final = frozenset(("node.id", "broker.id", "process.roles", "listeners", "log.dir", "log.dirs"))
 
 
 def why_wrong(name: str, text: str, keys: Collection[str]) -> str | None:
-    """A sentence about the file `name` that has `text`, and `keys` as a properties file. None if it may be right."""
+    """Return an error message if the file does not look like a node's config, otherwise None.
+
+    `text` is the content of the file `name`, and `keys` holds the keys found by parsing it as a properties file.
+    """
     if not keys:
         reason = "sets no keys at all"
     elif _is_yaml(text):

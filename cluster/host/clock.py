@@ -1,4 +1,4 @@
-"""The real clock: the machine's monotonic and wall time, and the running event loop's timers."""
+"""The real `Clock`: the system's monotonic and wall time, and the timers of the running event loop."""
 
 import asyncio
 import time

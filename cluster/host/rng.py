@@ -1,4 +1,4 @@
-"""Real chance: the operating system's entropy."""
+"""The real `Rng`, backed by the operating system's entropy source."""
 
 import random
 import uuid
@@ -17,7 +17,9 @@ class SystemRng:
         return self._random.randint(low, high)
 
     def uuid(self) -> Uuid:
-        """A version 4 uuid. Never the zero one, nor one whose text begins with a dash (tools take it for an option)."""
+        """Return a random version 4 UUID whose text does not start with a dash, which tools would parse as an
+        option.
+        """
         while True:
             raw = uuid.uuid4().bytes
             if raw != ZERO_UUID and raw[0] >> 2 != 62:

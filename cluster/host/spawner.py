@@ -1,4 +1,4 @@
-"""The real spawner: asyncio tasks with one owner, and fail-stop when one of them raises."""
+"""The real `Spawner`: it runs asyncio tasks and stops the process when one of them raises."""
 
 import asyncio
 import logging
@@ -11,9 +11,9 @@ log = logging.getLogger(__name__)
 
 
 class TaskSpawner:
-    """`on_failure` is called once for each task that raised; it logs the error and ends the process.
+    """Runs tasks and calls `on_failure` for each task that raises. That callback logs the error and ends the process.
 
-    Before that, the traceback of an unforeseen error is logged here.
+    For an unexpected error, this class logs the traceback first.
     """
 
     def __init__(self, on_failure: Callable[[str, BaseException], None]) -> None:

@@ -1,8 +1,8 @@
-"""How the synchronous core of a voter waits for the disk without knowing how waiting is done.
+"""Sync barriers, which let the synchronous core of a voter wait for the disk without doing the waiting itself.
 
-Whatever must not go on before a file has reached the disk is a generator of files: it yields the file, and its driver
-syncs it and resumes. So the same code runs on an event loop, on a simulated disk, and with a driver that never syncs,
-which is how the tests prove that the barrier matters. Owns no file.
+Code that must wait until a file is durable is a generator: it yields the file, and its driver syncs the file and
+resumes it. The same code can therefore run on an event loop, on a simulated disk, or with a driver that never syncs,
+which tests use to prove that the syncs are needed.
 """
 
 from collections.abc import Iterator
@@ -10,19 +10,19 @@ from typing import Final
 
 from cluster.seams import Buffer, Disk, File, ForeseenFailure
 
-#: What a file is called until it is whole; a leftover of a crash is overwritten.
+#: Suffix of a file that is still being written. Such a file left by a crash is overwritten.
 TEMPORARY_SUFFIX: Final = ".tmp"
 
 #: Yields each file that must be synced before the generator is resumed.
 Barrier = Iterator[File]
 
 
-#: What to do when a quorum lost what it knew; the reader has just been told how.
+#: The advice appended to error messages about lost quorum metadata.
 SALVAGE: Final = "`blumfeld salvage --help` says how to go back to what was, and how to go on without it"
 
 
 def cure_for(disk: Disk, path: str) -> str:
-    """What to do when the voter's file at `path` is damaged or missing."""
+    """Return advice for the operator when the voter's file at `path` is corrupt or missing."""
     return (
         f"move the folder {disk.full_path(path.rpartition('/')[0])} away, and this controller copies everything from "
         "the others; if there are none, `blumfeld salvage --help` says what is left"
@@ -30,15 +30,15 @@ def cure_for(disk: Disk, path: str) -> str:
 
 
 class StorageFailed(ForeseenFailure):
-    """The disk failed under the quorum. Nothing about the file is known any more: the process must end."""
+    """A disk operation of the quorum failed. The file's state is unknown, so the process must exit."""
 
 
 class StorageCorrupt(ForeseenFailure):
-    """What is on the disk is not what was written. The voter must not start; the message says what to do."""
+    """The stored data is corrupt, so the voter must not start. The message says how to recover."""
 
 
 def sync_each(barrier: Barrier) -> None:
-    """Drive `barrier` to its end, blocking. Raises StorageFailed."""
+    """Run `barrier` to completion with blocking syncs. Raises StorageFailed."""
     for file in barrier:
         try:
             file.sync()
@@ -47,7 +47,10 @@ def sync_each(barrier: Barrier) -> None:
 
 
 def write_aside(disk: Disk, path: str, content: list[Buffer]) -> File:
-    """Write `content` next to `path`, to be synced and then passed to `put_in_place`. Raises StorageFailed."""
+    """Write `content` to a temporary file next to `path`. Raises StorageFailed.
+
+    The caller must sync the returned file and then call `put_in_place`.
+    """
     try:
         file = disk.open(path + TEMPORARY_SUFFIX, create=True)
         try:
@@ -62,7 +65,7 @@ def write_aside(disk: Disk, path: str, content: list[Buffer]) -> File:
 
 
 def put_in_place(disk: Disk, path: str) -> None:
-    """Make the synced file beside `path` the file at `path`, durably. Raises StorageFailed."""
+    """Durably rename the synced temporary file to `path`. Raises StorageFailed."""
     try:
         disk.rename(path + TEMPORARY_SUFFIX, path)
         disk.fsync_dir(path.rpartition("/")[0])

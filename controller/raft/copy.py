@@ -1,7 +1,7 @@
-"""Giving a voter whose disk was lost the memory of another one, while neither runs.
+"""Copy the state of one stopped voter to another that lost its disk.
 
-For a quorum that lost its majority: Raft alone would rather stay without a leader for ever. What only the lost voters
-held is gone. Source: the Raft paper says nothing of this; etcd and Consul know it as disaster recovery.
+This recovers a quorum that has lost its majority and would otherwise never elect a leader again. Entries that only the
+lost voters had are gone. Raft does not cover this case; etcd and Consul call it disaster recovery.
 """
 
 from typing import Final
@@ -13,24 +13,24 @@ from controller.raft.journal import FILE_BYTES_MAX, Identity, Journal, identity_
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import FOUNDING_BYTES_MAX
 
-_FOLDER: Final = RaftSettings().directory
-JOURNAL: Final = f"{_FOLDER}/journal"
-FOUNDING: Final = f"{_FOLDER}/founding"
-_OTHERS: Final = (f"{_FOLDER}/snapshot", FOUNDING)
+_DIRECTORY: Final = RaftSettings().directory
+JOURNAL: Final = f"{_DIRECTORY}/journal"
+FOUNDING: Final = f"{_DIRECTORY}/founding"
+_OTHER_FILES: Final = (f"{_DIRECTORY}/snapshot", FOUNDING)
 
 
 def voter_on(disk: Disk) -> Identity | None:
-    """Who the voter is whose folder is the root of `disk`; None when there is none."""
+    """Return the identity of the voter stored on `disk`, or None if there is none."""
     return identity_in(read_file(disk, JOURNAL, FILE_BYTES_MAX) or b"")
 
 
 def founding_on(disk: Disk) -> bytes:
-    """Which founding of the quorum that voter remembers; empty while it remembers none."""
+    """Return the founding id stored on `disk`, or empty bytes if there is none."""
     return read_file(disk, FOUNDING, FOUNDING_BYTES_MAX) or b""
 
 
 def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
-    """Make `target`, which holds no voter, that of `node_id`, with all that the one on `source` remembers.
+    """Copy the voter state from `source` to the empty `target`, under the identity of `node_id`.
 
     Returns the identity of the source. Raises StorageCorrupt, StorageFailed and OSError. Blocks.
     """
@@ -42,8 +42,8 @@ def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
         raise StorageCorrupt(f"node {node_id} is none of the other controllers of this cluster, which are {others}")
     journal = Journal(source, JOURNAL, identity)
     journal.recover()
-    target.mkdir(_FOLDER)
-    for path in _OTHERS:
+    target.mkdir(_DIRECTORY)
+    for path in _OTHER_FILES:
         content = read_file(source, path, RaftSettings().snapshot_bytes_max)
         if content is not None:
             replace_file(target, path, content)

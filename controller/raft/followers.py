@@ -1,10 +1,10 @@
-"""When a leader last heard of each follower, and when that one last lacked nothing. For people: decides nothing."""
+"""Track when each follower last responded and was last caught up. Used only for status reports."""
 
 from cluster.seams import VoterState
 
 
 class FollowerTimes:
-    """Times in ms of the leader's clock."""
+    """The leader's timestamps for its followers, in monotonic ms."""
 
     def __init__(self) -> None:
         self._heard_ms: dict[int, int] = {}
@@ -16,16 +16,16 @@ class FollowerTimes:
             self._caught_up_ms[peer] = now_ms
 
     def on_disconnected(self, peer: int) -> None:
-        """However recent its last answer is, it is no sign of life any more."""
+        """Forget the last response time of `peer`, so that it no longer appears alive."""
         self._heard_ms.pop(peer, None)
 
     def clear(self) -> None:
-        """This voter does not lead any more."""
+        """Forget all times. Called when this voter stops being the leader."""
         self._heard_ms.clear()
         self._caught_up_ms.clear()
 
     def state(self, peer: int, match_index: int, now_ms: int) -> VoterState:
-        """`match_index` is the last entry that `peer` is known to hold; 0 for none."""
+        """Return the state of `peer`. `match_index` is the last entry that it is known to have, or 0."""
         heard_ms, caught_up_ms = self._heard_ms.get(peer), self._caught_up_ms.get(peer)
         return VoterState(
             voter_id=peer,

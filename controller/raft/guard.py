@@ -1,15 +1,14 @@
-"""What is changed in the pysyncobj library before it may run here, and the check that it is the library we know.
+"""Check the installed version of pysyncobj, and patch its module globals. Method overrides are in `overlay`.
 
-Owns every replacement of a module global of the library; the overridden methods are in `overlay`. Importing this module
-checks and patches once, and raises UnsupportedLibrary when the installed library is not the one that was read and
-tested: the hardening rests on private names, so another version must be read and tested first.
+Importing this module checks and patches the library once. It raises UnsupportedLibrary for any version other than the
+tested one, because the patches rely on private names.
 
-Replaced, because the library reaches them as globals and offers no parameter:
+These globals are replaced, because the library has no parameters for them:
 
-- `monotonicTime`, `random`: time and chance come from the seams, so that a quorum can be simulated and replayed. The
-  library reads them only within `Sources`; a read outside is a programmer error.
-- `createJournal`: the library would open its own file, which has no checksums and never reaches the disk on purpose.
-- `pickle`: commands and messages are opaque bytes here; whatever still asks for a pickle is a mistake or an attack.
+- `monotonicTime`, `random`: time and randomness come from `Clock` and `Rng`, so that a quorum can be simulated and
+  replayed. The library may read them only inside a `Sources` context.
+- `createJournal`: the library's own journal file has no checksums and is never synced.
+- `pickle`: commands and messages are opaque bytes, so any use of pickle is a bug or an attack.
 """
 
 from types import ModuleType, TracebackType
@@ -54,7 +53,7 @@ ATTRIBUTES: Final = (
 #: Module globals that are replaced.
 GLOBALS: Final = ("createJournal", "monotonicTime", "pickle", "random")
 
-#: The library treats a deadline of 0 as long past, which must hold on a clock that starts at 0 too.
+#: Offset added to the clock. The library expects time 0 to be in the past, even if the clock starts at 0.
 _EPOCH_S: Final = 1.0
 
 
@@ -63,7 +62,7 @@ class UnsupportedLibrary(ImportError):
 
 
 class Sources:
-    """Where the library finds time and chance while one voter runs: `with sources: ...`, never across an await."""
+    """Supplies one voter's clock and RNG to the library inside `with sources:`. The block must not await."""
 
     __slots__ = ("_clock", "_previous", "rng")
 
@@ -77,7 +76,7 @@ class Sources:
 
     @staticmethod
     def seconds(at_ms: float) -> float:
-        """The library's time for a reading of the clock."""
+        """Convert a clock reading to the library's time."""
         return at_ms / 1000 + _EPOCH_S
 
     @staticmethod
@@ -99,12 +98,12 @@ class Sources:
 _active: Sources | None = None
 
 
-class _Chance:
-    """Stands in for the module `random`, of which the library uses one function."""
+class _RandomModule:
+    """Replaces the `random` module, of which the library uses only one function."""
 
     @staticmethod
     def random() -> float:
-        assert _active is not None, "chance is read outside of Sources"
+        assert _active is not None, "the RNG is read outside of Sources"
         return _active.rng.random()
 
 
@@ -118,7 +117,7 @@ def _refuse_pickle(*_arguments: object, **_options: object) -> NoReturn:
 
 
 def check(library: ModuleType, version: str) -> None:
-    """Raise UnsupportedLibrary unless `library` is the version that the overlay knows, with every name it relies on."""
+    """Raise UnsupportedLibrary unless `library` is the supported version and has every name that `overlay` uses."""
     if version != SUPPORTED_VERSION:
         raise UnsupportedLibrary(
             f"pysyncobj {version} is installed, but the quorum is written for exactly {SUPPORTED_VERSION}: "
@@ -136,11 +135,11 @@ def check(library: ModuleType, version: str) -> None:
 def _patch() -> None:
     library = pysyncobj.syncobj
     library.monotonicTime = _now_s
-    library.random = _Chance
+    library.random = _RandomModule
     library.createJournal = lambda journal: journal
     for name in ("load", "loads", "dump", "dumps"):
         setattr(pysyncobj.pickle, name, _refuse_pickle)
-    # The library's journal bound these two by name before the lines above.
+    # The library's journal module imported these two functions by name, so patch them there too.
     pysyncobj.journal.loads = _refuse_pickle
     pysyncobj.journal.dumps = _refuse_pickle
 

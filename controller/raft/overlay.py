@@ -1,9 +1,8 @@
-"""pysyncobj's Raft with its weak parts overridden, and every private name of it that we touch.
+"""A subclass of pysyncobj's Raft that overrides its unsafe parts and wraps all access to its private names.
 
-Owns nothing but the library object: terms, votes, the commit rule and stepping down stay the library's work. What is
-overridden is handed to `Hooks`. Everything else in this package talks to `ControllerRaft` by the plain methods below;
-the library object has no state and no properties of ours beyond two collaborators, because the library evaluates every
-attribute of its subclass when it is constructed.
+The library still handles terms, votes, the commit rule and stepping down. The overridden parts delegate to `Hooks`. The
+rest of this package uses only the plain methods of `ControllerRaft`. The subclass has no properties and almost no
+state, because the library's constructor evaluates every attribute.
 
 Source: pysyncobj 0.3.17, as pinned by `guard`.
 """
@@ -27,19 +26,19 @@ _FOLLOWER: Final = 0
 _CANDIDATE: Final = 1
 _LEADER: Final = 2
 
-#: A message in the library's shape.
+#: A message in the library's format.
 LibraryMessage = dict[str, Any]
 
 
 class Hooks(Protocol):
-    """What the overridden parts of the library do instead."""
+    """The callbacks that replace the overridden parts of the library."""
 
     def on_library_send(self, peer: int, message: LibraryMessage) -> None:
-        """The library wants to say something; nothing leaves before the journal was synced."""
+        """Queue a message from the library. It is sent only after the journal has been synced."""
         ...
 
     def on_append_due(self) -> None:
-        """Send every peer what it lacks, or a heartbeat."""
+        """Send each peer its missing entries, or a heartbeat."""
         ...
 
     def on_apply(self, entry: Entry) -> None:
@@ -48,7 +47,7 @@ class Hooks(Protocol):
 
 
 class _Log(LibraryJournal):  # type: ignore[misc]
-    """The library's view of the journal."""
+    """Adapts `Journal` to the library's journal interface."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
@@ -93,8 +92,8 @@ class _Log(LibraryJournal):  # type: ignore[misc]
         self._journal.close()
 
 
-class _Port(Transport):  # type: ignore[misc]
-    """The library's way out. What comes in is given to `ControllerRaft.deliver`."""
+class _LibraryTransport(Transport):  # type: ignore[misc]
+    """The library's transport for outgoing messages. Incoming messages go through `ControllerRaft.deliver`."""
 
     def __init__(self, hooks: Hooks) -> None:
         super().__init__(None, None, [])
@@ -127,7 +126,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
             raftMinTimeout=settings.election_timeout_min_ms / 1000,
             raftMaxTimeout=settings.election_timeout_max_ms / 1000,
             leaderFallbackTimeout=settings.election_timeout_max_ms / 1000,
-            connectionTimeout=settings.election_timeout_max_ms / 1000,  # of the library's own transport, unused
+            connectionTimeout=settings.election_timeout_max_ms / 1000,  # unused: for the library's own transport
             appendEntriesUseBatch=True,
             commandsWaitLeader=False,
             useFork=False,
@@ -135,33 +134,33 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
             password=None,
         )
         with sources:
-            super().__init__(Node(node_id), list(self._nodes.values()), conf, transport=_Port(hooks))
+            super().__init__(Node(node_id), list(self._nodes.values()), conf, transport=_LibraryTransport(hooks))
 
     # Overridden
 
     def _SyncObj__deleteEntriesFrom(self, fromIDx: int) -> None:
-        """Nothing: the library would cut a log that does not conflict; `Journal.add` cuts one that does."""
+        """Do nothing. The library would truncate even without a conflict; `Journal.add` truncates on conflicts."""
 
     def _SyncObj__tryLogCompaction(self) -> None:
-        """Nothing: snapshots are taken between the ticks, with barriers that a tick cannot wait for."""
+        """Do nothing. Snapshots are taken between ticks, because a tick cannot wait for a sync."""
 
     def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:
         raise AssertionError("the library is given no snapshot file and no chunks")
 
     def _SyncObj__sendAppendEntries(self) -> None:
-        """The library's version floods a peer that needs a snapshot, and sends without any bound."""
+        """Delegate to the hooks. The library's version sends without limit and floods peers that need a snapshot."""
         period_s = self.conf.appendEntriesPeriod
         self._SyncObj__newAppendEntriesTime = self._sources.now_s() + period_s
         self._hooks.on_append_due()
 
     def _SyncObj__doApplyCommand(self, command: bytes) -> None:
-        """The library's version unpickles, and lets a failing command be retried for ever."""
+        """Delegate to the hooks. The library's version unpickles commands and retries a failing one forever."""
         index = self._SyncObj__raftLastApplied + 1
         entry = self._SyncObj__raftLog[index - self._SyncObj__raftLog[0].index]
         assert entry.index == index, f"the library applies {entry.index} instead of {index}"
         self._hooks.on_apply(entry)
 
-    # Driving it
+    # Inputs
 
     def tick(self) -> None:
         with self._sources:
@@ -177,10 +176,10 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
     def disconnect(self, peer: int) -> None:
         self._SyncObj__onNodeDisconnected(self._nodes[peer])
 
-    # Reading it
+    # State
 
     def peers(self) -> Iterable[int]:
-        """Sorted."""
+        """Return the ids of the peers, sorted."""
         return self._nodes
 
     def term(self) -> int:
@@ -203,7 +202,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         return bool(self._SyncObj__raftState == _CANDIDATE)
 
     def is_transfer_pending(self) -> bool:
-        """Whether the leader asked this voter to take over at once."""
+        """Return whether the leader has asked this voter to take over immediately."""
         return bool(self._SyncObj__transferInProgress)
 
     # Elections
@@ -212,14 +211,14 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         return self._sources.milliseconds(self._SyncObj__raftElectionDeadline)
 
     def set_election_deadline(self, at_ms: int) -> None:
-        """A follower or candidate starts an election in the first tick after it."""
+        """Set the time after which a follower or candidate starts an election in its next tick."""
         self._SyncObj__raftElectionDeadline = self._sources.seconds(at_ms)
 
     def forget_leader(self) -> None:
         self._SyncObj__raftLeader = None
 
     def adopt_term(self, term: int) -> None:
-        """Follow nobody in a higher term that another voter is in."""
+        """Move to a higher term seen from another voter, as a follower without a known leader."""
         assert term > self.term(), f"term {term} is not higher than {self.term()}"
         with self._sources:
             self._SyncObj__setCurrentTerm(term, None)
@@ -227,12 +226,12 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
             self._SyncObj__raftLeader = None
 
     def vote_for(self, peer: int) -> None:
-        """Give this voter's vote in the current term to `peer`, without telling anybody."""
+        """Record a vote for `peer` in the current term, without sending a message."""
         with self._sources:
             self._SyncObj__setCurrentTerm(self.term(), peer)
 
     def hand_over(self) -> None:
-        """A leader asks its most up-to-date connected peer to stand at once; nothing when there is none."""
+        """Ask the most up-to-date connected peer, if there is one, to start an election immediately."""
         with self._sources:
             self.transferLeadership()
 
@@ -242,7 +241,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         return self._sources.milliseconds(self._SyncObj__newAppendEntriesTime)
 
     def append_now(self) -> None:
-        """A leader sends in its next tick."""
+        """Make the leader send AppendEntries in its next tick."""
         self._SyncObj__newAppendEntriesTime = 0.0
 
     def next_index(self, peer: int) -> int:
@@ -252,15 +251,15 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         self._SyncObj__raftNextIndex[self._nodes[peer]] = index
 
     def match_index(self, peer: int) -> int:
-        """The last entry that `peer` acknowledged to this leader; 0 for none."""
+        """Return the last index that `peer` has acknowledged to this leader, or 0."""
         return int(self._SyncObj__raftMatchIndex[self._nodes[peer]])
 
     def forget_match(self, peer: int) -> None:
-        """What `peer` once held counts no longer."""
+        """Reset the match index of `peer`, so that its earlier acknowledgements no longer count."""
         self._SyncObj__raftMatchIndex[self._nodes[peer]] = 0
 
     def jump(self, index: int) -> None:
-        """The state machine holds everything up to `index`, from a snapshot."""
+        """Mark everything up to `index` as committed and applied, after a snapshot was restored."""
         commit_index = max(self.commit_index(), index)
         self._SyncObj__raftLastApplied = index
         self._SyncObj__raftCommitIndex = commit_index

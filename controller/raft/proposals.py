@@ -1,8 +1,7 @@
-"""Proposals between their call and their outcome.
+"""Track proposals from submission until their outcome is known.
 
-Owns the queue of those that wait for a place in the log and the table of those that have one. An outcome is told by
-what was applied at the proposal's (index, term), never by an answer of a message. Bounded: `waiting_max` and
-`in_flight_max`.
+Proposals first wait in a queue (at most `waiting_max`) and are then appended to the log (at most `in_flight_max`). The
+outcome depends only on which entry is applied at the proposal's index, never on a peer's response.
 """
 
 from collections import deque
@@ -13,14 +12,14 @@ from controller.raft.settings import RaftSettings
 
 
 class Proposal:
-    """A command, or a barrier when `command` is None. `on_done` is called once, when `error` or `result` is final."""
+    """A command, or a barrier if `command` is None. `on_done` is called once, when `error` or `result` is final."""
 
     __slots__ = ("command", "error", "index", "on_done", "result", "term")
 
     def __init__(self, command: bytes | None, on_done: Callable[["Proposal"], None]) -> None:
         self.command = command
         self.on_done = on_done
-        #: Where it is in the log; 0 before it is.
+        #: The proposal's log index; 0 until it is appended.
         self.index = 0
         self.term = 0
         self.result = b""
@@ -28,7 +27,9 @@ class Proposal:
 
 
 class ProposalTable:
-    """Finished proposals are collected by `take_finished`: their callers may hear of them only after a barrier."""
+    """The unfinished proposals. `take_finished` returns the others, whose callers must be notified only after a
+    sync.
+    """
 
     def __init__(self, settings: RaftSettings) -> None:
         self._settings = settings
@@ -47,12 +48,12 @@ class ProposalTable:
             self._waiting.append(proposal)
 
     def withdraw(self, proposal: Proposal) -> None:
-        """Nobody waits for it any more. If it is in the log its place there stays taken until it is decided."""
+        """Drop a proposal whose caller has stopped waiting. If it is already in the log, it stays in flight."""
         if not proposal.index and proposal in self._waiting:
             self._waiting.remove(proposal)
 
     def admissible(self) -> Iterator[list[Proposal]]:
-        """Groups that may now be appended, one entry each: a command, or barriers that share one."""
+        """Yield the groups that can be appended now. Each becomes one entry: a command, or consecutive barriers."""
         while self.has_admissible:
             group = [self._waiting.popleft()]
             while group[0].command is None and self._waiting and self._waiting[0].command is None:
@@ -65,7 +66,7 @@ class ProposalTable:
         self._pending[index] = group
 
     def applied(self, index: int, term: int, result: bytes, leader_id: int | None) -> None:
-        """The entry at `index` was applied: it is the proposal's own, or the proposal never will be."""
+        """Finish the proposals at `index`. They succeed only if the applied entry has their term."""
         for proposal in self._pending.pop(index, ()):
             if proposal.term == term:
                 proposal.result = result
@@ -74,7 +75,7 @@ class ProposalTable:
                 self._finish(proposal, NotLeader(leader_id))
 
     def leadership_lost(self, leader_id: int | None) -> None:
-        """What is in the log may still be committed by the next leader; what is not will never be."""
+        """Fail all proposals. The next leader may still commit the appended ones, but never the queued ones."""
         for index in sorted(self._pending):
             for proposal in self._pending[index]:
                 self._finish(proposal, UnknownOutcome(f"leadership was lost before entry {index} was committed"))

@@ -1,8 +1,8 @@
-"""The controller quorum: the `Quorum` seam over a voter on pysyncobj and streams to the other voters.
+"""The real `Quorum`: a pysyncobj-based voter, connected to the other voters by streams.
 
-Owns the loop that drives the voter, and the waiting of callers for their proposals. Never looks into a command. An
-exception in the loop is fail-stop: what the library holds in memory is not trustworthy after one, so it leaves the task
-and the spawner ends the process; the next start recovers from the disk.
+This module runs the loop that drives the voter, and lets callers await their proposals. Commands are opaque to it. An
+exception in the loop ends the process, because the library's in-memory state can no longer be trusted; the next start
+recovers from the disk.
 """
 
 import asyncio
@@ -29,10 +29,9 @@ _NOT_ADMITTED = (
 
 
 class PySyncObjQuorum:
-    """One voter of the quorum `voters`, which includes `node_id` itself; addresses may change, ids may not.
+    """One voter of the quorum `voters`, which includes `node_id`. Addresses may change between runs, but ids may not.
 
-    The Net must be known as `controller-<node_id>`; construct the quorum before the Net is started. Everything runs on
-    one event loop.
+    The Net must be named `controller-<node_id>` and must not be started yet. Everything runs on one event loop.
     """
 
     def __init__(
@@ -72,7 +71,7 @@ class PySyncObjQuorum:
             wake=self._wake.set,
         )
         self._role = self._voter.role
-        #: As of the last round, so it is on the disk.
+        #: The voter's status after the last round, which is durable.
         self._standing = Standing.BLANK
         self._role_callbacks: list[Callable[[], None]] = []
         self._voters = dict(sorted(voters.items()))
@@ -107,11 +106,11 @@ class PySyncObjQuorum:
         self._role_callbacks.append(callback)
 
     async def start(self) -> None:
-        """Recover from the disk and take part. Raises StorageCorrupt when the voter must not, and StorageFailed."""
+        """Recover from the disk and join the quorum. Raises StorageCorrupt or StorageFailed."""
         self._voter.start()
         self._role = self._voter.role
         stored = self._voter.founding
-        # The first round applies the journal, which corrects a damaged founding id before any peer hears of it.
+        # The first round replays the journal, which repairs a corrupt founding id before it is sent to peers.
         sync_each(self._voter.round())
         if stored and stored != self._voter.founding:
             log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_file)
@@ -120,7 +119,7 @@ class PySyncObjQuorum:
         self._spawner.spawn(self._run(), "raft")
 
     async def stop(self) -> None:
-        """Hand the leadership over if there is somebody to take it, and close. Call once, after `start`."""
+        """Transfer the leadership if possible, then close. Call once, after `start`."""
         if self.is_leader and len(self._voters) > 1:
             self._voter.on_event(HandOver())
             self._wake.set()
@@ -130,18 +129,18 @@ class PySyncObjQuorum:
         await self._ended.wait()
         self._transport.stop()
         self._voter.close()
-        self._announce(Role(self.term, None, False))
+        self._publish_role(Role(self.term, None, False))
 
     async def propose(self, command: bytes, timeout_ms: int) -> tuple[int, bytes]:
-        """See the seam. Raises ValueError when `command` is longer than `command_bytes_max`."""
-        proposal = await self._settled(command, timeout_ms)
+        """See `Quorum.propose`. Raises ValueError if `command` is longer than `command_bytes_max`."""
+        proposal = await self._propose_and_wait(command, timeout_ms)
         return proposal.index, proposal.result
 
     async def barrier(self, timeout_ms: int) -> int:
-        proposal = await self._settled(None, timeout_ms)
+        proposal = await self._propose_and_wait(None, timeout_ms)
         return proposal.index
 
-    async def _settled(self, command: bytes | None, timeout_ms: int) -> Proposal:
+    async def _propose_and_wait(self, command: bytes | None, timeout_ms: int) -> Proposal:
         if self._is_stopping or self._ended.is_set():
             raise NotLeader(None)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -175,11 +174,11 @@ class PySyncObjQuorum:
                 voter.set_congested(transport.congested())
                 await _sync_each(voter.round())
                 transport.set_founding(voter.founding)
-                self._check_strangers(transport.strangers)
+                self._check_foreign_peers(transport.strangers)
                 transport.send(voter.take_outbox())
-                self._announce(voter.role)
-                self._tell_standing()
-                self._tell_outage()
+                self._publish_role(voter.role)
+                self._log_status_change()
+                self._log_outage()
                 if voter.is_compaction_due:
                     await _sync_each(voter.compact())
                 await self._wait_for_work()
@@ -187,8 +186,8 @@ class PySyncObjQuorum:
             voter.abandon_proposals()
             self._ended.set()
 
-    def _check_strangers(self, strangers: Sequence[int]) -> None:
-        """Raises StorageCorrupt when most of the quorum is of another founding: this voter can do nothing for it."""
+    def _check_foreign_peers(self, strangers: Sequence[int]) -> None:
+        """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""
         if 2 * len(strangers) > len(self._voters):
             others = " and ".join(map(str, strangers))
             doubt = "" if self._voter.is_founding_confirmed else f"either {self._voter.founding_file} is damaged, or "
@@ -207,25 +206,25 @@ class PySyncObjQuorum:
         finally:
             timer.cancel()
         self._wake.clear()
-        # Whoever is ready to propose in this turn of the loop becomes part of the same sync.
+        # Yield once, so that proposals made in this loop iteration share the next sync.
         await asyncio.sleep(0)
 
-    def _announce(self, role: Role) -> None:
+    def _publish_role(self, role: Role) -> None:
         before, self._role = self._role, role
         if before != self._role:
             log.info("raft: %s -> %s", _describe(before), _describe(self._role))
             for callback in self._role_callbacks:
                 callback()
 
-    def _tell_standing(self) -> None:
+    def _log_status_change(self) -> None:
         before, self._standing = self._standing, self._voter.standing
         if self._standing is Standing.OBSERVER and before is not Standing.OBSERVER:
             log.warning("raft: this voter's disk is younger than the quorum: it counts for nothing until it caught up")
         elif self._standing is Standing.VOTER and before is Standing.OBSERVER:
             log.info("raft: this voter caught up with the quorum and counts again")
 
-    def _tell_outage(self) -> None:
-        """Log why nothing can be decided. A leader does so too: it may not know yet that it lost its majority."""
+    def _log_outage(self) -> None:
+        """Warn if the quorum is unavailable. A leader checks too, as it may not know yet that it lost its majority."""
         unreached = self._transport.unreached()
         is_alone = len(self._voters) - len(unreached) < majority(len(self._voters))
         lasts_ms = self._outage.due(is_alone or self.leader_id is None, self._clock.now_ms())
@@ -244,7 +243,7 @@ def _describe(role: Role) -> str:
 
 
 async def _sync_each(barrier: Barrier) -> None:
-    """Drive `barrier` to its end with the syncs off the event loop. Raises StorageFailed."""
+    """Run `barrier` to completion, syncing off the event loop. Raises StorageFailed."""
     for file in barrier:
         try:
             await file.sync_async()

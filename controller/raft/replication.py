@@ -1,7 +1,7 @@
-"""What a leader sends to one peer: the entries it lacks, a heartbeat, or the snapshot piece by piece.
+"""The leader's sending side of replication: missing entries, heartbeats and snapshot chunks.
 
-Owns the files that are being sent. Bounded: at most `batches_max` messages a peer and call; whoever calls leaves out a
-peer whose queue is full. Never counts acknowledgements, that is the library's work.
+Each call sends at most `batches_max` messages to a peer, and the caller skips peers whose queue is full. The library
+counts the acknowledgements.
 """
 
 from collections.abc import Callable
@@ -18,7 +18,7 @@ from controller.raft.snapshot import SnapshotStore
 
 @dataclass(slots=True)
 class _Transmission:
-    """A snapshot on its way to a peer."""
+    """A snapshot transfer to one peer."""
 
     file: File
     size: int
@@ -28,7 +28,7 @@ class _Transmission:
 
 
 class Replication:
-    """The sending side of AppendEntries; `send` takes a message for a peer."""
+    """Builds AppendEntries and snapshot messages, and passes them to `send`."""
 
     def __init__(
         self,
@@ -44,13 +44,13 @@ class Replication:
         self._settings = settings
         self._send = send
         self._transmissions: dict[int, _Transmission] = {}
-        #: Index and term of the entry that the stored snapshot ends with; none while the whole log is there.
+        #: Index and term of the last entry in the stored snapshot; None if there is no snapshot.
         self.snapshot_last: tuple[int, int] | None = None
-        #: Peers whose acknowledgements count for nothing, and the entry whose commit will make them voters again.
+        #: Peers whose acknowledgements are not counted, each with the index whose commit makes it a voter again.
         self.observers: dict[int, int] = {}
 
     def feed(self, peer: int) -> None:
-        """Send `peer` what it lacks, within the bounds; a heartbeat if that is nothing."""
+        """Send `peer` its missing entries or snapshot chunks, up to the limit, or else a heartbeat."""
         raft, journal = self._raft, self._journal
         budget = self._settings.batches_max
         while budget and raft.next_index(peer) <= journal.first.index and journal.first.index > FIRST_INDEX:
@@ -66,11 +66,11 @@ class Replication:
         return self._raft.next_index(peer) <= self._journal.last.index
 
     def rewind(self, peer: int, index: int) -> None:
-        """`peer` does not hold the entry before its next one: go back to `index`, but not outside of the log."""
+        """Move the next index of `peer` back to `index` after a log mismatch, clamped to the log."""
         self._raft.set_next_index(peer, max(FIRST_INDEX + 1, min(index, self._journal.last.index + 1)))
 
     def cancel(self, peer: int) -> None:
-        """The next chunk for `peer` is the first again."""
+        """Cancel the snapshot transfer to `peer`. A new transfer starts from the first chunk."""
         transmission = self._transmissions.pop(peer, None)
         if transmission is not None:
             transmission.file.close()

@@ -1,46 +1,47 @@
-"""The quorum's times and limits, with the relations between them that keep it safe and live."""
+"""The timeouts and limits of the Raft quorum, and the constraints between them."""
 
 from cluster.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class RaftSettings:
-    """The defaults suit a process that is controller and broker at once on a busy machine.
+    """Raft settings. The defaults suit a combined controller and broker on a busy machine.
 
-    Death of the leader's process is noticed by its broken streams, not by these timeouts: they only decide how long a
-    silent partition goes unnoticed and how much delay of a living leader is tolerated.
+    A crash of the leader is detected through its broken streams. The timeouts only determine how long a silent network
+    partition goes unnoticed, and how much delay of a live leader is tolerated.
     """
 
-    #: Whether an empty data directory is that of a new quorum, by the word of whoever made it. False: this voter may
-    #: have lost its disk, so it stays an observer until it has caught up with a live leader.
+    #: Whether an empty data directory means a new quorum. If False, this voter may have lost its disk, so it stays an
+    #: observer until it has caught up with a leader.
     initial: bool = True
-    #: The folder below the disk's root.
+    #: The directory for Raft's files, relative to the disk's root.
     directory: str = "raft"
 
     append_entries_period_ms: int = 100
     election_timeout_min_ms: int = 1000
     election_timeout_max_ms: int = 2000
-    #: The first election after the start, drawn from this range.
+    #: Range of the random delay before the first election after startup.
     boot_election_min_ms: int = 50
     boot_election_max_ms: int = 200
-    #: The very first election of a quorum, from the moment at which a voter reaches all others.
+    #: Maximum delay before a new quorum's first election, once a voter is connected to all others.
     founding_election_max_ms: int = 20
-    #: The election after a stream of the leader broke. Doubles with every attempt that fails, up to the timeouts above.
+    #: Range of the delay before an election after the leader's stream broke. It doubles with each failed attempt, up to
+    #: the election timeout.
     suspicion_min_ms: int = 50
     suspicion_max_ms: int = 150
 
-    #: Proposals in the log at one time, and waiting to get there.
+    #: Limits on uncommitted proposals in the log, and on proposals that are queued for it.
     in_flight_max: int = 256
     waiting_max: int = 4096
     command_bytes_max: int = 512 * 1024
-    #: One AppendEntries message; larger than any command.
+    #: Maximum size of one AppendEntries message. It must exceed the size of any command.
     batch_bytes_max: int = 1024 * 1024
-    #: AppendEntries messages, or snapshot chunks, that one peer is sent at a time.
+    #: Maximum number of AppendEntries messages or snapshot chunks sent to one peer at a time.
     batches_max: int = 4
 
     snapshot_entries: int = 5000
     snapshot_journal_bytes: int = 64 * 1024 * 1024
-    #: Applied entries that stay in the log after a snapshot: a peer that was away for a moment needs no snapshot.
+    #: Applied entries that are kept after a snapshot, so that a briefly disconnected peer needs no snapshot.
     retained_entries: int = 500
     snapshot_chunk_bytes: int = 256 * 1024
     snapshot_bytes_max: int = 1024 * 1024 * 1024
@@ -48,11 +49,11 @@ class RaftSettings:
     dial_timeout_ms: int = 1000
     redial_min_ms: int = 50
     redial_max_ms: int = 1000
-    #: The same for a peer that is heard.
+    #: Maximum reconnect backoff for a peer whose incoming stream is open.
     redial_heard_max_ms: int = 100
-    #: Frames of one peer that wait for the voter; its stream is not read while there are so many.
+    #: Maximum number of unprocessed frames per peer. At this limit, the peer's stream is not read.
     inbox_frames_max: int = 16
-    #: A peer whose queue holds more gets no further entries; one whose queue holds four times as much is cut off.
+    #: No entries are queued for a peer above this queue size. At four times this size, the peer is disconnected.
     outbox_bytes_max: int = 8 * 1024 * 1024
     #: How long `stop` waits for another voter to take over the leadership.
     transfer_timeout_ms: int = 500

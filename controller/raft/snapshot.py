@@ -1,8 +1,7 @@
-"""The state machine's snapshot as a file, and as the pieces in which a leader sends it.
+"""Store the state machine's snapshot in the file `snapshot`, and reassemble a snapshot received in chunks.
 
-Owns the file `snapshot`, its layout and its replacement, and the assembly of a received one. A snapshot that cannot be
-read is never taken for none: the voter refuses to start, because it would lead with an empty state. Never looks into
-the state itself.
+An unreadable snapshot is never treated as missing: the voter refuses to start, because it could otherwise become leader
+with an empty state. The state itself is opaque to this module.
 """
 
 from struct import Struct
@@ -30,14 +29,14 @@ class Snapshot:
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    """The file's content, which is also what travels to another voter."""
+    """Return the content of the snapshot file, which is also the format sent to other voters."""
     head = _HEADER.pack(_MAGIC, 0, snapshot.last_index, snapshot.last_term, len(snapshot.state))
     checksum = crc32c.crc32c(snapshot.state, crc32c.crc32c(head[_CHECKSUM_AT:]))
     return head[:8] + _CHECKSUM.pack(checksum) + head[_CHECKSUM_AT:] + snapshot.state
 
 
 def decode_snapshot(data: bytes) -> Snapshot:
-    """The inverse of `encode_snapshot`. Raises ValueError unless `data` is one whole, undamaged snapshot."""
+    """Parse the output of `encode_snapshot`. Raises ValueError if `data` is incomplete or corrupt."""
     if len(data) < _HEADER.size:
         raise ValueError(f"a snapshot of {len(data)} bytes has no header")
     magic, checksum, last_index, last_term, length = _HEADER.unpack_from(data)
@@ -51,7 +50,7 @@ def decode_snapshot(data: bytes) -> Snapshot:
 
 
 class SnapshotStore:
-    """The one snapshot of a voter on its disk."""
+    """Stores a voter's single snapshot on its disk."""
 
     def __init__(self, disk: Disk, path: str, size_bytes_max: int) -> None:
         self._disk = disk
@@ -59,7 +58,7 @@ class SnapshotStore:
         self._size_bytes_max = size_bytes_max
 
     def load(self) -> Snapshot | None:
-        """None when there is none. Raises StorageCorrupt when there is one that cannot be read. Blocks."""
+        """Return the stored snapshot, or None if there is none. Raises StorageCorrupt if it is corrupt. Blocks."""
         try:
             if not self._disk.exists(self._path):
                 return None
@@ -83,7 +82,7 @@ class SnapshotStore:
         return StorageCorrupt(f"raft snapshot {path}: {reason}: {cure_for(self._disk, self._path)}")
 
     def save(self, snapshot: Snapshot) -> Barrier:
-        """Replace the snapshot; the old one stays until the new one is whole on the disk."""
+        """Replace the snapshot atomically. The old snapshot is kept until the new one is durable."""
         if len(snapshot.state) > self._size_bytes_max:
             raise StorageFailed(f"a state of {len(snapshot.state)} bytes exceeds {self._size_bytes_max}")
         file = write_aside(self._disk, self._path, [encode_snapshot(snapshot)])
@@ -92,7 +91,7 @@ class SnapshotStore:
         put_in_place(self._disk, self._path)
 
     def open(self) -> File:
-        """The file for sending; it stays what it is when a newer snapshot takes its place. Raises StorageFailed."""
+        """Open the snapshot for sending. The open file is unaffected by later saves. Raises StorageFailed."""
         try:
             return self._disk.open(self._path)
         except OSError as error:
@@ -100,7 +99,7 @@ class SnapshotStore:
 
 
 class IncomingSnapshot:
-    """Puts the chunks of one snapshot together: they must come in order, of one leader and one term."""
+    """Reassembles one snapshot from chunks, which must arrive in order and from the same leader and term."""
 
     def __init__(self, size_bytes_max: int) -> None:
         self._size_bytes_max = size_bytes_max + _HEADER.size
@@ -115,9 +114,10 @@ class IncomingSnapshot:
         self._chunks = []
 
     def add(self, source: tuple[int, ...], offset: int, size: int, data: bytes) -> bytes | None:
-        """The whole file once it is whole, else None. `source` names leader, term and snapshot.
+        """Add a chunk. Return the whole snapshot file after the last chunk, otherwise None.
 
-        Raises ValueError, with everything received so far dropped, when the chunk does not fit.
+        `source` identifies the leader, term and snapshot. If the chunk is not the expected one, this drops all received
+        chunks and raises ValueError.
         """
         if offset == 0:
             self.clear()

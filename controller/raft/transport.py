@@ -1,10 +1,10 @@
 """The streams between the voters of a quorum.
 
-Owns one outgoing stream to every peer, dialled again whenever it breaks, and the incoming streams of the peers. Frames
-are carried in order and at most once; what a broken stream loses is a suffix, and its break is always reported. Only
-voters of the configured set are heard, by the name that the Net vouches for, and only those who remember the same
-founding of the quorum, if any. Every queue is bounded: an incoming stream
-is not read while too many of its frames wait, and a peer that does not take its frames is cut off.
+Each voter has one outgoing stream to every peer, which is reconnected when it breaks, and one incoming stream from it.
+Frames are delivered in order and at most once. A broken stream loses only a suffix of its frames, and the break is
+always reported. Streams are accepted only from configured voters, identified by their Net name, that do not have a
+different founding id. All queues are bounded: an incoming stream is paused while too many of its frames are
+unprocessed, and a peer that stops reading is disconnected.
 """
 
 import asyncio
@@ -22,46 +22,46 @@ from controller.raft.voter import Connected, Disconnected, Event, Received, Sile
 
 METHOD = "raft.Raft/Stream"
 
-#: Beyond a frame's messages there is little in it; a message alone always fits.
+#: Bytes reserved for a frame's overhead. A single message always fits in a frame.
 _FRAME_RESERVE_BYTES = 1024
 
 log = logging.getLogger(__name__)
 
 
 def voter_name(node_id: int) -> str:
-    """By which name a voter's Net is known."""
+    """Return the name of a voter's Net."""
     return f"controller-{node_id}"
 
 
 class _Link:
-    """The outgoing side towards one peer."""
+    """The state of the outgoing stream to one peer."""
 
     def __init__(self) -> None:
         self.stream: Stream | None = None
-        #: The stream of which the voter knows; what it said before must not leave on a later one.
+        #: The last stream reported to the voter. Messages meant for it must not be sent on a newer stream.
         self.known: Stream | None = None
         self.queue: deque[bytes] = deque()
         self.queue_bytes = 0
         #: Set when there is something to send, or the stream broke.
         self.wake = asyncio.Event()
-        #: Set when there is a reason to dial before the pause is over.
+        #: Set to skip the rest of the reconnect backoff.
         self.dial_now = asyncio.Event()
         self.task: Task | None = None
-        #: Why there is no stream.
+        #: The last connection error.
         self.failure = "not tried yet"
 
 
 class _Inbox:
-    """How many frames of one peer wait for the voter."""
+    """Counts the unprocessed frames from one peer."""
 
     def __init__(self) -> None:
         self.frames = 0
-        self.has_room = asyncio.Event()
-        self.has_room.set()
+        self.has_capacity = asyncio.Event()
+        self.has_capacity.set()
 
 
 class StreamTransport:
-    """`wake` is called whenever `take_events` has something new."""
+    """Carries Raft messages over streams. Calls `wake` whenever `take_events` has new events."""
 
     def __init__(
         self,
@@ -89,7 +89,7 @@ class StreamTransport:
         self._incoming: dict[int, Stream] = {}
         self._events: deque[tuple[Event, Stream | None]] = deque()
         self._founding = b""
-        #: What each peer said last.
+        #: The last founding id received from each peer.
         self._foundings: dict[int, bytes] = {}
         self._is_running = False
         net.serve_stream(METHOD, self._serve)
@@ -100,7 +100,7 @@ class StreamTransport:
             link.task = self._spawner.spawn(self._dial(peer, link), f"raft-dial-{peer}")
 
     def stop(self) -> None:
-        """Break every stream and stop dialling."""
+        """Close all streams and stop reconnecting."""
         self._is_running = False
         for link in self._links.values():
             if link.task is not None:
@@ -111,13 +111,13 @@ class StreamTransport:
             stream.abort()
 
     def set_founding(self, founding: bytes) -> None:
-        """Which founding of the quorum this voter remembers. Tells the peers; those of another one are not heard."""
+        """Set this voter's founding id, send it to the peers, and disconnect peers that have a different one."""
         if founding == self._founding:
             return
         self._founding = founding
         for link in self._links.values():
             if link.stream is not None:
-                link.queue.append(_introduction(founding))
+                link.queue.append(_founding_frame(founding))
                 link.queue_bytes += len(link.queue[-1])
                 link.wake.set()
         for peer in self.strangers:
@@ -126,14 +126,14 @@ class StreamTransport:
 
     @property
     def strangers(self) -> list[int]:
-        """Peers that belong to another founding of the quorum: their logs have nothing in common with this one."""
+        """The peers with a different founding id, whose logs are unrelated to this voter's."""
         own = self._founding
         return [peer for peer, founding in sorted(self._foundings.items()) if own and founding and founding != own]
 
-    # To and from the voter
+    # Interface to the voter
 
     def take_events(self) -> Sequence[Event]:
-        """What happened since the last call, in order."""
+        """Return the events since the last call, in order."""
         taken = []
         while self._events:
             event, stream = self._events.popleft()
@@ -143,23 +143,23 @@ class StreamTransport:
                 case Received(peer, _):
                     inbox = self._inboxes[peer]
                     inbox.frames -= 1
-                    inbox.has_room.set()
+                    inbox.has_capacity.set()
                 case _:
                     pass
             taken.append(event)
         return taken
 
     def congested(self) -> frozenset[int]:
-        """Peers that should get no entries until their queue is shorter."""
+        """Return the peers whose send queue is too long to accept more entries."""
         limit = self._settings.outbox_bytes_max
         return frozenset(peer for peer, link in self._links.items() if link.queue_bytes > limit)
 
     def unreached(self) -> dict[int, str]:
-        """The peers to which there is no stream, and why."""
+        """Return the peers that have no outgoing stream, each with its last error."""
         return {peer: link.failure for peer, link in self._links.items() if link.stream is None}
 
     def send(self, outbox: Mapping[int, Sequence[Message]]) -> None:
-        """Queue one voter round's messages; those of a stream that is gone are dropped."""
+        """Queue the messages of one round. Messages meant for a stream that has since broken are dropped."""
         for peer, messages in outbox.items():
             link = self._links[peer]
             if link.stream is None or link.stream is not link.known:
@@ -187,7 +187,7 @@ class StreamTransport:
         self._incoming[peer] = stream
         if previous is not None:
             previous.abort()
-        # It lives, so there is no reason to wait before dialling it.
+        # The peer is up, so reconnect to it without waiting.
         self._links[peer].dial_now.set()
         try:
             await self._read(peer, stream)
@@ -205,8 +205,8 @@ class StreamTransport:
         while self._incoming.get(peer) is stream:
             data = await stream.recv()
             while inbox.frames >= self._settings.inbox_frames_max:
-                inbox.has_room.clear()
-                await inbox.has_room.wait()
+                inbox.has_capacity.clear()
+                await inbox.has_capacity.wait()
             frame = Frame.FromString(data)
             if self._incoming.get(peer) is not stream or not self._is_related(peer, frame.founding):
                 return
@@ -214,7 +214,7 @@ class StreamTransport:
             self._report(Received(peer, list(frame.messages)))
 
     def _is_related(self, peer: int, founding: bytes) -> bool:
-        """Whether to hear `peer`, which says that it is of `founding`, if it says anything."""
+        """Record the founding id that `peer` sent, if any, and return whether to accept its frames."""
         if founding and founding != self._foundings.get(peer):
             self._foundings[peer] = founding
             if peer in self.strangers:
@@ -226,7 +226,7 @@ class StreamTransport:
 
     async def _dial(self, peer: int, link: _Link) -> None:
         settings = self._settings
-        pause_ms = settings.redial_min_ms
+        backoff_ms = settings.redial_min_ms
         while self._is_running:
             link.dial_now.clear()
             try:
@@ -234,19 +234,19 @@ class StreamTransport:
             except NetError as error:
                 link.failure = str(error)
                 if peer in self._incoming:
-                    # It lives. That it could not be reached may be old news, which gRPC repeats for a while.
-                    pause_ms = min(pause_ms, settings.redial_heard_max_ms)
-                await self._pause(link, self._rng.randint(pause_ms // 2, pause_ms))
-                pause_ms = min(2 * pause_ms, settings.redial_max_ms)
+                    # The peer is up, so retry soon. gRPC may keep reporting an old connection error for a while.
+                    backoff_ms = min(backoff_ms, settings.redial_heard_max_ms)
+                await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
+                backoff_ms = min(2 * backoff_ms, settings.redial_max_ms)
                 continue
-            pause_ms = settings.redial_min_ms
+            backoff_ms = settings.redial_min_ms
             if self._founding:
-                link.queue.append(_introduction(self._founding))
+                link.queue.append(_founding_frame(self._founding))
                 link.queue_bytes += len(link.queue[-1])
             link.stream = stream
             self._report(Connected(peer), stream)
             try:
-                await self._pump(link, stream)
+                await self._send_loop(link, stream)
             except NetError as error:
                 link.failure = str(error)
                 log.info("raft: stream to controller %d broke: %s", peer, error)
@@ -256,10 +256,10 @@ class StreamTransport:
                 link.queue.clear()
                 link.queue_bytes = 0
                 self._report(Disconnected(peer))
-            await self._pause(link, self._rng.randint(pause_ms // 2, pause_ms))
+            await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
 
-    async def _pump(self, link: _Link, stream: Stream) -> None:
-        """Send what is queued until the stream breaks. The peer never sends on it: receiving only notices the break."""
+    async def _send_loop(self, link: _Link, stream: Stream) -> None:
+        """Send queued frames until the stream breaks. The peer never sends on it; `recv` only detects the break."""
         link.wake.clear()
         watch = asyncio.ensure_future(stream.recv())
         watch.add_done_callback(lambda _: link.wake.set())
@@ -278,32 +278,32 @@ class StreamTransport:
             watch.cancel()
             await asyncio.gather(watch, return_exceptions=True)
 
-    async def _pause(self, link: _Link, pause_ms: int) -> None:
-        timer = self._clock.call_later_ms(pause_ms, link.dial_now.set)
+    async def _back_off(self, link: _Link, backoff_ms: int) -> None:
+        timer = self._clock.call_later_ms(backoff_ms, link.dial_now.set)
         try:
             await link.dial_now.wait()
         finally:
             timer.cancel()
 
 
-def _introduction(founding: bytes) -> bytes:
+def _founding_frame(founding: bytes) -> bytes:
     return Frame(founding=founding).SerializeToString()
 
 
 def pack_frames(messages: Sequence[Message], size_bytes_max: int) -> list[bytes]:
-    """As few frames as possible, each at most `size_bytes_max` long if its messages are."""
+    """Pack `messages` into as few frames as possible, each at most `size_bytes_max` unless one message is larger."""
     frames = []
     frame = Frame()
-    room = size_bytes_max - _FRAME_RESERVE_BYTES
+    remaining = size_bytes_max - _FRAME_RESERVE_BYTES
     for message in messages:
-        # A length prefix of five bytes and a tag of one.
+        # Allow five bytes for the length prefix and one for the tag.
         size = message.ByteSize() + 6
-        if size > room and frame.messages:
+        if size > remaining and frame.messages:
             frames.append(frame.SerializeToString())
             frame = Frame()
-            room = size_bytes_max - _FRAME_RESERVE_BYTES
+            remaining = size_bytes_max - _FRAME_RESERVE_BYTES
         frame.messages.append(message)
-        room -= size
+        remaining -= size
     if frame.messages:
         frames.append(frame.SerializeToString())
     return frames

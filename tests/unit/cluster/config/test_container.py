@@ -139,8 +139,8 @@ def test_topics_with_all_that_can_be_said_of_them() -> None:
     ("text", "words"),
     [
         ("a b:1:1", "name:partitions:replicas"),
-        ("a:x:1", "'x' is no number of partitions for a"),
-        ("a:1:0", "'0' is no number of replicas for a"),
+        ("a:x:1", "'x' is not a valid number of partitions for a"),
+        ("a:1:0", "'0' is not a valid number of replicas for a"),
         ("a:1:1:retention.m=5", r"did you mean retention\.ms"),
         ("a:1:1:retention.ms=soon", "a whole number"),
         ("a:1:1,a:2:1", "names a twice"),

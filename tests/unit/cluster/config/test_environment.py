@@ -59,7 +59,7 @@ def test_variables_for_others_are_let_pass(variable: str) -> None:
 
 def test_what_is_no_key_is_told() -> None:
     (warning,) = read_environment({"KAFKA_NUM_PARTITION": "3"}).warnings
-    assert "KAFKA_NUM_PARTITION would be the key num.partition, which there is not" in warning
+    assert "KAFKA_NUM_PARTITION maps to the unknown key num.partition" in warning
     assert "did you mean num.partitions?" in warning
 
 
@@ -78,7 +78,7 @@ def test_two_names_of_one_key_must_not_contradict_each_other() -> None:
 @pytest.mark.parametrize("variable", ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])
 def test_the_id_of_the_cluster(variable: str) -> None:
     assert read_environment({variable: CLUSTER_ID}).values == {"blumfeld.cluster.id": CLUSTER_ID}
-    with pytest.raises(ConfigError, match=f"{variable}='east' is no cluster id"):
+    with pytest.raises(ConfigError, match=f"{variable}='east' is not a valid cluster id"):
         read_environment({variable: "east", "KAFKA_NODE_ID": "1"})
 
 

@@ -141,14 +141,14 @@ def test_nodes_log_in_with_the_credentials_in_the_jaas_file() -> None:
         ({"KAFKA_CLIENT_USERS": "alice,bob", "KAFKA_CLIENT_PASSWORDS": "SECRET"}, "2 names and .* 1 passwords"),
         ({"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS": "SECRET",
           "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT,PLAINTEXT:PLAINTEXT"},
-         "no listener asks who somebody is"),
+         "no listener authenticates clients"),
         ({"KAFKA_CLIENT_PASSWORDS_FILE": "/run/x"}, "KAFKA_CLIENT_PASSWORDS_FILE names /run/x, which is not there"),
         ({"KAFKA_OPTS": "-Xmx1G -Djava.security.auth.login.config=/x"}, "KAFKA_OPTS names /x, a file with users"),
         ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/bad"}, "/bad, which KAFKA_OPTS names, has something"),
         ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/empty"}, "no section KafkaServer"),
         ({"KAFKA_SSL_KEY_CREDENTIALS": "SECRET",
           "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,EXTERNAL:SSL,PLAINTEXT:PLAINTEXT"},
-         "KAFKA_SSL_KEY_CREDENTIALS is no name of a file in /etc/kafka/secrets"),
+         "KAFKA_SSL_KEY_CREDENTIALS does not name a file in /etc/kafka/secrets"),
     ],
 )  # fmt: skip
 def test_what_would_not_be_as_it_is_said_is_refused(variables: dict[str, str], words: str) -> None:

@@ -143,8 +143,8 @@ def test_tokens_without_a_signature_are_taken_only_when_that_is_said(values: dic
         ({"ssl.engine.factory.class": "com.example.Own"}, "ssl.engine.factory.class=com.example.Own is refused"),
         ({"principal.builder.class": "com.example.Own"}, "principal.builder.class=com.example.Own is refused"),
         ({"listener.name.out.principal.builder.class": "com.example.Own"}, "principal.builder.class=com.example.Own"),
-        ({"sasl.enabled.mechanisms": "GSSAPI,PLAIN"}, "GSSAPI is what Kafka takes when none is named"),
-        ({"sasl.enabled.mechanisms": "DIGEST-MD5"}, "DIGEST-MD5 is not there; write some of PLAIN"),
+        ({"sasl.enabled.mechanisms": "GSSAPI,PLAIN"}, "GSSAPI is Kafka's default"),
+        ({"sasl.enabled.mechanisms": "DIGEST-MD5"}, "DIGEST-MD5 is not supported; write some of PLAIN"),
         ({"sasl.enabled.mechanisms": ""}, "nobody could log in"),
         ({"sasl.server.callback.handler.class": "com.example.Own"}, "class=com.example.Own is refused"),
         (
@@ -155,7 +155,7 @@ def test_tokens_without_a_signature_are_taken_only_when_that_is_said(values: dic
         ({"listener.name.out.plain.sasl.jaas.config": f"{OAUTH};"}, "OAuthBearerLoginModule, which is for OAUTHBEARER"),
         ({"blumfeld.sasl.plain.users": "alice=SECRET"}, "entry 1 is not name:password"),
         ({"sasl.enabled.mechanisms": "OAUTHBEARER"}, "needs sasl.oauthbearer.jwks.endpoint.url"),
-        ({**TOKENS, "sasl.oauthbearer.jwks.endpoint.url": "issuer"}, "none of http, https and file"),
+        ({**TOKENS, "sasl.oauthbearer.jwks.endpoint.url": "issuer"}, "must use http, https or file"),
         ({**TOKENS, "sasl.oauthbearer.jwt.validator.class": "com.example.Own"}, "class=com.example.Own is refused"),
         ({"inter.broker.listener.name": "SASL_SSL"}, "on listener SASL_SSL, and this one has no credentials"),
     ],
@@ -176,7 +176,7 @@ def test_what_is_refused_on_secured_listeners_alone_changes_nothing_on_others() 
 @pytest.mark.parametrize(
     ("values", "words"),
     [
-        ({"listener.name.inside.ssl.client.auth": "none"}, "listener.name.inside. begins keys of a listener"),
+        ({"listener.name.inside.ssl.client.auth": "none"}, "listener.name.inside. are ignored"),
         ({"blumfeld.sasl.plain.users": ""}, "nobody can log in by PLAIN on listener SASL_SSL"),
         ({"controller.quorum.voters": "1@a:9096,2@b:9096"}, "brokers send records to each other unencrypted"),
         ({"authorizer.class.name": AUTHORIZER}, "super.users is empty: nobody may make the first entry"),

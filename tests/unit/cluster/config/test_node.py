@@ -84,7 +84,7 @@ def test_a_voter_may_be_known_by_another_address_than_it_binds() -> None:
 
 
 def test_a_broker_without_a_number_is_refused() -> None:
-    with pytest.raises(ConfigError, match=r"broker\.id=-1 gives this node no number"):
+    with pytest.raises(ConfigError, match=r"broker\.id=-1 is not a valid node id"):
         node_config(BrokerProperties.of({"broker.id": "-1"}))
 
 

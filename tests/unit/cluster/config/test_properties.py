@@ -68,7 +68,7 @@ def test_values(content: str | bytes, value: str) -> None:
     [
         ("a=1\n=2\n", "f:2: '=2' is not key=value"),
         ("a=1\nb=\\u12\n", "f:2: \\u must be followed by four hexadecimal digits"),
-        (b"\x7fELF\0\0\0\1\2\3", "f is no text file"),
+        (b"\x7fELF\0\0\0\1\2\3", "f is not a text file"),
     ],
 )
 def test_refused(content: str | bytes, words: str) -> None:
