@@ -1,8 +1,7 @@
-"""The certificates of a node, which may be renewed while it runs, and what other nodes would not believe.
+"""Load and validate a node's certificates, and reload them when their files change.
 
-A node has a store with its private key and its certificate, and one with the authorities that it trusts. Who makes
-them is the operator's choice. Files that are renewed count from the next connection on; the log tells in time which
-certificate is about to expire.
+A node has a key store with its private key and certificate, and a trust store with its CAs. Renewed files take effect
+for new connections. Certificates that are about to expire are reported in the log.
 """
 
 import asyncio
@@ -24,16 +23,16 @@ from cluster.net.key_stores import file_states, read_authorities, read_file, rea
 
 log = logging.getLogger(__name__)
 
-#: How long before its end a certificate is told of in the log, and how often.
+#: How long before its expiry a certificate causes warnings, and how often they are repeated.
 NOTICE: Final = timedelta(days=30)
 NOTICE_INTERVAL: Final = timedelta(days=1)
-#: How often the files are looked at while no connection is made.
+#: How often the files are checked when there are no new connections.
 _WATCH_S: Final = 60.0
 _NODE_NAME: Final = re.compile(r"node-\d+")
 
 
 class CertificateRefused(ValueError):
-    """The stores cannot prove this node to others; the text says which, why, and what to do."""
+    """Other nodes would reject this node's certificate. The message names the store, the cause and the fix."""
 
 
 def _utc_now() -> datetime:
@@ -41,10 +40,10 @@ def _utc_now() -> datetime:
 
 
 class RenewableCertificates:
-    """Certificates as their files have them: a `CertificateSource`.
+    """A `CertificateSource` that reloads the stores when their files change.
 
-    Those of a node must not name another one. Without a `node_id` they are for clients, who judge for themselves.
-    Raises like `load_certificates`.
+    With a `node_id`, the certificate must be valid now and must not name another node. Without one, it is for a client
+    listener and is not checked. Raises the same errors as `load_certificates`.
     """
 
     def __init__(self, stores: CertificateStores, node_id: int | None, now: Callable[[], datetime] = _utc_now) -> None:
@@ -54,21 +53,21 @@ class RenewableCertificates:
         self._lock = threading.Lock()
         self._seen = self._state()
         self._current = self._load()
-        self._ends = _ends(self._current, stores)
-        self._told_at: datetime | None = None
+        self._expiries = _expiries(self._current, stores)
+        self._warned_at: datetime | None = None
 
     def current(self) -> NodeCertificates:
-        """Looks at the files each time. Files that prove nothing are told of once, and what was valid before stays."""
+        """Return the certificates, reloading changed files. Invalid files are logged once and ignored."""
         with self._lock:
             state = self._state()
             if state != self._seen:
                 self._seen = state
-                self._read_again()
-            self._tell_expiry()
+                self._reload()
+            self._warn_of_expiry()
             return self._current
 
     def _state(self) -> list[tuple[int, int, int] | None]:
-        """What changes whenever one of the files does."""
+        """Return a fingerprint that changes whenever one of the files changes."""
         stores = (self._stores.key_store, self._stores.trust_store)
         return file_states(store.path for store in stores if store is not None and store.path is not None)
 
@@ -77,7 +76,7 @@ class RenewableCertificates:
             return read_stores(self._stores)
         return load_certificates(self._stores, self._node_id, self._now)
 
-    def _read_again(self) -> None:
+    def _reload(self) -> None:
         try:
             renewed = self._load()
         except ValueError as error:
@@ -85,30 +84,30 @@ class RenewableCertificates:
             return
         if renewed != self._current:
             self._current = renewed
-            self._ends = _ends(renewed, self._stores)
-            self._told_at = None
+            self._expiries = _expiries(renewed, self._stores)
+            self._warned_at = None
             files = filter(None, (self._stores.key_store, self._stores.trust_store))
             log.info("the renewed certificates in %s are used", " and ".join(map(str, files)))
 
-    def _tell_expiry(self) -> None:
+    def _warn_of_expiry(self) -> None:
         now = self._now()
-        if self._told_at is not None and now - self._told_at < NOTICE_INTERVAL:
+        if self._warned_at is not None and now - self._warned_at < NOTICE_INTERVAL:
             return
-        for end, what in self._ends:
+        for end, what in self._expiries:
             if end - now > NOTICE:
                 continue
-            self._told_at = now
+            self._warned_at = now
             if end > now:
-                words = "%s expires at %s UTC: renew it in time; the node takes a new file without a restart"
-                log.warning(words, what, f"{end:%Y-%m-%d %H:%M}")
+                template = "%s expires at %s UTC: renew it in time; the node takes a new file without a restart"
+                log.warning(template, what, f"{end:%Y-%m-%d %H:%M}")
             else:
                 whose = "of clients" if self._node_id is None else "between nodes"
-                words = "%s expired at %s UTC: no new connection %s succeeds until it is renewed"
-                log.error(words, what, f"{end:%Y-%m-%d %H:%M}", whose)
+                template = "%s expired at %s UTC: no new connection %s succeeds until it is renewed"
+                log.error(template, what, f"{end:%Y-%m-%d %H:%M}", whose)
 
 
 class RenewableContext:
-    """The `SSLContext` that `make` builds from the current certificates of `owner`. Raises ConfigError."""
+    """Builds an `SSLContext` with `make`, and rebuilds it when the certificates are renewed. Raises ConfigError."""
 
     def __init__(
         self, source: CertificateSource, make: Callable[[NodeCertificates], ssl.SSLContext], owner: str
@@ -120,7 +119,7 @@ class RenewableContext:
         self._context = make(self._certificates)
 
     def current(self) -> ssl.SSLContext:
-        """The context for a new connection. If OpenSSL refuses renewed certificates, the earlier ones stay."""
+        """Return the context for a new connection. If OpenSSL rejects renewed certificates, keep the old context."""
         certificates = self._source.current()
         if certificates is not self._certificates:
             self._certificates = certificates
@@ -132,14 +131,14 @@ class RenewableContext:
 
 
 async def watch_expiry(source: CertificateSource) -> None:
-    """Look at the certificates regularly, so that the log warns of an expiry even while no connection is made."""
+    """Check the certificates periodically, so that expiry warnings appear even without new connections."""
     while True:
         source.current()
         await asyncio.sleep(_WATCH_S)
 
 
-def _ends(certificates: NodeCertificates, stores: CertificateStores) -> list[tuple[datetime, str]]:
-    """When each certificate expires, and which it is."""
+def _expiries(certificates: NodeCertificates, stores: CertificateStores) -> list[tuple[datetime, str]]:
+    """Return the expiry time and a description of each certificate."""
     return [
         (certificate.not_valid_after_utc, f"the certificate of {_owner(certificate)} in {store}")
         for pem, store in ((certificates.chain, stores.key_store), (certificates.authorities, stores.trust_store))
@@ -153,7 +152,7 @@ def _owner(certificate: x509.Certificate) -> str:
 
 
 def read_stores(stores: CertificateStores) -> NodeCertificates:
-    """What the stores hold now, decrypted. Raises ConfigError."""
+    """Read and decrypt the stores. Raises ConfigError."""
     store = stores.key_store
     content = _content(store)
     pair = read_key_pair(
@@ -180,7 +179,7 @@ def _content(store: Store) -> bytes:
 def load_certificates(
     stores: CertificateStores, node_id: int, now: Callable[[], datetime] = _utc_now
 ) -> NodeCertificates:
-    """Read a node's stores. Raises CertificateRefused when others would not believe them, and ConfigError."""
+    """Read a node's stores. Raises CertificateRefused if other nodes would reject them, and ConfigError."""
     found = read_stores(stores)
     own = x509.load_pem_x509_certificates(found.chain)[0]
     if not own.not_valid_before_utc <= now() <= own.not_valid_after_utc:
@@ -197,7 +196,7 @@ def load_certificates(
 
 
 def dns_names(certificate: x509.Certificate) -> list[str]:
-    """The DNS names among its subject alternative names."""
+    """Return the DNS names among the certificate's subject alternative names."""
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:

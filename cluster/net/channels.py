@@ -1,7 +1,6 @@
-"""The gRPC connections of one process, one for each endpoint that it talks to.
+"""A pool of gRPC channels, one for each endpoint that the process connects to.
 
-Owns their number, and when one is made anew. Nodes come back at other ports, and connections to where they were would
-be kept for ever: of the connections that nothing runs on, the one that was used longest ago goes first.
+Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
 """
 
 import asyncio
@@ -14,26 +13,26 @@ import grpc.aio
 
 from cluster.ids import Endpoint
 
-#: From here on idle connections are closed; those that are in use are never.
+#: At this many channels, idle ones are closed. Channels in use are never closed.
 CHANNELS_MAX: Final = 32
-#: A connection that failed is made anew when it is as old as this. It would try again by itself, but gRPC looks up a
-#: name that was unknown at ever longer intervals, of up to two minutes.
+#: A failed channel is replaced once it is this old. gRPC would retry by itself, but its backoff for an unresolvable
+#: host name grows to two minutes.
 FAILED_AGE_S: Final = 1.0
 
 
 class Channels:
-    """`dial` makes a connection to an address, which needs not answer."""
+    """The channel pool. `dial` creates a channel for an address without waiting for it to connect."""
 
     def __init__(self, dial: Callable[[str], grpc.aio.Channel], capacity: int = CHANNELS_MAX) -> None:
         self._dial = dial
         self._capacity = capacity
         #: The least recently used first.
         self._channels: OrderedDict[Endpoint, grpc.aio.Channel] = OrderedDict()
-        #: When each was made, by the clock of the event loop.
+        #: The creation time of each channel, on the event loop's clock.
         self._made_s: dict[Endpoint, float] = {}
-        #: Calls and streams that run, by endpoint; those without any are left out.
+        #: The number of active calls and streams per endpoint. Idle endpoints are omitted.
         self._uses: dict[Endpoint, int] = {}
-        #: Connections that were replaced while something ran on them, with the number of what still does.
+        #: Channels that were replaced while in use, with their number of active calls and streams.
         self._replaced: dict[grpc.aio.Channel, int] = {}
         self._closing: set[asyncio.Task[None]] = set()
 
@@ -41,12 +40,12 @@ class Channels:
         return len(self._channels)
 
     def take(self, peer: Endpoint) -> grpc.aio.Channel:
-        """The connection to `peer`, for one call or stream; `give_back` must follow when that has ended."""
+        """Acquire the channel to `peer` for one call or stream. The caller must call `give_back` afterwards."""
         if self._has_failed(peer):
             self._replace(peer)
         channel = self._channels.get(peer)
         if channel is None:
-            self._make_room()
+            self._evict_idle()
             channel = self._channels[peer] = self._dial(str(peer))
             self._made_s[peer] = asyncio.get_running_loop().time()
         self._channels.move_to_end(peer)
@@ -54,7 +53,7 @@ class Channels:
         return channel
 
     def give_back(self, peer: Endpoint, channel: grpc.aio.Channel | None = None) -> None:
-        """`channel` is what `take` returned; without it, the connection that `peer` has now."""
+        """Release `channel`, as returned by `take`. It defaults to the current channel to `peer`."""
         if channel is not None and channel in self._replaced:
             self._replaced[channel] -= 1
             if not self._replaced[channel]:
@@ -68,12 +67,12 @@ class Channels:
             del self._uses[peer]
 
     def renew(self) -> None:
-        """Make a new connection for whatever begins from now on. What runs goes on where it is."""
+        """Use new channels for future calls. Active calls and streams keep their channels."""
         for peer in tuple(self._channels):
             self._replace(peer)
 
     async def close(self) -> None:
-        """Close all of them, and with them what runs on them."""
+        """Close all channels, which cancels their calls and streams."""
         channels = [*self._channels.values(), *self._replaced]
         self._channels.clear()
         for channel in channels:
@@ -89,14 +88,14 @@ class Channels:
             and channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE
         )
 
-    def _make_room(self) -> None:
+    def _evict_idle(self) -> None:
         for peer in [peer for peer in self._channels if peer not in self._uses]:
             if len(self._channels) < self._capacity:
                 return
             self._replace(peer)
 
     def _replace(self, peer: Endpoint) -> None:
-        """Forget the connection to `peer`, and close it as soon as nothing runs on it."""
+        """Remove the channel to `peer` from the pool, and close it once it is idle."""
         channel = self._channels.pop(peer)
         del self._made_s[peer]
         uses = self._uses.pop(peer, 0)

@@ -1,7 +1,7 @@
-"""Makes the connections of one process to other nodes: name lookup, TCP, TLS and login.
+"""Open connections to other nodes: name lookup, TCP, TLS and authentication.
 
-An attempt goes on when its caller times out, and the next caller gets its result. So nodes that are far apart connect
-even though the handshakes take more round trips than any single request may.
+A connection attempt continues after its caller times out, and the next caller gets its result. Distant nodes can
+therefore connect even if the handshakes take longer than the timeout of a single request.
 """
 
 import asyncio
@@ -19,37 +19,39 @@ from cluster.await_shared import await_shared
 from cluster.ids import Endpoint
 from cluster.net.http2 import Http2Connection
 
-#: The limit for a TCP connection to one address. The system repeats its first packet once in that time.
+#: Timeout for a TCP connection to one address. It allows for one retransmission of the SYN.
 CONNECT_S: Final = 2.0
-#: The limit for the TLS handshake, and for the login.
+#: Timeout for the TLS handshake and authentication.
 HANDSHAKE_S: Final = 10.0
-#: A connection that nothing uses for this long is closed. Brokers may come back at other addresses.
+#: A connection is closed after being idle this long, because brokers may restart at other addresses.
 IDLE_S: Final = 60.0
 
-#: The peer, and the method that the connection is for; "" for the connection that all calls share.
+#: The peer and the stream method of a connection. The method is "" for the connection that all calls share.
 _Key = tuple[Endpoint, str]
-#: Makes a new connection ready for use. Raises OSError.
+#: Prepares a new connection for use, for example by authenticating. Raises OSError.
 Prepare = Callable[[Http2Connection], Awaitable[None]]
 
 
 class Dialer:
-    """`new_connection` makes the protocol of each connection. Its owner aborts them all in the end."""
+    """Opens and caches connections. `new_connection` creates their protocol objects, which the owner must abort at
+    exit.
+    """
 
     def __init__(self, new_connection: Callable[[], Http2Connection]) -> None:
         self._new_connection = new_connection
-        #: Attempts in progress, and those that succeeded and whose connections are not taken for a stream.
+        #: Attempts in progress, and successful attempts whose connection has not been taken by a stream.
         self._attempts: dict[_Key, asyncio.Task[Http2Connection]] = {}
 
     async def shared(
         self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
     ) -> Http2Connection:
-        """The connection that all calls to `peer` share. Raises OSError."""
+        """Return the connection that all calls to `peer` share. Raises OSError."""
         return await await_shared(self._attempt((peer, ""), tls, prepare))
 
     async def exclusive(
         self, peer: Endpoint, method: str, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
     ) -> Http2Connection:
-        """A connection for one stream, which the caller closes. Raises OSError."""
+        """Return a dedicated connection for one stream. The caller must close it. Raises OSError."""
         key = (peer, method)
         while True:
             attempt = self._attempt(key, tls, prepare)
@@ -123,7 +125,7 @@ def _has_failed(attempt: "asyncio.Task[Http2Connection]") -> bool:
 
 
 async def _connect_socket(peer: Endpoint) -> socket.socket:
-    """A socket that is connected to the first address of `peer` that answers. Raises OSError."""
+    """Return a socket connected to the first reachable address of `peer`. Raises OSError."""
     reason = "the name has no address"
     for family, host in await _addresses(peer.host):
         try:
@@ -149,10 +151,10 @@ async def _connect_to(family: socket.AddressFamily, address: Endpoint) -> socket
 
 
 async def _addresses(host: str) -> list[tuple[socket.AddressFamily, str]]:
-    """Raises OSError.
+    """Resolve `host`. Raises OSError.
 
-    Each lookup has its own thread. The event loop's pool runs two at a time, so the slow lookups of a dead node's name
-    would hold up the connections to the nodes that must replace it.
+    Each lookup gets its own thread. The event loop's pool runs only two at a time, so slow lookups of a dead node's
+    name would delay connections to the nodes that replace it.
     """
     with suppress(ValueError):
         return [(socket.AF_INET6 if ip_address(host).version == 6 else socket.AF_INET, host)]

@@ -1,14 +1,14 @@
-"""Tells another node from a Kafka client by the first bytes of a connection. Pure.
+"""Distinguish another node from a Kafka client by the first bytes of a connection. No I/O.
 
-Nodes speak gRPC. In plaintext it begins with the HTTP/2 preface, which as a Kafka request would announce 1.3 GB. With
-TLS, the ClientHello offers the protocol h2. Sources: RFC 9113 (3.2, 3.4), RFC 8446 (4.1.2), RFC 7301.
+Nodes use gRPC. A plaintext gRPC connection starts with the HTTP/2 preface, which as a Kafka request would have a size
+of 1.3 GB. With TLS, the ClientHello offers the protocol h2. Sources: RFC 9113 (3.2, 3.4), RFC 8446 (4.1.2), RFC 7301.
 """
 
 from typing import Final
 
 #: The content type of a TLS handshake record.
 TLS_HANDSHAKE: Final = b"\x16"
-#: The most that `is_node` needs to see: one TLS record with its header.
+#: The maximum number of bytes that `is_node` needs: one TLS record with its header.
 FIRST_BYTES_MAX: Final = 5 + 2**14
 _PREFACE: Final = b"PRI "
 _RECORD_HEADER_SIZE: Final = 5
@@ -18,7 +18,7 @@ _ALPN: Final = b"\x00\x10"
 
 
 def is_node(first: bytes) -> bool | None:
-    """Whether a connection that begins with `first` is from a node; None until more bytes have arrived."""
+    """Return whether a connection that starts with `first` is from a node, or None if more bytes are needed."""
     if _PREFACE.startswith(first[: len(_PREFACE)]):
         return True if len(first) >= len(_PREFACE) else None
     if not first.startswith(TLS_HANDSHAKE):
@@ -32,7 +32,7 @@ def is_node(first: bytes) -> bool | None:
 
 
 def _offered_protocols(record: bytes) -> list[bytes]:
-    """The ALPN list of a ClientHello; empty if it has none or is malformed."""
+    """Return the ALPN list of a ClientHello, or an empty list if it has none or is malformed."""
     rest = record[_SESSION_ID_OFFSET:]
     for length_size in (1, 2, 1):  # session id, cipher suites, compression methods
         _, rest = _take_vector(rest, length_size)
@@ -51,6 +51,6 @@ def _offered_protocols(record: bytes) -> list[bytes]:
 
 
 def _take_vector(data: bytes, length_size: int) -> tuple[bytes, bytes]:
-    """The length-prefixed vector at the start of `data`, and what follows it."""
+    """Split `data` into its leading length-prefixed vector and the remaining bytes."""
     end = length_size + int.from_bytes(data[:length_size], "big")
     return data[length_size:end], data[end:]

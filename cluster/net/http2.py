@@ -1,11 +1,11 @@
-"""One HTTP/2 connection that carries gRPC messages, on the event loop itself.
+"""An HTTP/2 connection that carries gRPC messages and runs directly on the event loop.
 
-gRPC's own library runs in threads of its own: a message changes threads twice on each side, which costs more than all
-that a broker does with it. Here a message is handed over in the callback that received it, and written by the call that
-sends it. What goes over the wire is the same, and either side may be gRPC's library.
+grpcio uses its own threads, so each message changes threads twice on each side, which costs more than the broker's own
+processing. Here a message is delivered in the callback that received it, and written by the call that sends it. The
+wire format is the same, so the peer may use grpcio.
 
-Owns framing, flow control and keepalive of one connection, and its streams. Never decides what a message means, nor who
-connects to whom. Sources: RFC 9113 (HTTP/2), RFC 7541 (header compression, by `hpack`), gRPC over HTTP/2.
+This module implements framing, flow control, keepalive and streams. Sources: RFC 9113 (HTTP/2), RFC 7541 (header
+compression, by `hpack`), gRPC over HTTP/2.
 """
 
 import asyncio
@@ -21,24 +21,24 @@ from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
 from cluster.seams import Buffer, Payload, StreamBroken, Unread
 
-#: What a client says first.
+#: The first bytes that a client sends.
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-#: Room for the largest record batch and the rest of its frame. Earlier releases take half as much.
+#: Large enough for the largest record batch and its framing. Earlier releases accept half as much.
 MAX_MESSAGE_BYTES: Final = 128 * 2**20
-#: Unread bytes of a stream, from which the other side is not told to send more; and what it may send unasked.
-#: It is renewed when half is used. The other half should hold `blumfeld.replica.in.flight.max.bytes`, as a message that
-#: does not fit is copied on both sides.
+#: The flow control window of a stream. It is replenished when half is used, unless this many bytes are unread. The
+#: other half should cover `blumfeld.replica.in.flight.max.bytes`, because a message that does not fit in the window is
+#: copied on both sides.
 WINDOW_BYTES: Final = 32 * 2**20
-#: Streams that a client may have at the same time.
+#: Maximum number of concurrent streams per client.
 STREAMS_MAX: Final = 1000
-#: The keepalive interval, and how many silent intervals in a row end a connection. Intervals are counted, not timed, so
-#: that a process that was paused reads what has arrived before it takes its peer for dead.
+#: The keepalive interval, and the number of consecutive silent intervals that closes a connection. Intervals are
+#: counted, not timed, so that a process that was paused reads pending data before it declares its peer dead.
 KEEPALIVE_S: Final = 0.5
 SILENCE_MAX: Final = 4
 
-#: The transport asks for a pause of writing above it.
+#: The transport pauses writing above this buffer size.
 _WRITE_BUFFER_HIGH: Final = 1024 * 1024
-#: Messages up to this size are copied behind their header: a buffer more costs the transport as much.
+#: Messages up to this size are concatenated with their header, because a separate buffer costs as much as the copy.
 _COPIED_SIZE_MAX: Final = 16 * 1024
 _HEADERS_SIZE_MAX: Final = 64 * 1024
 _FRAME_SIZE_MAX: Final = 2**24 - 1
@@ -69,22 +69,22 @@ _NUMBER: Final = Struct(">I")
 
 Headers = Mapping[str, str]
 HeaderList = Iterable[tuple[str, str]]
-#: Is given a message that is valid during the call only.
+#: A message callback. The buffer is valid only during the call.
 Take = Callable[[Buffer], None]
 
 
 class ProtocolError(Exception):
-    """The other side does not speak HTTP/2 as we do, or not gRPC."""
+    """The peer violated the HTTP/2 or gRPC protocol."""
 
 
 class Streams(Protocol):
-    """Who serves the streams that a client opens."""
+    """The server-side handler for streams that a client opens."""
 
     def on_open(self, stream: "Http2Stream", headers: Headers) -> None: ...
 
 
 class Http2Stream:
-    """One side of a gRPC call: whole messages in both directions; a `Stream` of the Net seam."""
+    """One side of a gRPC call, which sends and receives whole messages. Implements `cluster.seams.Stream`."""
 
     __slots__ = (
         "_assembled",
@@ -94,34 +94,34 @@ class Http2Stream:
         "_sender",
         "_take",
         "_unread",
-        "_wanted",
+        "_bytes_needed",
         "id",
         "is_half_closed",
         "on_end",
         "reason",
-        "untold",
+        "unacknowledged",
         "window",
     )
 
     def __init__(self, connection: "Http2Connection", stream_id: int, window: int) -> None:
         self.id = stream_id
-        #: Bytes that the other side still takes.
+        #: The peer's remaining flow control window for this stream, in bytes.
         self.window = window
-        #: Why there will be nothing more; None while there may be.
+        #: Why the stream ended; None while it is open.
         self.reason: str | None = None
-        #: The other side has said all that it has to say, and still listens.
+        #: Whether the peer has finished sending but is still receiving.
         self.is_half_closed = False
-        #: Called once, when there will be nothing more in either direction.
+        #: Called once, when the stream has ended in both directions.
         self.on_end: Callable[[], None] | None = None
         self._connection = connection
         self._inbox: deque[bytes] = deque()
-        #: The bytes of `_inbox`.
+        #: The total size of the messages in `_inbox`.
         self._unread = 0
-        #: Received, and the other side was not told yet that it may send as many more.
-        self.untold = 0
-        #: The beginning of a message that comes in several frames, and how much is needed to go on with it.
+        #: Bytes received since the last WINDOW_UPDATE for this stream.
+        self.unacknowledged = 0
+        #: A partially received message, and the number of bytes needed before parsing can continue.
         self._assembled = bytearray()
-        self._wanted = 0
+        self._bytes_needed = 0
         self._take: Take | None = None
         self._receiver: asyncio.Future[None] | None = None
         self._sender: asyncio.Future[None] | None = None
@@ -130,14 +130,14 @@ class Http2Stream:
         return self.reason is None and self._connection.send_message(self, message)
 
     async def send(self, message: bytes) -> None:
-        """See `cluster.seams.Stream`, also for the others."""
+        """See `cluster.seams.Stream` for this and the following methods."""
         if len(message) > MAX_MESSAGE_BYTES or not self.send_at_once(message):
             await self._send_in_frames((message,), len(message))
 
     async def send_pieces(self, pieces: Sequence[Payload]) -> None:
         connection = self._connection
         while self.reason is None and connection.is_full:
-            await self._wait_for_room(is_in_message=False)
+            await self._wait_for_capacity(is_in_message=False)
         size = sum(map(len, pieces))
         if self.reason is None and connection.room(self) >= size + _PREFIX_SIZE:
             connection.send_pieces(self, pieces, size)
@@ -145,7 +145,7 @@ class Http2Stream:
             await self._send_in_frames(pieces, size)
 
     async def _send_in_frames(self, pieces: Sequence[Payload], size: int) -> None:
-        """Send a message of `size` bytes as the other side has room, without ever holding a copy of all of it."""
+        """Send a message of `size` bytes in frames as flow control allows, without copying all of it at once."""
         if size > MAX_MESSAGE_BYTES:
             raise ValueError(f"a message of {size} bytes is longer than {MAX_MESSAGE_BYTES}")
         is_in_message = False
@@ -156,7 +156,7 @@ class Http2Stream:
                     raise StreamBroken(self.reason)
                 room = min(self._connection.room(self), _WRITE_BUFFER_HIGH)
                 if room <= 0:
-                    await self._wait_for_room(is_in_message)
+                    await self._wait_for_capacity(is_in_message)
                     continue
                 data = memoryview(piece)[sent : sent + room] if isinstance(piece, Buffer) else self._read(piece, room)
                 self._connection.send_data(self, data)
@@ -164,7 +164,7 @@ class Http2Stream:
                 is_in_message = True
 
     def _read(self, piece: Unread, length: int) -> memoryview:
-        """The next bytes of a message that has begun. Aborts the stream and raises OSError when there are none."""
+        """Read the next bytes of a partially sent message. On failure, abort the stream and raise OSError."""
         try:
             data = piece.read(length)
             if not data:
@@ -174,14 +174,14 @@ class Http2Stream:
             raise
         return memoryview(data)
 
-    async def _wait_for_room(self, is_in_message: bool) -> None:
+    async def _wait_for_capacity(self, is_in_message: bool) -> None:
         assert self._sender is None, "one task sends"
         self._sender = asyncio.get_running_loop().create_future()
         try:
             await self._sender
         except asyncio.CancelledError:
             if is_in_message:
-                # Whatever came next would be taken for the rest of it.
+                # The peer would read the next message as the rest of this one.
                 self.abort()
             raise
         finally:
@@ -193,7 +193,7 @@ class Http2Stream:
             await self._wait()
         message = self._inbox.popleft()
         self._unread -= len(message)
-        self._tell_window()
+        self._update_window()
         return message
 
     async def consume(self, take: Take) -> None:
@@ -209,7 +209,7 @@ class Http2Stream:
         raise AssertionError("woken by the end alone")
 
     def _check_open(self) -> None:
-        """Raises StreamBroken when nothing more will come."""
+        """Raise StreamBroken if no more messages can arrive."""
         if self.reason is not None or self.is_half_closed:
             raise StreamBroken(self.reason or "the other side ended it")
 
@@ -227,25 +227,25 @@ class Http2Stream:
             self.end("aborted")
         self._inbox.clear()
 
-    # What a server calls.
+    # Methods for the server.
 
     def begin(self, headers: HeaderList) -> None:
-        """Answer the call; messages follow."""
+        """Send the response headers."""
         self._connection.send_headers(self, headers)
 
     def finish(self, headers: HeaderList) -> None:
-        """End the call, and say how it went."""
+        """End the call by sending `headers` as its trailers."""
         if self.reason is None:
             self._connection.send_headers(self, headers, is_last=True)
             if not self.is_half_closed:
-                # So that the client does not go on sending.
+                # Stop the client from sending more.
                 self._connection.reset(self, _NO_ERROR)
             self.end("this side ended it")
 
-    # What the connection calls.
+    # Methods for the connection.
 
     def end(self, reason: str) -> None:
-        """There will be nothing more. What has come can still be read."""
+        """End the stream. Messages that were already received can still be read."""
         if self.reason is None:
             self.reason = reason
             self._wake(self._receiver)
@@ -261,29 +261,29 @@ class Http2Stream:
         self._wake(self._sender)
 
     def on_data(self, data: memoryview) -> None:
-        """Raises ProtocolError."""
+        """Parse the payload of a DATA frame and deliver the complete messages. Raises ProtocolError."""
         if self._assembled:
             self._assembled += data
-            if len(self._assembled) < self._wanted:
-                self._tell_window()
+            if len(self._assembled) < self._bytes_needed:
+                self._update_window()
                 return
             data = memoryview(self._assembled)
             self._assembled = bytearray()
         position, end = 0, len(data)
-        self._wanted = _PREFIX_SIZE
+        self._bytes_needed = _PREFIX_SIZE
         while end - position >= _PREFIX_SIZE:
             size: int = _NUMBER.unpack_from(data, position + 1)[0]
             if data[position] or size > MAX_MESSAGE_BYTES:
                 raise ProtocolError(f"a message of {size} bytes, compressed: {data[position]}")
             start = position + _PREFIX_SIZE
             if end - start < size:
-                self._wanted = _PREFIX_SIZE + size
+                self._bytes_needed = _PREFIX_SIZE + size
                 break
             position = start + size
             self._deliver(data[start:position])
         if position < end:
             self._assembled += data[position:]
-        self._tell_window()
+        self._update_window()
 
     def _deliver(self, message: memoryview) -> None:
         take = self._take
@@ -299,10 +299,10 @@ class Http2Stream:
             if self._receiver is not None and not self._receiver.done():
                 self._receiver.set_exception(error)
 
-    def _tell_window(self) -> None:
-        if self.untold >= WINDOW_BYTES // 2 and self._unread < WINDOW_BYTES and self.reason is None:
-            self._connection.send_window(self.id, self.untold)
-            self.untold = 0
+    def _update_window(self) -> None:
+        if self.unacknowledged >= WINDOW_BYTES // 2 and self._unread < WINDOW_BYTES and self.reason is None:
+            self._connection.send_window(self.id, self.unacknowledged)
+            self.unacknowledged = 0
 
     @staticmethod
     def _wake(waiter: "asyncio.Future[None] | None") -> None:
@@ -311,7 +311,7 @@ class Http2Stream:
 
 
 class Http2Connection(asyncio.BufferedProtocol):
-    """One side of a connection: that of a server with `streams`, else that of a client."""
+    """An HTTP/2 connection. It is the server side if `streams` is given, and otherwise the client side."""
 
     def __init__(self, streams: Streams | None = None) -> None:
         self._server = streams
@@ -320,25 +320,25 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._loop = asyncio.get_running_loop()
         self._received = ReceiveBuffer()
         self._expects_preface = streams is not None
-        #: The latest stream, which none that is opened later may precede.
+        #: The highest stream id so far. New streams must have higher ids.
         self._last_id = 0
-        #: The beginning of headers that come in several frames: stream, flags, bytes.
+        #: An incomplete header block that awaits CONTINUATION frames: stream id, flags, bytes.
         self._headers: tuple[int, int, bytearray] | None = None
         self._decoder = Decoder(max_header_list_size=_HEADERS_SIZE_MAX)
         self._encoder = Encoder()
-        #: What the other side takes: on all streams together, on a new one, in one frame.
+        #: The peer's limits: connection window, initial stream window and maximum frame size.
         self._window = _FIRST_WINDOW
         self._stream_window = _FIRST_WINDOW
         self._frame_size = _FIRST_FRAME_SIZE
-        #: Received on all streams, and not told yet.
-        self._untold = 0
+        #: Bytes received since the last connection-level WINDOW_UPDATE.
+        self._unacknowledged = 0
         self._is_paused = False
-        #: From the first message on that has unread bytes; and what was sent and is not with the transport yet.
+        #: The writer for file ranges, created on first use, and the data not yet passed to the transport.
         self._files: PayloadWriter | None = None
         self._waiting: deque[Payload] = deque()
-        #: Whether anything was received, and sent, in this keepalive interval.
-        self._heard = True
-        self._said = False
+        #: Whether any data was received, and sent, in this keepalive interval.
+        self._has_received = True
+        self._has_sent = False
         self._silence = 0
         self._is_going_away = False
         self._end_reason = "the other side is going away"
@@ -346,10 +346,10 @@ class Http2Connection(asyncio.BufferedProtocol):
         self.receive_budget: int | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_lost = False
-        #: Called once, when the connection is gone.
+        #: Called once, when the connection is closed.
         self.on_lost: Callable[[], None] | None = None
 
-    # What the transport calls.
+    # Callbacks from the transport.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         if self._is_lost:
@@ -370,7 +370,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         return self._received.room()
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._heard = True
+        self._has_received = True
         self._received.end += nbytes
         try:
             self._take_frames()
@@ -397,7 +397,7 @@ class Http2Connection(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self.abort(f"the connection ended: {exc}" if exc else "the connection ended")
 
-    # What its owner and its streams call.
+    # Methods for the connection's owner and its streams.
 
     @property
     def transport(self) -> asyncio.Transport | None:
@@ -417,7 +417,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         return not self._is_lost and not self._is_going_away and self._last_id < _STREAM_ID_LAST
 
     def open(self, headers: HeaderList) -> Http2Stream:
-        """Begin a call; for a client. Raises StreamBroken if the connection has ended."""
+        """Open a stream as the client. Raises StreamBroken if the connection has ended."""
         if self._is_lost or self._is_going_away:
             raise StreamBroken(self._end_reason)
         self._last_id = self._last_id + 2 if self._last_id else 1
@@ -426,7 +426,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         return stream
 
     def send_headers(self, stream: Http2Stream, headers: HeaderList, *, is_last: bool = False) -> None:
-        """`is_last`: this side will send nothing more."""
+        """Send a header block. `is_last` ends this side of the stream."""
         block = self._encoder.encode(headers)
         self._send_frame(_HEADERS, _END_HEADERS | (_END_STREAM if is_last else 0), stream.id, block)
         if is_last:
@@ -439,22 +439,22 @@ class Http2Connection(asyncio.BufferedProtocol):
 
     @property
     def is_full(self) -> bool:
-        """Whether the transport wants nothing now, or is gone."""
+        """Whether the transport is paused, has a backlog, or is closed."""
         return self._is_paused or self._transport is None or bool(self._waiting)
 
     def room(self, stream: Http2Stream) -> int:
-        """Bytes that the transport and the other side take in one frame now."""
+        """Return how many bytes can be sent on `stream` in one frame right now."""
         return 0 if self.is_full else min(self._window, stream.window, self._frame_size)
 
     def send_message(self, stream: Http2Stream, message: bytes) -> bool:
-        """Send it as a whole; False, and nothing is sent, where there is no room for all of it now."""
+        """Send `message` in one frame. If it does not fit now, send nothing and return False."""
         size = len(message)
         length = size + _PREFIX_SIZE
         if self._transport is None or length > self.room(stream):
             return False
         self._window -= length
         stream.window -= length
-        self._said = True
+        self._has_sent = True
         head = _MESSAGE.pack(length << 8, 0, stream.id, 0, size)
         if size <= _COPIED_SIZE_MAX:
             self._transport.write(head + message)
@@ -463,26 +463,26 @@ class Http2Connection(asyncio.BufferedProtocol):
         return True
 
     def send_pieces(self, stream: Http2Stream, pieces: Iterable[Payload], size: int) -> None:
-        """For what fits into `room` with its prefix; they are `size` bytes together."""
+        """Send `pieces`, `size` bytes in total, as one message. With its prefix, it must fit in `room`."""
         assert self._transport is not None, "a stream has a connection until it ends"
         if self._files is None:
             self._files = PayloadWriter(self._transport)
         length = size + _PREFIX_SIZE
         self._window -= length
         stream.window -= length
-        self._said = True
+        self._has_sent = True
         self._waiting.append(_MESSAGE.pack(length << 8, 0, stream.id, 0, size))
         self._waiting += pieces
         self._write_waiting()
 
     def send_data(self, stream: Http2Stream, data: memoryview) -> None:
-        """For what fits into `room`."""
+        """Send one DATA frame, which must fit in `room`."""
         self._window -= len(data)
         stream.window -= len(data)
         self._send_frame(_DATA, 0, stream.id, data)
 
     def send_window(self, stream_id: int, size: int) -> None:
-        """The other side may send so many bytes more."""
+        """Send a WINDOW_UPDATE that lets the peer send `size` more bytes."""
         self._send_frame(_WINDOW_UPDATE, 0, stream_id, _NUMBER.pack(size))
 
     def reset(self, stream: Http2Stream, code: int) -> None:
@@ -490,13 +490,13 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._streams.pop(stream.id, None)
 
     def close(self, reason: str) -> None:
-        """Write what was sent, and end the connection."""
+        """Flush the buffered data and close the connection."""
         self._end_streams(reason)
         if self._transport is not None:
             self._transport.close()
 
     def abort(self, reason: str) -> None:
-        """End the connection at once; also one that is being made, of which the transport would say nothing."""
+        """Close the connection immediately. This also works before the transport is connected."""
         if self._is_lost:
             return
         self._is_lost = True
@@ -523,21 +523,21 @@ class Http2Connection(asyncio.BufferedProtocol):
             stream.wake_sender()
 
     def _keep_alive(self) -> None:
-        self._silence = 0 if self._heard else self._silence + 1
-        self._heard = False
+        self._silence = 0 if self._has_received else self._silence + 1
+        self._has_received = False
         if self._silence >= SILENCE_MAX:
             self.abort(f"nothing was heard for {SILENCE_MAX * KEEPALIVE_S:g} s")
             return
-        # On a slow link the peer's own PING waits behind its data. So a side that only receives speaks up unasked.
-        if self._silence or not self._said:
+        # On a slow link, the peer's own PING queues behind its data. So a side that only receives sends PINGs too.
+        if self._silence or not self._has_sent:
             self._send_frame(_PING, 0, 0, bytes(8))
-        self._said = False
+        self._has_sent = False
         self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
 
     # Frames.
 
     def _write(self, data: Buffer) -> None:
-        self._said = True
+        self._has_sent = True
         if self._waiting:
             self._waiting.append(data)
         elif self._transport is not None:
@@ -554,7 +554,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._write(_FRAME.pack(len(payload) << 8 | kind, flags, stream_id) + payload)
 
     def _take_frames(self) -> None:
-        """Raises ProtocolError and HPACKError."""
+        """Process all complete frames in the receive buffer. Raises ProtocolError and HPACKError."""
         view, position, end = self._received.view, 0, self._received.end
         if self._expects_preface:
             if not PREFACE.startswith(bytes(view[: min(end, len(PREFACE))])):
@@ -603,21 +603,21 @@ class Http2Connection(asyncio.BufferedProtocol):
             self._on_goaway(_number(payload) & _WINDOW_MAX)
 
     def _on_data(self, flags: int, stream_id: int, payload: memoryview) -> None:
-        self._untold += len(payload)
-        if self._untold > _WINDOW_MAX // 2:
-            self.send_window(0, self._untold)
-            self._untold = 0
+        self._unacknowledged += len(payload)
+        if self._unacknowledged > _WINDOW_MAX // 2:
+            self.send_window(0, self._unacknowledged)
+            self._unacknowledged = 0
         stream = self._streams.get(stream_id)
         if stream is None:
-            # It may have been reset a moment ago.
+            # The stream may have just been reset.
             return
-        stream.untold += len(payload)
+        stream.unacknowledged += len(payload)
         stream.on_data(_without_padding(flags, payload) if flags & _PADDED else payload)
         if flags & _END_STREAM:
             self._on_end(stream)
 
     def _on_end(self, stream: Http2Stream) -> None:
-        """The other side will send nothing more."""
+        """Handle END_STREAM from the peer."""
         if self._server is None:
             self._streams.pop(stream.id, None)
             stream.end("the other side ended it")
@@ -640,7 +640,7 @@ class Http2Connection(asyncio.BufferedProtocol):
                 return
             self._streams[stream_id] = stream
             self._server.on_open(stream, headers)
-        elif stream is not None and (refusal := _refusal(headers)):
+        elif stream is not None and (refusal := _error_in(headers)):
             stream.end(refusal)
         if stream is not None and flags & _END_STREAM:
             self._on_end(stream)
@@ -669,15 +669,15 @@ class Http2Connection(asyncio.BufferedProtocol):
             stream.wake_sender()
 
     def _on_goaway(self, last_id: int) -> None:
-        """Streams that the other side has taken up go on."""
+        """Handle GOAWAY. Streams up to `last_id`, which the peer has accepted, continue."""
         if self._server is None:
             self._is_going_away = True
             for stream_id in [stream_id for stream_id in self._streams if stream_id > last_id]:
                 self._streams.pop(stream_id).end("the other side is going away")
 
 
-def _refusal(headers: Headers) -> str:
-    """Why a server does not serve a call, or ended it; empty when it does, or all went well."""
+def _error_in(headers: Headers) -> str:
+    """Return the error in a response's headers or trailers, or an empty string if there is none."""
     if headers.get(":status", "200") != "200":
         return f"HTTP status {headers[':status']}"
     status = headers.get("grpc-status", "0")

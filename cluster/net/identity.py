@@ -1,7 +1,7 @@
-"""Who a node is to the others: the rule by which a certificate proves it (mutual TLS).
+"""Node identity in mutual TLS.
 
-A certificate may name its node with the DNS name `node-N`, beside the hosts under which others dial it. That name
-proves both roles of the node, `controller-N` and `broker-N`.
+A certificate may identify its node with the DNS name `node-N`, in addition to the node's host names. That name
+authenticates both roles of the node, `controller-N` and `broker-N`.
 """
 
 import re
@@ -16,7 +16,7 @@ _ROLE = re.compile(r"(?:broker|controller)-(\d+)")
 
 @value_class(frozen=True, slots=True)
 class NodeCertificates:
-    """PEM, checked."""
+    """A node's private key, certificate chain and trusted CAs, validated and in PEM format."""
 
     private_key: bytes = field(repr=False)
     chain: bytes = field(repr=False)
@@ -27,16 +27,16 @@ class CertificateSource(Protocol):
     """Certificates that may be renewed while the node runs."""
 
     def current(self) -> NodeCertificates:
-        """What proves this node now: the same object until it is renewed. Any thread may ask, at any time."""
+        """Return the current certificates, which stay the same object until they are renewed. Thread-safe."""
         ...
 
 
 def node_name(node_id: int) -> str:
-    """How a certificate names a node."""
+    """Return the DNS name that identifies a node in its certificate."""
     return f"node-{node_id}"
 
 
 def proves(names: Iterable[str], role: str) -> bool:
-    """Whether a certificate with these alternative names belongs to the node whose role a peer claims to be."""
+    """Return whether a certificate with the alternative names `names` authenticates the process name `role`."""
     claimed = _ROLE.fullmatch(role)
     return claimed is not None and node_name(int(claimed[1])) in names

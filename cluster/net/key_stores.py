@@ -1,7 +1,7 @@
-"""Reads private keys and certificates for TLS, on either side: PEM in files or in texts, PKCS#12 and JKS.
+"""Read TLS private keys and certificates for clients and servers, in PEM, PKCS#12 or JKS format.
 
-The content of a file tells its format, not its name: since Java 9, keytool writes PKCS#12 also into a `.jks`.
-Nothing here ever asks for a password at a terminal, and a private key is never written anywhere in the clear.
+The format is detected from the content, because since Java 9 keytool also writes PKCS#12 to `.jks` files. This module
+never prompts for a password and never writes an unencrypted private key.
 """
 
 import os
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
     from cryptography.x509 import Certificate
 
-#: More than any list of authorities that a system comes with.
+#: Maximum file size, which exceeds any system's CA bundle.
 SIZE_MAX: Final = 16 * 2**20
 _BEGIN: Final = "-----BEGIN "
 _DASHES: Final = "-----"
@@ -32,7 +32,7 @@ _JCEKS_MAGIC: Final = b"\xce\xce\xce\xce"
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class KeyPair:
-    """What proves one side, as PEM. The private key is encrypted with `password`, which exists in memory alone."""
+    """A private key and its certificate chain in PEM format. The key is encrypted with an in-memory `password`."""
 
     key: bytes = field(repr=False)
     password: bytes = field(repr=False)
@@ -40,7 +40,7 @@ class KeyPair:
     chain: bytes
 
     def load_into(self, context: ssl.SSLContext) -> None:
-        """Have `context` show it. Raises ConfigError when the TLS library refuses it, as it does short keys."""
+        """Load the key pair into `context`. Raises ConfigError if OpenSSL rejects it, for example for a short key."""
         with _as_file(self.key + self.chain) as path:
             try:
                 context.load_cert_chain(path, password=self.password)
@@ -49,7 +49,7 @@ class KeyPair:
 
 
 def file_states(paths: Iterable[str]) -> list[tuple[int, int, int] | None]:
-    """What changes whenever one of the files does. None stands for a file that is not there."""
+    """Return a fingerprint of each file that changes when the file does, or None for a missing file."""
     found: list[tuple[int, int, int] | None] = []
     for path in paths:
         try:
@@ -57,13 +57,13 @@ def file_states(paths: Iterable[str]) -> list[tuple[int, int, int] | None]:
         except OSError:
             found.append(None)
         else:
-            # Not the time of modification, which `cp -p` and reproducible builds may leave as it was.
+            # Use ctime, because `cp -p` and reproducible builds may preserve mtime.
             found.append((status.st_ino, status.st_ctime_ns, status.st_size))
     return found
 
 
 def read_file(path: str, key: str) -> bytes:
-    """The content of a file that the user named by the configuration key `key`. Raises ConfigError."""
+    """Read the file that the config key `key` names. Raises ConfigError."""
     try:
         with open(path, "rb") as file:
             content = file.read(SIZE_MAX + 1)
@@ -81,9 +81,9 @@ def is_pem(content: bytes) -> bool:
 def read_key_pair(
     key: bytes, chain: bytes, source: str, *, store_password: str | None = None, key_password: str | None = None
 ) -> KeyPair:
-    """The private key in `key`, and the certificates in `chain`; both may be the same content.
+    """Parse the private key in `key` and the certificates in `chain`, which may be the same content.
 
-    `source` is what errors name, such as "ssl.keystore.location=client.pem". Raises ConfigError.
+    `source` is used in error messages, for example "ssl.keystore.location=client.pem". Raises ConfigError.
     """
     from cryptography.hazmat.primitives import serialization
 
@@ -113,7 +113,7 @@ def read_key_pair(
 
 
 def read_authorities(content: bytes, source: str, store_password: str | None = None) -> bytes:
-    """The certificates in a store of any format, as PEM; never empty. Raises ConfigError."""
+    """Return the certificates of a store in any format as PEM. Raises ConfigError if there are none."""
     if is_pem(content):
         blocks = [block for label, block in _blocks(content, source) if label in _CERTIFICATE_LABELS]
     elif content.startswith(jks.MAGIC):
@@ -128,8 +128,8 @@ def read_authorities(content: bytes, source: str, store_password: str | None = N
 
 
 def trust(context: ssl.SSLContext, content: bytes, source: str, store_password: str | None = None) -> None:
-    """Have `context` trust the certificates in a store of any format, and what they signed. Raises ConfigError."""
-    # As in Java, also one that is no root: who names the certificate of a server means that server.
+    """Add the certificates of a store in any format to the trusted CAs of `context`. Raises ConfigError."""
+    # As in Java, trust non-root certificates too, so that a server's own certificate can be pinned.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     authorities = read_authorities(content, source, store_password)
     try:
@@ -176,7 +176,7 @@ def _jks_entries(content: bytes, source: str, password: str | None) -> list[jks.
 def _key_from_jks(
     content: bytes, source: str, store_password: str | None, key_password: str | None
 ) -> "tuple[PrivateKeyTypes | None, list[Certificate]]":
-    """The first private key of the store, with its chain."""
+    """Return the first private key in the store, with its chain."""
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_der_private_key
     from cryptography.x509 import InvalidVersion, load_der_x509_certificate
@@ -213,8 +213,8 @@ def _from_pkcs12(
     except (ValueError, UnsupportedAlgorithm) as error:
         if content[:1] != b"\x30":
             raise ConfigError(f"{source} is neither PEM nor PKCS#12 nor JKS") from None
-        told = "is missing" if password is None else "is wrong"
-        raise ConfigError(f"{source} cannot be opened, perhaps as its password {told}: {error}") from None
+        problem = "is missing" if password is None else "is wrong"
+        raise ConfigError(f"{source} cannot be opened, perhaps as its password {problem}: {error}") from None
     certificates = [store.cert, *store.additional_certs]
     return store.key, [each.certificate for each in certificates if each is not None]
 
@@ -226,7 +226,7 @@ def _as_pem(certificates: "list[Certificate]") -> bytes:
 
 
 def _blocks(content: bytes, source: str) -> Iterator[tuple[str, bytes]]:
-    """(label, block) of each part of a PEM text, whose lines may have been joined by blanks, as in a properties file.
+    """Yield (label, block) for each PEM block. Lines may be joined by spaces, as in a properties file.
 
     Raises ConfigError.
     """
@@ -243,7 +243,7 @@ def _blocks(content: bytes, source: str) -> Iterator[tuple[str, bytes]]:
         position = end + len(ending)
         body = text[label_end + len(_DASHES) : end]
         if ":" not in body:
-            # With a colon it has headers, whose lines say something.
+            # Rewrap the lines. A body with a colon has headers, so its line breaks must be kept.
             joined = "".join(body.split())
             body = "\n".join(["", *(joined[at : at + _LINE] for at in range(0, len(joined), _LINE)), ""])
         yield label, f"{_BEGIN}{label}{_DASHES}{body}{ending}\n".encode()
@@ -251,7 +251,7 @@ def _blocks(content: bytes, source: str) -> Iterator[tuple[str, bytes]]:
 
 @contextmanager
 def _as_file(content: bytes) -> Iterator[str]:
-    """The path of a file for this process alone; in memory where the system can do that."""
+    """Yield the path of a private temporary file with `content`. The file is in memory if the system supports that."""
     if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
         descriptor = os.memfd_create("certificate", os.MFD_CLOEXEC)
         try:
@@ -268,5 +268,5 @@ def _as_file(content: bytes) -> Iterator[str]:
 
 
 def _reason(error: ssl.SSLError) -> str:
-    """The library's words without the line number of its source."""
+    """Return OpenSSL's error reason without its source location."""
     return (error.reason or str(error)).replace("_", " ").lower()

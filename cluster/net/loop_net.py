@@ -1,7 +1,7 @@
-"""The `Net` seam over gRPC on the event loop: `cluster/net/http2.py` with TLS, logins and ports shared with clients.
+"""A `Net` that runs gRPC on the event loop (`cluster/net/http2.py`), with TLS, SASL and ports shared with clients.
 
-Everything that this process serves runs here, as do the streams of `methods` and whatever needs credentials. Other
-outgoing traffic goes through grpcio. Both speak the same gRPC, so a peer may use either.
+It handles all incoming traffic, outgoing streams for `methods`, and all outgoing traffic that needs credentials. Other
+outgoing traffic uses grpcio. The wire protocol is the same, so a peer may use either.
 """
 
 import asyncio
@@ -34,14 +34,14 @@ log = logging.getLogger(__name__)
 
 ResultT = TypeVar("ResultT")
 
-#: Limits for incoming connections that have not proven themselves yet: how many, for how long, and how many bytes each.
+#: Limits on unauthenticated incoming connections: their number, their lifetime, and the bytes that each may send.
 UNPROVEN_MAX: Final = 256
 UNPROVEN_S: Final = 15.0
 UNPROVEN_BYTES_MAX: Final = 64 * 1024
 
 _BACKLOG: Final = 1024
 _ANY_ADDRESS: Final = ("0.0.0.0", "::")
-#: How long a handler may go on after its stream broke.
+#: How long a handler may keep running after its stream broke.
 _HANDLER_END_S: Final = 5.0
 _REASON_CHARS_MAX: Final = 500
 _CONTENT_TYPE: Final = ("content-type", "application/grpc")
@@ -52,12 +52,12 @@ _UNKNOWN: Final = 2
 _UNIMPLEMENTED: Final = 12
 _UNAUTHENTICATED: Final = 16
 
-#: Makes the protocol for a Kafka client on a port for nodes. It receives a function that logs one line.
+#: Creates the protocol for a Kafka client that connects to a node port. Its argument logs a warning.
 KafkaClientProtocol = Callable[[Callable[[str], None]], asyncio.BaseProtocol]
 
 
 class _Closing(asyncio.Protocol):
-    """The default `KafkaClientProtocol`."""
+    """The default `KafkaClientProtocol`, which logs a warning and closes the connection."""
 
     def __init__(self, complain: Callable[[str], None]) -> None:
         self._complain = complain
@@ -74,7 +74,7 @@ class _Closing(asyncio.Protocol):
 
 
 class LoopNet:
-    """The `Net` of one process, known to others as `name`. `calls` carries what does not run here."""
+    """The `Net` of one process. `name` identifies it to its peers, and `calls` carries the grpcio traffic."""
 
     max_message_bytes = MAX_MESSAGE_BYTES
 
@@ -96,10 +96,10 @@ class LoopNet:
         self._port: Port | None = None
         self._dialer = Dialer(self._connection)
         self._complaints = Complaints(log, SystemClock())
-        #: Both incoming and outgoing ones.
+        #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
-        #: The oldest first.
-        self._unproven: dict[Http2Connection, asyncio.TimerHandle] = {}
+        #: Unauthenticated incoming connections with their timeouts, oldest first.
+        self._unauthenticated: dict[Http2Connection, asyncio.TimerHandle] = {}
         self._handshakes = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -109,13 +109,15 @@ class LoopNet:
         credentials = self._security.credentials(peer)
         if credentials is None:
             return await self._net.call(peer, method, request, timeout_ms)
-        return await _within(timeout_ms, f"{method} at {peer}", self._call(peer, method, request, credentials))
+        return await _with_timeout(timeout_ms, f"{method} at {peer}", self._call(peer, method, request, credentials))
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
         credentials = self._security.credentials(peer)
         if credentials is None and method not in self._methods:
             return await self._net.open(peer, method, timeout_ms)
-        return await _within(timeout_ms, f"{method} at {peer}", self._open(peer, method, credentials or Credentials()))
+        return await _with_timeout(
+            timeout_ms, f"{method} at {peer}", self._open(peer, method, credentials or Credentials())
+        )
 
     async def _call(self, peer: Endpoint, method: str, request: bytes, credentials: Credentials) -> bytes:
         connection = await self._dialer.shared(peer, credentials.tls, partial(self._log_in, peer, credentials))
@@ -169,7 +171,7 @@ class LoopNet:
         self._handlers[method] = handler
 
     async def start(self, listen: Endpoint) -> Endpoint:
-        """Serve on a port of the nodes' own. Not needed where a client listener calls `accept`."""
+        """Listen on a dedicated port for nodes. Not needed if a client listener calls `accept`."""
         port = self._port = self._security.port(self)
         # As in Java, either wildcard address means both IPv4 and IPv6.
         number = await port.bind(Endpoint("" if listen.host in _ANY_ADDRESS else listen.host, listen.port), _BACKLOG)
@@ -224,16 +226,18 @@ class LoopNet:
                 protocol.abort("it could not be set up")
 
     def _limited(self, connection: Http2Connection) -> Http2Connection:
-        """Bound what a connection costs until its first request is admitted."""
-        if len(self._unproven) >= UNPROVEN_MAX:
-            next(iter(self._unproven)).abort("too many connections have not proven themselves")
+        """Apply the limits for unauthenticated connections, which last until the first request is accepted."""
+        if len(self._unauthenticated) >= UNPROVEN_MAX:
+            next(iter(self._unauthenticated)).abort("too many connections have not proven themselves")
         connection.receive_budget = UNPROVEN_BYTES_MAX
         loop = asyncio.get_running_loop()
-        self._unproven[connection] = loop.call_later(UNPROVEN_S, connection.abort, "it did not prove itself in time")
+        self._unauthenticated[connection] = loop.call_later(
+            UNPROVEN_S, connection.abort, "it did not prove itself in time"
+        )
         return connection
 
     def _lift_limits(self, connection: Http2Connection) -> None:
-        if (timer := self._unproven.pop(connection, None)) is not None:
+        if (timer := self._unauthenticated.pop(connection, None)) is not None:
             timer.cancel()
             connection.receive_budget = None
 
@@ -241,7 +245,7 @@ class LoopNet:
         self._complaints.complain(f"a node at {address} is refused: {reason}")
 
     def on_open(self, stream: Http2Stream, headers: Headers, incoming: "_Incoming") -> None:
-        """Admit or refuse a request, and start its handler."""
+        """Authorize a request and start its handler, or reject it."""
         method, peer = headers.get(":path", "").removeprefix("/"), headers.get(PEER_KEY, "")
         if incoming.caller is None:
             transport = incoming.connection.transport if incoming.is_tls else None
@@ -257,9 +261,9 @@ class LoopNet:
             return
         self._lift_limits(incoming.connection)
         if (call := self._calls.get(method)) is not None:
-            self._run(self._answer(call, peer, stream))
+            self._run(self._serve_call(call, peer, stream))
         elif (handler := self._handlers.get(method)) is not None:
-            self._run(self._converse(handler, peer, stream))
+            self._run(self._serve_stream(handler, peer, stream))
         else:
             stream.finish((*_BEGIN, *_failed(_UNIMPLEMENTED, f"/{method} is not served here")))
 
@@ -280,17 +284,17 @@ class LoopNet:
         else:
             stream.finish(_DONE)
 
-    async def _answer(self, handler: CallHandler, peer: str, stream: Http2Stream) -> None:
+    async def _serve_call(self, handler: CallHandler, peer: str, stream: Http2Stream) -> None:
         task = asyncio.current_task()
         assert task is not None, "started as a task"
         # Cancel the handler if the caller gives up.
         stream.on_end = lambda: _cancel(task)
         #: The response headers, until they are sent.
-        beginning: HeaderList = _BEGIN
+        pending_headers: HeaderList = _BEGIN
         try:
             answer = await handler(peer, await stream.recv())
-            stream.begin(beginning)
-            beginning = ()
+            stream.begin(pending_headers)
+            pending_headers = ()
             await stream.send(answer)
             trailers: HeaderList = _DONE
         except StreamBroken:
@@ -300,11 +304,11 @@ class LoopNet:
         except Exception as error:
             if not isinstance(error, Unavailable):
                 log.exception("a request of %s failed unexpectedly", peer)
-            trailers = (*beginning, *_failed(_UNKNOWN, str(error)))
+            trailers = (*pending_headers, *_failed(_UNKNOWN, str(error)))
         stream.on_end = None
         stream.finish(trailers)
 
-    async def _converse(self, handler: StreamHandler, peer: str, stream: Http2Stream) -> None:
+    async def _serve_stream(self, handler: StreamHandler, peer: str, stream: Http2Stream) -> None:
         stream.begin(_BEGIN)
         try:
             await stream.send(b"")
@@ -327,13 +331,13 @@ class LoopNet:
 
     @staticmethod
     def _end_soon(handler: "asyncio.Future[None]") -> None:
-        """The handler sees StreamBroken; cancel it if it has not returned a little later."""
+        """Cancel a handler that does not return soon after its stream broke."""
         timer = asyncio.get_running_loop().call_later(_HANDLER_END_S, handler.cancel)
         handler.add_done_callback(lambda _: timer.cancel())
 
 
 class _Incoming:
-    """The state of one connection that another node has made."""
+    """The state of one incoming connection from another node."""
 
     connection: Http2Connection
 
@@ -341,9 +345,9 @@ class _Incoming:
         self._net = net
         self.address = address
         self.is_tls = is_tls
-        #: Made with the first request.
+        #: Created at the first request.
         self.caller: Caller | None = None
-        #: A connection gets one attempt.
+        #: Each connection may attempt authentication only once.
         self.has_tried_login = False
 
     def on_open(self, stream: Http2Stream, headers: Headers) -> None:
@@ -351,7 +355,7 @@ class _Incoming:
 
 
 class _Unlimited:
-    """The `HandshakeObserver` of a port for nodes. It has no clients to count."""
+    """The `HandshakeObserver` of a dedicated node port, which has no client connection limits."""
 
     def __init__(self, complain: Callable[[str], None]) -> None:
         self._complain = complain
@@ -369,8 +373,8 @@ class _Unlimited:
         self._complain(text)
 
 
-async def _within(timeout_ms: int, what: str, work: Awaitable[ResultT]) -> ResultT:
-    """The result of `work`. Raises Unavailable, which names `what` and why it failed."""
+async def _with_timeout(timeout_ms: int, what: str, work: Awaitable[ResultT]) -> ResultT:
+    """Await `work` with a timeout. Raises Unavailable with `what` and the reason for the failure."""
     try:
         async with asyncio.timeout(timeout_ms / 1000):
             return await work

@@ -1,4 +1,4 @@
-"""Ports that only this machine can reach."""
+"""TCP tuning for ports that are bound to a loopback address."""
 
 import socket
 from contextlib import suppress
@@ -10,12 +10,12 @@ _CONGESTION_CONTROL: Final[int | None] = getattr(socket, "TCP_CONGESTION", None)
 
 
 def stop_pacing_on_loopback(listening: socket.socket) -> None:
-    """If `listening` is bound to a loopback address, let its future connections send without pauses.
+    """Disable packet pacing for the future connections of `listening` if it is bound to a loopback address.
 
-    Where the system's congestion control is BBR, a timer spaces out packets to protect the network, even if they never
-    leave the machine. The choice must be made on the listening socket: a connection that began with BBR stays paced.
+    The BBR congestion control paces packets with a timer, even on loopback. The option must be set on the listening
+    socket, because a connection that starts with BBR stays paced.
     """
     if _CONGESTION_CONTROL is not None and ip_address(listening.getsockname()[0]).is_loopback:
-        # Some sandboxes refuse it, which only costs speed.
+        # Some sandboxes reject this option, which only affects speed.
         with suppress(OSError):
             listening.setsockopt(socket.IPPROTO_TCP, _CONGESTION_CONTROL, b"reno")

@@ -1,5 +1,6 @@
-"""What `LoopNet` asks about the security of connections between nodes. `node/runtime/node_auth.py` has the real
-answers.
+"""The interface through which `LoopNet` secures connections between nodes.
+
+The real implementation is in `node/runtime/node_auth.py`.
 """
 
 import asyncio
@@ -14,58 +15,58 @@ from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
 from cluster.value_class import value_class
 
-#: The stream on which a caller logs in, before it uses the connection for anything else.
+#: The stream on which a caller authenticates before it uses the connection.
 LOGIN_METHOD: Final = "blumfeld.Node/Login"
-#: The request header with the key of the broker that is called.
+#: The request header that carries the key of the broker being called.
 KEY_HEADER: Final = "blumfeld-key"
 
 
 class LoginFailed(Exception):
-    """A login between nodes failed. The text says why and holds no secret."""
+    """Authentication between nodes failed. The message gives the reason and contains no secrets."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Credentials:
-    """What this node shows to one peer."""
+    """The credentials that this node presents to one peer."""
 
     tls: Callable[[], ssl.SSLContext] | None = None
-    #: Logs in over the stream. Raises LoginFailed and StreamBroken.
+    #: Authenticates over the stream. Raises LoginFailed and StreamBroken.
     log_in: Callable[[Stream], Awaitable[None]] | None = None
     key: str | None = field(default=None, repr=False)
 
 
 class Caller(Protocol):
-    """What the peer of one incoming connection has proven."""
+    """The authentication state of one incoming connection."""
 
     def refusal(self, name: str, method: str, key: str | None) -> str | None:
-        """Why the peer may not call `method` as the node `name`; None if it may."""
+        """Return why the peer may not call `method` as the node `name`, or None if it may."""
         ...
 
     async def serve_login(self, stream: Stream) -> None:
-        """Raises LoginFailed and StreamBroken."""
+        """Run the server side of the authentication. Raises LoginFailed and StreamBroken."""
         ...
 
 
 class NodeSecurity(Protocol):
     def credentials(self, peer: Endpoint) -> Credentials | None:
-        """None if `peer` asks for nothing."""
+        """Return the credentials for `peer`, or None if it requires none."""
         ...
 
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
-        """For a new connection from `host`; `tls` is its transport if it is encrypted."""
+        """Create the state for a new connection from `host`. `tls` is its transport if it is encrypted."""
         ...
 
     async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
-        """Do the handshake and hand the socket to `connect`'s protocol; False if that failed and it was closed."""
+        """Do the TLS handshake and pass the socket to `connect`'s protocol. On failure, close it and return False."""
         ...
 
     def port(self, nodes: NodeServer) -> Port:
-        """A port of the nodes' own."""
+        """Create a dedicated port for nodes."""
         ...
 
 
 class NoSecurity:
-    """Plaintext, and every caller is believed: a `NodeSecurity`, and the `Caller` of all its connections."""
+    """A `NodeSecurity` that uses plaintext and trusts every caller. It is also the `Caller` of its connections."""
 
     def credentials(self, peer: Endpoint) -> Credentials | None:
         return None

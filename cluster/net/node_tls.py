@@ -1,4 +1,4 @@
-"""TLS between nodes: both sides of one link, with certificates that may be renewed while the node runs."""
+"""Client and server TLS contexts for connections between nodes, with certificates that can be renewed at runtime."""
 
 import asyncio
 import socket
@@ -20,7 +20,7 @@ _ALPN = ["h2"]
 
 
 class NodeTls:
-    """Raises ConfigError and CertificateRefused when other nodes would not accept the certificates of `link`."""
+    """The TLS state of one `NodeLink`. Raises ConfigError or CertificateRefused if its certificates are unusable."""
 
     def __init__(self, link: NodeLink, node_id: int) -> None:
         assert link.tls is not None, "only made for links with TLS"
@@ -39,7 +39,7 @@ class NodeTls:
         return await accept_tls(connection, connect, self._server.current(), complain)
 
     def port(self, name: str, nodes: NodeServer) -> Port:
-        """A port for `nodes`, on which Kafka clients with TLS get far enough to be told that it is not for them."""
+        """Create a port for `nodes` that also completes TLS with Kafka clients, so that they can be sent an error."""
         return TlsPort(name, self._link.protocol, self._settings, self._source, nodes)
 
     async def watch_expiry(self) -> None:
@@ -47,7 +47,7 @@ class NodeTls:
 
     @property
     def names_nodes(self) -> bool:
-        """Whether this node's certificate has the name `node-N`. Then it expects the same of other nodes."""
+        """Whether this node's certificate has the name `node-N`. If so, other nodes must have such names too."""
         return node_name(self._node_id) in dns_names(self._own_certificate())
 
     @property
@@ -56,7 +56,7 @@ class NodeTls:
         return certificate_principal(self._own_certificate().public_bytes(Encoding.DER), self._settings.principal_rules)
 
     def peer(self, transport: asyncio.BaseTransport) -> tuple[str | None, list[str]]:
-        """The principal and the DNS names in the peer's certificate."""
+        """Return the principal and the DNS names of the peer's certificate."""
         certificate = peer_certificate(transport)
         if certificate is None:
             return None, []

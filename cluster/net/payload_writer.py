@@ -1,6 +1,6 @@
-"""Writing to a transport what may lie in files: the system takes it from there to the socket, which copies nothing.
+"""Write buffers and file ranges to a transport in order, using sendfile for the file ranges where possible.
 
-Owns the way past the transport, and the order of what goes past it and through it.
+sendfile bypasses the transport, so it is used only while the transport's buffer is empty.
 """
 
 import asyncio
@@ -11,31 +11,31 @@ from typing import Final
 
 from cluster.seams import Buffer, Payload
 
-#: Bytes of a file that the transport gets while the socket is full, and where the socket takes none, as with TLS.
+#: Bytes of a file to pass through the transport at a time: when the socket is full, and with TLS.
 _STEP: Final = 64 * 1024
 _STEP_TLS: Final = 256 * 1024
-#: Linux's option for a socket that sends nothing but whole packets; elsewhere there may be a few more packets.
+#: The Linux option that holds back partial packets. Other systems may send a few more packets.
 _CORK: Final[int | None] = getattr(socket, "TCP_CORK", None)
 
 
 class PayloadWriter:
-    """Of one transport, which from now on asks for a pause of writing whenever it keeps anything."""
+    """Writes to one transport, which it configures to pause writing whenever any data is buffered."""
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
         is_encrypted = transport.get_extra_info("sslcontext") is not None
         self._socket = None if is_encrypted else _plain_socket(transport)
-        # Plain transports ask for a pause when they keep more than this, those with TLS when they keep as much.
+        # Plaintext transports pause above this limit, but TLS transports pause at it.
         transport.set_write_buffer_limits(high=1 if is_encrypted else 0)
 
     def write(self, payloads: deque[Payload]) -> None:
-        """Take out of `payloads` what leaves now. With a rest, try again when the transport wants more.
+        """Write and remove as many `payloads` as possible. If some remain, call again when writing resumes.
 
-        Raises OSError when a file cannot be read to its end: then the other side has part of something.
+        Raises OSError if a file cannot be read completely, in which case the peer has received a partial message.
         """
         transport, direct = self._transport, self._socket
         if direct is not None:
-            # A short packet would wake the other side for little.
+            # Avoid waking the peer for a small packet.
             _cork(direct, True)
         while payloads and not transport.get_write_buffer_size() and not transport.is_closing():
             payload, data = payloads[0], None
@@ -44,28 +44,27 @@ class PayloadWriter:
             elif direct is None:
                 data = payload.read(_STEP_TLS)
             elif not payload.send(direct.fileno()):
-                # The transport waits until the socket takes more.
+                # The socket is full. Give the transport some data, so that it waits for writability.
                 data = payload.read(_STEP)
             if data is payload or not len(payload):
                 payloads.popleft()
-            # Last, as the transport may call who is writing here.
+            # Write last, because the transport may re-enter this method through a callback.
             if data is not None:
                 transport.write(data)
         if self._socket is not None and not payloads:
             _cork(self._socket, False)
 
     def close(self) -> None:
-        """Needed for the other side to see the end of the connection."""
+        """Close the duplicate descriptor. The peer does not see the connection close until this is called."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None
 
 
 def _plain_socket(transport: asyncio.Transport) -> socket.socket | None:
-    """The socket of `transport`; None where there is none, or no more files can be open.
+    """Return a duplicate of the transport's socket, or None if there is none or no descriptor is available.
 
-    With a descriptor of its own: that of the transport may be closed, and its number be another connection's, before
-    anybody hears of it.
+    A duplicate is needed because the transport's descriptor may be closed and reused without notice.
     """
     found = transport.get_extra_info("socket")
     if found is None or transport.is_closing():

@@ -1,7 +1,7 @@
 """A listening port that Kafka clients may share with other nodes.
 
-Owns the listening sockets, and each accepted socket until its first bytes show who it is from. A node's connection then
-goes to the `Net`, a client's to the protocol that `connect` makes. Nodes do not count against the limits of clients.
+Each accepted socket is held until its first bytes identify the peer. A node's connection then goes to the `Net`, and a
+client's to the protocol that `connect` creates. Nodes do not count towards the client connection limits.
 """
 
 import asyncio
@@ -17,14 +17,14 @@ from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS
 
-#: A node speaks as soon as it has connected. A connection that is silent for longer is a client's.
+#: A node sends data immediately after connecting, so a connection that is silent for longer is from a client.
 FIRST_BYTES_S: Final = 2.0
-#: The same while no more clients are admitted: these sockets are above the limit, so they are not kept long.
+#: The shorter timeout that applies while the client connection limit is reached.
 _FIRST_BYTES_WHEN_FULL_S: Final = 0.1
 _PARTIAL_POLL_S: Final = 0.01
-#: Errors of a process that has no room for another socket, and the backoff after them.
-_NO_ROOM: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
-_NO_ROOM_S: Final = 0.5
+#: Errors from `accept` that indicate exhausted resources, and the backoff after them.
+_OUT_OF_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_ACCEPT_BACKOFF_S: Final = 0.5
 #: Errors for an address family that this machine lacks.
 _NO_FAMILY: Final = (errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT, errno.EADDRNOTAVAIL)
 
@@ -32,20 +32,20 @@ Connect = Callable[[], asyncio.BaseProtocol]
 
 
 class HandshakeObserver(Protocol):
-    """Counts the connections of clients from the moment they are accepted, and logs their failures."""
+    """Counts client connections from the moment they are accepted, and logs their failures."""
 
     def has_room(self, listener: str, host: str) -> bool:
-        """Whether `on_handshake` would admit a client now."""
+        """Return whether `on_handshake` would admit a client now."""
         ...
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
-        """Admit one more client, if there is room. It counts until `on_handshake_failure` or its connection ends."""
+        """Admit a client if the limits allow it. It counts until `on_handshake_failure` or until it disconnects."""
         ...
 
     def on_handshake_failure(self, listener: str, host: str) -> None: ...
 
     def complain(self, text: str) -> None:
-        """Log one line, unless there are too many."""
+        """Log a rate-limited warning."""
         ...
 
 
@@ -53,12 +53,12 @@ class NodeServer(Protocol):
     """Serves the connections of other nodes."""
 
     async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
-        """Take over the socket. Never raises OSError."""
+        """Take ownership of the socket. Never raises OSError."""
         ...
 
 
 class Port:
-    """The port of the listener `name`. Without `nodes` every connection is a client's."""
+    """The port of the listener `name`. Without `nodes`, every connection is treated as a client."""
 
     def __init__(self, name: str, nodes: NodeServer | None = None) -> None:
         self._name = name
@@ -68,7 +68,7 @@ class Port:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def bind(self, bind: Endpoint, backlog: int) -> int:
-        """Take the port without accepting yet; returns its number. Raises OSError."""
+        """Bind the port without listening yet, and return its number. Raises OSError."""
         self._sockets = _bind(bind)
         self._backlog = backlog
         port: int = self._sockets[0].getsockname()[1]
@@ -77,7 +77,7 @@ class Port:
     def start(self, connect: Connect, observer: HandshakeObserver) -> None:
         """Accept connections; `connect` makes the protocol for each client. Raises OSError."""
         for each in self._sockets:
-            # Not earlier, because health checks take an open port for a node in service.
+            # Listen only now, because health checks treat an open port as a ready node.
             each.listen(self._backlog)
             self._run(self._accept(each, connect, observer))
 
@@ -90,7 +90,7 @@ class Port:
         self._sockets.clear()
 
     def principal(self, transport: asyncio.BaseTransport) -> str | None:
-        """The principal of a client that does not log in."""
+        """Return the principal of a client that does not use SASL."""
         return ANONYMOUS
 
     async def _connect_client(self, client: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
@@ -113,8 +113,8 @@ class Port:
             try:
                 client, address = await loop.sock_accept(listening)
             except OSError as error:
-                if error.errno in _NO_ROOM:
-                    await asyncio.sleep(_NO_ROOM_S)
+                if error.errno in _OUT_OF_RESOURCES:
+                    await asyncio.sleep(_ACCEPT_BACKOFF_S)
                 continue
             client.setblocking(False)
             with suppress(OSError):
@@ -175,7 +175,7 @@ async def peek(client: socket.socket) -> bytes:
 
 
 def _bind(bind: Endpoint) -> list[socket.socket]:
-    """A bound socket for each address of the host, all with one port number. Raises OSError."""
+    """Return a bound socket for each address of the host, all with the same port number. Raises OSError."""
     found = socket.getaddrinfo(bind.host or None, bind.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     sockets: list[socket.socket] = []
     errors: list[OSError] = []

@@ -1,40 +1,41 @@
-"""Where a connection receives frames: in place, and without memory for what is only announced."""
+"""A receive buffer for length-prefixed frames. It grows with the data received, not with the announced size."""
 
 from typing import Final
 
-#: Bytes that there is room for while no longer frame comes.
+#: The default buffer size.
 RECEIVE_SIZE: Final = 64 * 1024
-#: How fast the buffer grows under a long frame, so that an announced size alone costs nothing.
+#: The factor by which the buffer grows each time a large frame fills it.
 _GROWTH: Final = 4
 
 
 class ReceiveBuffer:
-    """What was received lies in `view` up to `end`. Whoever has taken whole frames from its front calls `keep`.
+    """The received bytes are `view[:end]`. After consuming whole frames from the front, the caller must call `keep`.
 
-    A long frame is received up to its end, so that whatever follows it starts at the front and nothing long is ever
-    moved.
+    Reads stop at the end of a large frame, so the next frame starts at the front and large data is never moved.
     """
 
     __slots__ = ("_limit", "end", "view")
 
     def __init__(self, size: int = RECEIVE_SIZE) -> None:
         self.view = memoryview(bytearray(size))
-        #: 0 <= end <= _limit <= len(view): received, and how far to receive next.
+        #: 0 <= end <= _limit <= len(view). `end` is the end of the received data, and the next read stops at `_limit`.
         self.end = 0
         self._limit = size
 
     def room(self) -> memoryview:
-        """Where the next bytes go."""
+        """Return the part of the buffer into which the next bytes are received."""
         return self.view[self.end : self._limit]
 
     def keep(self, position: int, need: int) -> None:
-        """Move what follows `position` to the front, and make room for the frame of `need` bytes that begins there."""
+        """Move the bytes from `position` on to the front, and prepare for the frame of `need` bytes that starts
+        there.
+        """
         if position == self.end < self._limit <= RECEIVE_SIZE and need <= self._limit:
-            # As mostly: nothing follows.
+            # The common case: all bytes were consumed.
             self.end = 0
             return
         if len(self.view) < RECEIVE_SIZE and (need > len(self.view) or self.end == len(self.view)):
-            # More comes than a smaller buffer has room for.
+            # The initial small buffer is not enough.
             self.resize(RECEIVE_SIZE)
         view = self.view
         rest = self.end - position
@@ -46,13 +47,13 @@ class ReceiveBuffer:
             self._limit = min(max(RECEIVE_SIZE, rest), size)
             return
         if rest == size:
-            # In whole steps, as the next frame is often a little longer.
+            # Round up, because the next frame is often slightly larger.
             size = min(need + -need % RECEIVE_SIZE, size * _GROWTH)
             self.resize(size)
         self._limit = min(need, size)
 
     def resize(self, size: int) -> None:
-        """Take a new buffer, as a view may still hold the old one. Keeps what was received."""
+        """Copy the received bytes to a new buffer. The old one cannot be resized, as views of it may still exist."""
         buffer = bytearray(size)
         buffer[: self.end] = self.view[: self.end]
         self.view = memoryview(buffer)

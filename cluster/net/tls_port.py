@@ -1,4 +1,4 @@
-"""A listening port whose clients speak TLS, with the certificates that are current when they connect."""
+"""A listening port for TLS clients. Each new connection uses the current certificates."""
 
 import asyncio
 import socket
@@ -21,24 +21,24 @@ from cluster.net.tls_server import (
 )
 from cluster.security.principals import ANONYMOUS
 
-#: The alert "unexpected message". It tells a client without TLS what this port speaks.
+#: The TLS alert "unexpected message", which shows a plaintext client that this port uses TLS.
 _NOT_TLS_ALERT: Final = b"\x15\x03\x03\x00\x02\x02\x0a"
 
 
 class TlsPorts:
-    """Makes the TLS ports of a broker. Listeners with the same stores share them, so the log mentions each once."""
+    """Creates a broker's TLS ports. Listeners with the same stores share them, so each warning is logged once."""
 
     def __init__(self) -> None:
         self._sources: dict[CertificateStores, RenewableCertificates] = {}
 
     def __call__(self, listener: BoundListener, nodes: NodeServer | None = None) -> "TlsPort":
-        """Raises ConfigError when the certificates cannot be used."""
-        settings, told = listener.tls, listener.advertised
+        """Create the port for `listener`. Raises ConfigError if its certificates cannot be used."""
+        settings, advertised = listener.tls, listener.advertised
         assert settings is not None, "only called for listeners with TLS"
         source = self._sources.get(settings.stores)
         if source is None:
             source = self._sources[settings.stores] = RenewableCertificates(settings.stores, None)
-        return TlsPort(told.name, told.security_protocol, settings, source, nodes)
+        return TlsPort(advertised.name, advertised.security_protocol, settings, source, nodes)
 
 
 class TlsPort(Port):
@@ -63,7 +63,7 @@ class TlsPort(Port):
         self._run(watch_expiry(self._source))
 
     def principal(self, transport: asyncio.BaseTransport) -> str | None:
-        """The principal of the client's certificate; None if no mapping rule fits it."""
+        """Return the principal of the client's certificate, or None if no mapping rule matches."""
         certificate = peer_certificate(transport)
         return ANONYMOUS if certificate is None else certificate_principal(certificate, self._settings.principal_rules)
 

@@ -1,7 +1,7 @@
-"""The server's side of a TLS handshake, which tells a refused peer why with an alert.
+"""The server side of a TLS handshake, which sends a rejected peer the TLS alert.
 
-Event loops close the socket as soon as a handshake fails, and drop the alert that OpenSSL made for the peer. A Java
-client takes a closed connection for a network fault and retries until its timeout; on an alert it fails at once.
+Event loops close the socket as soon as a handshake fails, and drop the alert that OpenSSL produced. A Java client
+treats a closed connection as a network fault and retries until its timeout, but fails immediately on an alert.
 """
 
 import asyncio
@@ -18,30 +18,30 @@ from cluster.security.distinguished_names import distinguished_name
 from cluster.security.principal_rules import PrincipalRules
 from cluster.security.principals import user
 
-#: How long the handshake may take, and the shutdown.
+#: Timeouts for the TLS handshake and the TLS shutdown.
 HANDSHAKE_S: Final = 30.0
 SHUTDOWN_S: Final = 5.0
-#: How long a refused peer has to read the alert and close, and how much it may still send.
+#: Limits on the time and the number of reads spent waiting for a rejected peer to close.
 _LINGER_S: Final = 1.0
 _LINGER_READS_MAX: Final = 16
 _READ_SIZE: Final = 64 * 1024
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
-_NOT_BELIEVED: Final = "it does not believe the certificate of this node, or that it is for this host"
-#: OpenSSL's reasons in plain words.
+_NOT_TRUSTED: Final = "it does not believe the certificate of this node, or that it is for this host"
+#: Readable explanations of OpenSSL's error reasons.
 _REASONS: Final = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it shows no certificate, and ssl.client.auth=required",
     "UNSUPPORTED_PROTOCOL": "it speaks no version of TLS that ssl.enabled.protocols has",
     "NO_SHARED_CIPHER": "it has no cipher that fits the certificate of this node",
-    "TLSV1_ALERT_UNKNOWN_CA": _NOT_BELIEVED,
-    "SSLV3_ALERT_BAD_CERTIFICATE": _NOT_BELIEVED,
-    "SSLV3_ALERT_CERTIFICATE_UNKNOWN": _NOT_BELIEVED,
+    "TLSV1_ALERT_UNKNOWN_CA": _NOT_TRUSTED,
+    "SSLV3_ALERT_BAD_CERTIFICATE": _NOT_TRUSTED,
+    "SSLV3_ALERT_CERTIFICATE_UNKNOWN": _NOT_TRUSTED,
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": "it says that the certificate of this node has expired",
 }
 
 
 class _AlertKeepingObject(ssl.SSLObject):
-    """Attaches the bytes that are still unsent, the alert among them, to the error of a failed handshake."""
+    """Attaches the unsent bytes, which include the alert, to the error of a failed handshake."""
 
     outgoing: ssl.MemoryBIO
 
@@ -66,7 +66,7 @@ class _AlertKeepingContext(ssl.SSLContext):
 
 
 def server_context(certificates: NodeCertificates, settings: TlsSettings) -> ssl.SSLContext:
-    """A context for `accept_tls`. Raises ConfigError."""
+    """Create a context for `accept_tls`. Raises ConfigError."""
     context = _AlertKeepingContext(ssl.PROTOCOL_TLS_SERVER)
     load_own_side(context, certificates, settings)
     if settings.client_auth is not ClientAuth.NONE:
@@ -89,9 +89,9 @@ async def accept_tls(
     context: ssl.SSLContext,
     complain: Callable[[str], None],
 ) -> bool:
-    """Do the handshake and hand the socket to the protocol that `connect` makes; False if it failed and was closed."""
+    """Do the TLS handshake and pass the socket to `connect`'s protocol. On failure, close it and return False."""
     try:
-        # The event loop closes `client` after a failure. The alert leaves through this second descriptor.
+        # The event loop closes `client` after a failure, so the alert is sent through a duplicate descriptor.
         with client.dup() as spare:
             try:
                 await asyncio.get_running_loop().connect_accepted_socket(
@@ -121,13 +121,13 @@ async def send_alert(client: socket.socket, alert: bytes) -> None:
 
 
 def peer_certificate(transport: asyncio.BaseTransport) -> bytes | None:
-    """The verified certificate of the peer, as DER; None if it showed none."""
+    """Return the peer's verified certificate as DER, or None if it presented none."""
     certificate: bytes | None = transport.get_extra_info("ssl_object").getpeercert(binary_form=True)
     return certificate
 
 
 def certificate_principal(certificate: bytes, rules: PrincipalRules) -> str | None:
-    """The principal that `rules` make of a DER certificate; None if no rule fits."""
+    """Map a DER certificate to a principal with `rules`. Return None if no rule matches."""
     from cryptography.x509 import load_der_x509_certificate
 
     name = rules.name(distinguished_name(load_der_x509_certificate(certificate).subject.public_bytes()))
@@ -135,11 +135,11 @@ def certificate_principal(certificate: bytes, rules: PrincipalRules) -> str | No
 
 
 def _explain(error: OSError) -> str:
-    """Why a handshake failed."""
+    """Return a readable reason for a failed handshake."""
     if isinstance(error, TimeoutError) or "is taking longer" in str(error):
         return f"no handshake within {HANDSHAKE_S:g} s"
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not believed: {error.verify_message}"
     if isinstance(error, ssl.SSLError) and error.reason:
         return _REASONS.get(error.reason, error.reason.replace("_", " ").lower())
-    return f"it went away in the middle of the handshake, perhaps as {_NOT_BELIEVED}"
+    return f"it went away in the middle of the handshake, perhaps as {_NOT_TRUSTED}"

@@ -1,7 +1,6 @@
-"""Reads what an address on the web, or a file, holds: small things that somebody publishes.
+"""Fetch a small document from an http, https or file URL, off the event loop and with time and size limits.
 
-Off the event loop, within a bounded time and size. Certificates of https are checked against those that the system
-trusts; SSL_CERT_FILE names others.
+HTTPS certificates are verified against the system's CAs, or those in SSL_CERT_FILE.
 """
 
 import asyncio
@@ -12,17 +11,17 @@ SIZE_MAX: Final = 2**20
 
 
 async def fetch(url: str) -> bytes:
-    """Raises OSError when it cannot be read, and ValueError when it is too large or the address is none."""
+    """Return the content at `url`. Raises OSError if the request fails, and ValueError for a bad URL or size."""
     return await asyncio.to_thread(_fetch, url)
 
 
 def _fetch(url: str) -> bytes:
-    # Only brokers that believe tokens need this.
+    # Imported lazily, because only brokers that validate tokens need them.
     from http.client import HTTPException
     from urllib.request import Request, urlopen
 
     try:
-        # Some publishers refuse the name that Python gives itself.
+        # Some servers reject Python's default User-Agent.
         with urlopen(Request(url, headers={"User-Agent": "blumfeld"}), timeout=TIMEOUT_S) as response:
             content = response.read(SIZE_MAX + 1)
     except HTTPException as error:

@@ -1,6 +1,6 @@
-/* The walk of survey.py in C. That file is the reference, and test_survey.py holds the two equal.
+/* The record validation of survey.py in C. That file is the reference, and test_survey.py checks that both agree.
  *
- * This one only says whether the records are well-formed, and leaves it to the reference to say what is wrong.
+ * This version only reports whether the records are well-formed. The reference produces the error message.
  * The bytes come from clients: every read is checked against the end of the record first.
  */
 #define Py_LIMITED_API 0x030B0000
@@ -18,7 +18,7 @@ typedef struct {
     bool all_keyed;
 } Survey;
 
-/* A zigzag number of at most 64 bits. Like all functions that follow, returns false for malformed input. */
+/* Read a zigzag varint of at most 64 bits. Like all functions below, returns false for malformed input. */
 static inline bool read_varint(Reader *reader, int64_t *value)
 {
     uint64_t zigzag = 0;
@@ -33,7 +33,7 @@ static inline bool read_varint(Reader *reader, int64_t *value)
     return false;
 }
 
-/* A length and as many bytes. A negative length stands for null. */
+/* Skip a length-prefixed field. A negative length means null. */
 static inline bool skip_field(Reader *reader, int64_t *length)
 {
     if (!read_varint(reader, length) || *length > reader->end - reader->at)
@@ -43,7 +43,7 @@ static inline bool skip_field(Reader *reader, int64_t *length)
     return true;
 }
 
-/* What follows the length of a record, which must fill `record` exactly. */
+/* Validate the body of a record, which must fill `record` exactly. */
 static inline bool walk_record(Reader record, int64_t index, Survey *survey)
 {
     int64_t timestamp_delta, offset_delta, key_length, length, headers;

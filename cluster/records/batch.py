@@ -1,7 +1,6 @@
-"""The header of a record batch: reading it, checking it, stamping it, without touching the records.
+"""Parse, verify and update the 61-byte header of a record batch (magic 2).
 
-Owns the layout of the first 61 bytes of a batch of magic 2 and the arithmetic on them. Never decodes a record and never
-copies the bytes it is given. Source: KIP-98; the record batch section of the protocol guide.
+Records are not decoded, and the buffer is never copied. Source: KIP-98; the record batch section of the protocol guide.
 """
 
 from collections.abc import Callable, Iterator
@@ -19,7 +18,7 @@ from cluster.seams import Buffer
 #: producer id, producer epoch, base sequence, record count.
 HEADER: Final = Struct(">qiibIhiqqqhii")
 HEADER_SIZE: Final = 61
-#: Bytes before the ones that `batch_length` counts.
+#: Size of the base offset and length fields, which `batch_length` does not include.
 LOG_OVERHEAD: Final = 12
 #: `batch_length` of a batch without records.
 BATCH_LENGTH_MIN: Final = HEADER_SIZE - LOG_OVERHEAD
@@ -51,24 +50,24 @@ _MAX_TIMESTAMP_AT: Final = 35
 
 
 class TimestampType(IntEnum):
-    """Who set the timestamps of a batch: its producer, or the broker that appended it."""
+    """Whether the producer or the broker set the timestamps of a batch."""
 
     CREATE_TIME = 0
     LOG_APPEND_TIME = 1
 
 
 class BatchHeader(NamedTuple):
-    """The fixed fields of one batch, as they stand in the buffer. Offsets and sequences are inclusive."""
+    """The header fields of one batch, in wire order. Last offsets and sequences are inclusive."""
 
     base_offset: int
-    #: Bytes of the batch behind this field.
+    #: The size of the batch after this field.
     batch_length: int
     leader_epoch: int
     magic: int
     crc: int
     attributes: int
     last_offset_delta: int
-    #: Milliseconds since the Unix epoch; the delete horizon where that attribute is set.
+    #: Milliseconds since the Unix epoch. Holds the delete horizon if that attribute is set.
     base_timestamp: int
     max_timestamp: int
     producer_id: int
@@ -78,7 +77,7 @@ class BatchHeader(NamedTuple):
 
     @property
     def size(self) -> int:
-        """Bytes of the whole batch."""
+        """The size of the whole batch in bytes."""
         return self.batch_length + LOG_OVERHEAD
 
     @property
@@ -98,9 +97,9 @@ class BatchHeader(NamedTuple):
 
     @property
     def latest_timestamp(self) -> int:
-        """The largest timestamp of the records, or the first one where the producer kept it to itself.
+        """The largest record timestamp, or the base timestamp if the producer did not set `max_timestamp`.
 
-        Leaders set `max_timestamp` right today. Logs that are older than that have batches with -1 there.
+        Leaders now correct `max_timestamp`, but older logs may contain batches in which it is -1.
         """
         if self.max_timestamp != NO_TIMESTAMP or self.has_delete_horizon:
             return self.max_timestamp
@@ -130,21 +129,20 @@ class BatchHeader(NamedTuple):
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
-# `BatchHeader._make` and `HEADER.unpack_from` without a look-up or a call in Python: each replica parses every batch.
+# Faster forms of `BatchHeader._make` and `HEADER.unpack_from`, because every replica parses every batch.
 _make_header: Final[Callable[[tuple[int, ...]], BatchHeader]] = partial(tuple.__new__, BatchHeader)
 _unpack_header: Final = HEADER.unpack_from
 
 
 def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """The header of the batch that starts at `position`.
+    """Parse the header of the batch at `position`. The checksum and the records are not checked.
 
-    Raises KafkaError(CORRUPT_MESSAGE) when the buffer ends before the batch does or when its length cannot be, and
-    KafkaError(INVALID_RECORD) for a format older than 2 and CORRUPT_MESSAGE for one that never was. Checks neither the
-    checksum nor the records.
+    Raises KafkaError: INVALID_RECORD for magic 0 or 1, and CORRUPT_MESSAGE for a truncated batch, an invalid length or
+    an unknown magic.
     """
     remaining = len(buffer) - position
     if remaining < HEADER_SIZE:
-        # A shorter message of an old format is told apart from noise by its magic, which every format has at byte 16.
+        # Messages of the old formats can be shorter. Recognize them by their magic, which is always at byte 16.
         if remaining > 16 and buffer[position + 16] != MAGIC:
             raise _wrong_magic(position, buffer[position + 16])
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"{remaining} bytes at byte {position} hold no batch header")
@@ -166,9 +164,9 @@ def _wrong_magic(position: int, magic: int) -> KafkaError:
 
 
 def iterate_batches(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of every batch of a buffer that holds whole batches and nothing else.
+    """Yield (position, header) for each batch in `buffer`, which must contain only whole batches.
 
-    Raises the errors of `parse_header` when it reaches a batch that is not whole.
+    Raises the errors of `parse_header`.
     """
     position = 0
     end = len(buffer)
@@ -179,13 +177,13 @@ def iterate_batches(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
 
 
 def checksum_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
-    """Whether the CRC-32C of the batch at `position` is the one in its header. The batch must be whole."""
+    """Return whether the CRC-32C of the complete batch at `position` matches its header."""
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
     return crc32c(view[position + CRC_START : position + LOG_OVERHEAD + header.batch_length]) == header.crc
 
 
 def records_of(buffer: Buffer, header: BatchHeader, position: int = 0) -> memoryview:
-    """What follows the header of the batch at `position`, compressed or not."""
+    """Return the records section of the batch at `position`, which may be compressed."""
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
     return view[position + HEADER_SIZE : position + LOG_OVERHEAD + header.batch_length]
 
@@ -203,9 +201,9 @@ def set_timestamp(
     max_timestamp: int,
     position: int = 0,
 ) -> None:
-    """Set timestamp type and maximum timestamp of a whole batch in place, and its checksum with them.
+    """Set the timestamp type and maximum timestamp of a batch in place, and update its checksum.
 
-    The base timestamp and the records stay: under LogAppendTime readers take the maximum for every record.
+    The base timestamp and the records are unchanged: with LogAppendTime, readers use the maximum for every record.
     """
     attributes = header.attributes & ~LOG_APPEND_TIME_BIT
     if timestamp_type is TimestampType.LOG_APPEND_TIME:

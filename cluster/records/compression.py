@@ -1,7 +1,7 @@
-"""The codecs of record batches: none, gzip, snappy, lz4, zstd; what goes in is bounded by nothing, what comes out is.
+"""Compress and decompress record batches with gzip, snappy, lz4 or zstd. Decompressed sizes are bounded.
 
-Owns the framings (xerial for snappy, the lz4 frame format). Never guesses a codec: the batch names it.
-Source: KIP-110 (zstd); the framing of snappy-java; the LZ4 frame format 1.6.
+This module implements the xerial framing for snappy and the LZ4 frame format. Source: KIP-110 (zstd); the framing of
+snappy-java; the LZ4 frame format 1.6.
 """
 
 import zlib
@@ -25,11 +25,11 @@ class CompressionType(IntEnum):
 
     @property
     def config_name(self) -> str:
-        """What `compression.type` calls it: Kafka says "uncompressed" for a topic without compression."""
+        """The codec's name in the topic config `compression.type`."""
         return "uncompressed" if self is CompressionType.NONE else self.name.lower()
 
 
-_GZIP_WINDOW: Final = 31  # zlib's number for: largest window, gzip header and trailer
+_GZIP_WINDOW: Final = 31  # zlib's wbits for the largest window with a gzip header and trailer
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 _XERIAL_HEADER: Final = b"\x82SNAPPY\x00" + (1).to_bytes(4, "big") + (1).to_bytes(4, "big")
 _XERIAL_MAGIC: Final = _XERIAL_HEADER[:8]
@@ -38,7 +38,7 @@ _XERIAL_BLOCK_SIZE: Final = 32 * 1024
 _LZ4_FRAME_HEADER: Final = bytes.fromhex("04224d18604082")
 _LZ4_MAGIC: Final = _LZ4_FRAME_HEADER[:4]
 _LZ4_BLOCK_SIZE: Final = 64 * 1024
-#: No byte of a block stands for more bytes than this.
+#: The maximum compression ratio of an LZ4 block.
 _LZ4_RATIO_MAX: Final = 255
 _LZ4_STORED: Final = 0x80000000
 _LZ4_DEFAULT_LEVEL: Final = 9
@@ -49,22 +49,22 @@ _LZ4_INDEPENDENT: Final = 0x20
 _LZ4_BLOCK_CHECKSUMS: Final = 0x10
 _LZ4_CONTENT_SIZE: Final = 0x08
 _LZ4_CONTENT_CHECKSUM: Final = 0x04
-_LZ4_UNPORTABLE: Final = 0x03  # a dictionary, and a bit that nobody uses
+_LZ4_UNPORTABLE: Final = 0x03  # the dictionary flag and the reserved bit
 _ZSTD_BLOCK_SIZE: Final = 128 * 1024
 _ZSTD_REPEATED_BYTE: Final = 1
 _ZSTD_COMPRESSED: Final = 2
-#: Blocks need not be full, so only a size between these is guessed from their number.
+#: A size estimated from the block count is used only within this range, because blocks may not be full.
 _GUESS_MIN: Final = 128 * 1024
 _GUESS_MAX: Final = 2 * 2**20
 _CAPACITY_MIN: Final = 16 * 1024
-# What cramjam says when the output buffer is too small; everything else it says means that the input is not valid.
+# cramjam's error text for an output buffer that is too small. Any other error means invalid input.
 _OUTPUT_FULL: Final = "whole buffer"
 
 
 def compress(compression: CompressionType, data: Buffer, level: int | None = None) -> bytes:
-    """`data` in the framing that Kafka's clients read for this codec.
+    """Compress `data` with the framing that Kafka clients expect for this codec.
 
-    `level` is one of `compression.gzip.level` and its like; None, and for snappy always: the codec's own.
+    `level` is the compression level, or None for the codec's default. Snappy ignores it.
     """
     match compression:
         case CompressionType.NONE:
@@ -81,10 +81,10 @@ def compress(compression: CompressionType, data: Buffer, level: int | None = Non
 
 
 def decompress(compression: CompressionType, data: Buffer, size_bytes_max: int) -> Buffer:
-    """What `data` stands for, at most `size_bytes_max` bytes of it; may be `data` itself when nothing is compressed.
+    """Decompress `data` to at most `size_bytes_max` bytes. Uncompressed data is returned unchanged.
 
-    Raises KafkaError(CORRUPT_MESSAGE) when `data` is not valid and KafkaError(RECORD_LIST_TOO_LARGE) when it would be
-    longer than allowed. Never allocates more than about twice `size_bytes_max`.
+    Raises KafkaError: CORRUPT_MESSAGE if `data` is invalid, and RECORD_LIST_TOO_LARGE if the result exceeds the limit.
+    Never allocates more than about twice `size_bytes_max`.
     """
     match compression:
         case CompressionType.NONE:
@@ -100,9 +100,9 @@ def decompress(compression: CompressionType, data: Buffer, size_bytes_max: int) 
 
 
 def decompress_portable(compression: CompressionType, data: Buffer, size_bytes_max: int) -> Buffer:
-    """As `decompress`, for `data` that clients written in any language are to read.
+    """Like `decompress`, but accept only data that clients in every language can read.
 
-    Java's reader of LZ4 knows independent blocks only, and stops at the end of the first frame.
+    Java's LZ4 reader supports only independent blocks, and stops after the first frame.
     """
     if compression is CompressionType.LZ4:
         size, guess = _independent_lz4_frame(data)
@@ -122,25 +122,25 @@ def _too_large(compression: CompressionType, size_bytes_max: int) -> KafkaError:
 
 
 def _decompress_gzip(data: Buffer, size_bytes_max: int) -> bytes:
-    """All members of a gzip file, one after the other."""
+    """Decompress and concatenate all members of a gzip stream."""
     out: list[bytes] = []
-    room = size_bytes_max
+    remaining = size_bytes_max
     rest: Buffer = data
     while True:
         member = zlib.decompressobj(wbits=_GZIP_WINDOW)
         try:
-            # One byte more than allowed tells a payload that just fits from one that does not.
-            piece = member.decompress(rest, room + 1)
+            # Request one extra byte to detect a payload that exceeds the limit.
+            piece = member.decompress(rest, remaining + 1)
         except zlib.error as error:
             raise _corrupt(CompressionType.GZIP, error) from error
-        if len(piece) > room:
+        if len(piece) > remaining:
             raise _too_large(CompressionType.GZIP, size_bytes_max)
         if not member.eof:
             raise _corrupt(CompressionType.GZIP, "it ends too early")
         out.append(piece)
-        room -= len(piece)
+        remaining -= len(piece)
         rest = member.unused_data
-        # What is no further member is ignored, as by everybody else's readers.
+        # Ignore trailing bytes that are not another member, as other readers do.
         if rest[:2] != _GZIP_MAGIC:
             return out[0] if len(out) == 1 else b"".join(out)
 
@@ -156,7 +156,7 @@ def _compress_xerial(data: Buffer) -> bytes:
 
 
 def _decompress_snappy(data: Buffer, size_bytes_max: int) -> bytearray:
-    """Xerial's sequence of blocks, or one bare block as some clients send it."""
+    """Decompress xerial-framed blocks, or a single raw block as some clients send it."""
     if data[:8] != _XERIAL_MAGIC:
         return _snappy_block(data, 0, size_bytes_max)
     out = bytearray()
@@ -175,7 +175,7 @@ def _decompress_snappy(data: Buffer, size_bytes_max: int) -> bytearray:
 
 
 def _snappy_block(block: Buffer, size_before: int, size_bytes_max: int) -> bytearray:
-    """The content of one block, which follows `size_before` bytes of earlier blocks."""
+    """Decompress one block. `size_before` is the decompressed size of the preceding blocks."""
     try:
         length = cramjam.snappy.decompress_raw_len(block)
         if size_before + length > size_bytes_max:
@@ -189,8 +189,8 @@ def _snappy_block(block: Buffer, size_before: int, size_bytes_max: int) -> bytea
 
 
 def _compress_lz4(data: Buffer, level: int | None) -> bytes:
-    # The frame is made here because Java's reader refuses blocks that refer to earlier blocks, the library's default.
-    # The default level stands for the fast method, as in Kafka, and every other one for the thorough one.
+    # Build the frame here, because Java's reader rejects linked blocks, which are the library's default. As in Kafka,
+    # the default level selects the fast compressor and any other level the high-compression one.
     mode: Literal["high_compression"] | None = None if level in (None, _LZ4_DEFAULT_LEVEL) else "high_compression"
     out = [_LZ4_FRAME_HEADER]
     with memoryview(data) as view:
@@ -208,9 +208,9 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
 
 
 def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
-    """The bytes of the frame that `data` starts with, and what its blocks hold if they are full and as large as ours.
+    """Return the size of the first LZ4 frame in `data`, and its estimated decompressed size.
 
-    Raises KafkaError when it is no frame, or its blocks are linked.
+    Raises KafkaError if `data` does not start with a frame, or the frame has linked blocks.
     """
     if len(data) < len(_LZ4_FRAME_HEADER) or bytes(data[:4]) != _LZ4_MAGIC:
         raise _corrupt(CompressionType.LZ4, "it does not start with a frame")
@@ -233,7 +233,7 @@ def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
 
 
 def _guess_zstd_size(data: Buffer) -> int:
-    """The size that a frame declares, or else what its blocks hold if they are full; 0 where there are too many.
+    """Return a zstd frame's declared size, or an estimate from its blocks, or 0 if it has too many blocks.
 
     Source: RFC 8878.
     """
@@ -256,7 +256,7 @@ def _guess_zstd_size(data: Buffer) -> int:
 
 
 def _decompress_growing(compression: CompressionType, data: Buffer, size_bytes_max: int, guess: int = 0) -> bytearray:
-    """Neither format has to say how long its content is: try a guess, raise it until it fits or is not allowed."""
+    """Decompress LZ4 or zstd, whose size may be unknown, growing the buffer from `guess` up to the limit."""
     codec = cramjam.lz4 if compression is CompressionType.LZ4 else cramjam.zstd
     if not _GUESS_MIN < guess <= _GUESS_MAX or guess < len(data):
         guess = max(4 * len(data), _CAPACITY_MIN)

@@ -1,8 +1,7 @@
-"""The records inside a batch: reading them, and building a batch from them.
+"""Decode the records of a batch and build batches, including the control records that end transactions.
 
-Owns the layout of a record, of its headers and of the control records that end a transaction. Never looks at offsets
-that a broker assigns, and never trusts a length or a count before comparing it with the bytes that are there.
-Source: KIP-82 (headers), KIP-98 (records, control records).
+Every length and count is checked against the available bytes before it is used. Source: KIP-82 (headers), KIP-98
+(records, control records).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,7 +16,7 @@ from cluster.records.compression import CompressionType, compress, decompress
 from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
-#: What one batch may decompress to unless the caller says otherwise.
+#: The default limit on the decompressed size of one batch.
 DECOMPRESSED_SIZE_MAX: Final = 128 * 1024 * 1024
 #: Length, attributes, two deltas, two lengths and the header count, each in one byte.
 RECORD_SIZE_MIN: Final = 7
@@ -29,7 +28,7 @@ class Record(NamedTuple):
     """One record of a log. `key` and `value` are None where the producer sent null."""
 
     offset: int
-    #: Milliseconds since the Unix epoch; the append time where the batch says so.
+    #: Milliseconds since the Unix epoch. This is the append time if the batch uses LogAppendTime.
     timestamp: int
     key: bytes | None
     value: bytes | None
@@ -37,7 +36,7 @@ class Record(NamedTuple):
 
 
 class NewRecord(NamedTuple):
-    """One record on its way into a batch."""
+    """A record to be added to a batch."""
 
     key: bytes | None
     value: bytes | None
@@ -47,7 +46,7 @@ class NewRecord(NamedTuple):
 
 
 class RecordShape(NamedTuple):
-    """What a check needs to know of a record; its bytes stay where they are."""
+    """The fields of a record that validation needs, without its key and value."""
 
     offset_delta: int
     timestamp_delta: int
@@ -78,9 +77,9 @@ _NO_HEADERS: Final = encode_varint(0)
 def records_payload(
     buffer: Buffer, header: BatchHeader, position: int = 0, size_bytes_max: int = DECOMPRESSED_SIZE_MAX
 ) -> Buffer:
-    """The records of the whole batch at `position`, decompressed: a view into `buffer`, or new bytes.
+    """Return the decompressed records section of the batch at `position`, which may be a view of `buffer`.
 
-    Raises KafkaError: CORRUPT_MESSAGE when they do not decompress or the codec is unknown, RECORD_LIST_TOO_LARGE above
+    Raises KafkaError: CORRUPT_MESSAGE for invalid data or an unknown codec, and RECORD_LIST_TOO_LARGE above
     `size_bytes_max`.
     """
     try:
@@ -92,9 +91,9 @@ def records_payload(
 
 
 def iterate_shapes(payload: Buffer, record_count: int) -> Iterator[RecordShape]:
-    """The shape of each of `record_count` records in a decompressed payload.
+    """Yield a `RecordShape` for each of the `record_count` records in a decompressed payload.
 
-    Raises KafkaError(INVALID_RECORD) when the payload is not exactly that many records.
+    Raises KafkaError(INVALID_RECORD) if the payload does not consist of exactly that many records.
     """
     for start, end in _iterate_spans(payload, record_count):
         try:
@@ -125,9 +124,9 @@ def iterate_shapes(payload: Buffer, record_count: int) -> Iterator[RecordShape]:
 def decode_records(
     buffer: Buffer, header: BatchHeader, position: int = 0, size_bytes_max: int = DECOMPRESSED_SIZE_MAX
 ) -> list[Record]:
-    """The records of the whole batch at `position`, which must have passed its checksum. Keys and values are copies.
+    """Decode the batch at `position`, whose checksum must have been verified. Keys and values are copied.
 
-    Raises KafkaError: those of `records_payload`, and INVALID_RECORD when the payload is not `record_count` records.
+    Raises the errors of `records_payload`, and INVALID_RECORD if the payload does not match `record_count`.
     """
     payload = records_payload(buffer, header, position, size_bytes_max)
     append_time = header.max_timestamp if header.timestamp_type is TimestampType.LOG_APPEND_TIME else None
@@ -153,7 +152,7 @@ def decode_records(
 
 
 def _iterate_spans(payload: Buffer, record_count: int) -> Iterator[tuple[int, int]]:
-    """(start, end) of every record's body, behind its length."""
+    """Yield (start, end) of each record's body, which follows its length prefix."""
     size = len(payload)
     if not 0 <= record_count * RECORD_SIZE_MIN <= size:
         raise _invalid(f"{record_count} records in {size} bytes")
@@ -194,7 +193,7 @@ def _nullable_bytes(payload: Buffer, position: int, end: int, field: str) -> tup
 
 def _headers(payload: Buffer, position: int, end: int) -> tuple[Headers, int]:
     count, position = decode_varint(payload, position)
-    # Two bytes are the least that a header takes.
+    # A header takes at least two bytes.
     if not 0 <= 2 * count <= end - position:
         raise _invalid(f"{count} headers in {end - position} bytes")
     headers = []
@@ -203,7 +202,7 @@ def _headers(payload: Buffer, position: int, end: int) -> tuple[Headers, int]:
         if name is None:
             raise _invalid(f"header with null key before byte {position}")
         value, position = _nullable_bytes(payload, position, end, "header value")
-        # Readers elsewhere replace what is not UTF-8; a record must not become unreadable by its header's name.
+        # Replace invalid UTF-8, as other clients do, so that a bad header key cannot make a record unreadable.
         headers.append((name.decode("utf-8", "replace"), value))
     return tuple(headers), position
 
@@ -235,23 +234,23 @@ class BatchBuilder:
 
     @property
     def size_bytes(self) -> int:
-        """The size of the batch if nothing more were appended and nothing compressed."""
+        """The current uncompressed size of the batch."""
         return batch.HEADER_SIZE + len(self._payload)
 
     def append(self, record: NewRecord) -> None:
-        """Add a record behind the others; its offset delta is its number, counted from 0."""
+        """Append a record. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
         place = self.record_count
         if place == 0:
             self._base_timestamp = timestamp
         if timestamp > self._max_timestamp:
             self._max_timestamp = timestamp
-        # In front: the attributes of a record, of which none are defined.
+        # The first byte holds the record's attributes, which are unused.
         head = b"\0" + encode_varint(timestamp - self._base_timestamp) + encode_varint(place)
         head += _NULL if key is None else encode_varint(len(key)) + key
         head += _NULL if value is None else encode_varint(len(value))
         tail = _encode_headers(headers) if headers else _NO_HEADERS
-        # A value may be large: it is copied once.
+        # The value may be large, so copy it only once.
         value = value or b""
         payload = self._payload
         payload += encode_varint(len(head) + len(value) + len(tail)) + head
@@ -260,7 +259,7 @@ class BatchBuilder:
         self.record_count = place + 1
 
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
-        """The whole batch, sealed. At least one record must have been appended."""
+        """Return the finished batch with its checksum. At least one record must have been appended."""
         assert self.record_count > 0, "a batch has at least one record"
         return assemble(
             BatchHeader(
@@ -299,7 +298,7 @@ def _append_nullable(out: bytearray, value: bytes | None) -> None:
 
 
 def assemble(header: BatchHeader, payload: Buffer) -> bytearray:
-    """One batch of `header` and an already compressed `payload`; the length and the checksum are computed."""
+    """Build a batch from `header` and an already compressed `payload`, computing its length and checksum."""
     sized = header._replace(batch_length=batch.BATCH_LENGTH_MIN + len(payload))
     out = bytearray(batch.HEADER.pack(*sized))
     out += payload
@@ -318,7 +317,7 @@ def build_batch(
     base_sequence: int = batch.NO_SEQUENCE,
     transactional: bool = False,
 ) -> bytearray:
-    """One batch of at least one record."""
+    """Build a batch from `records`, which must not be empty."""
     builder = BatchBuilder(
         compression=compression,
         producer_id=producer_id,
@@ -334,7 +333,7 @@ def build_batch(
 def build_end_txn_marker(
     marker: EndTxnMarker, *, producer_id: int, producer_epoch: int, timestamp: int, leader_epoch: int = 0
 ) -> bytearray:
-    """The control batch that ends the open transaction of a producer; it takes one offset."""
+    """Build the control batch that ends a producer's transaction. It occupies one offset."""
     builder = BatchBuilder(producer_id=producer_id, producer_epoch=producer_epoch, transactional=True, control=True)
     builder.append(
         NewRecord(
@@ -347,10 +346,10 @@ def build_end_txn_marker(
 
 
 def parse_end_txn_marker(records: Sequence[Record]) -> EndTxnMarker | None:
-    """The marker in the records of a control batch; None for a control record of another kind.
+    """Return the transaction marker in the records of a control batch, or None for another control type.
 
-    None without records, too: Kafka's compaction empties batches whose transaction is forgotten.
-    Raises KafkaError(INVALID_RECORD) when they are not one well-formed control record.
+    Also returns None for an empty batch, which Kafka's compaction can leave behind. Raises KafkaError(INVALID_RECORD)
+    unless there is exactly one well-formed control record.
     """
     if not records:
         return None

@@ -1,8 +1,8 @@
-"""Whether everybody can read the records of a batch, and what they have in common.
+"""Validate the structure of the records in a batch, and summarize their timestamps and keys. No I/O.
 
-Every produced batch goes through this walk over its decompressed payload. It looks at the structure alone, never at
-keys, values or names of headers. `_survey.c` does the same much faster, where the installation could compile it. The
-walk in Python is its reference, and says what is wrong with a payload that either refuses. Pure.
+Every produced batch is checked. The content of keys, values and headers is not examined. `_survey.c` is a much faster
+version, used if it could be compiled. The Python version is the reference, and produces the error message when either
+version rejects a payload.
 """
 
 from typing import Final, NamedTuple
@@ -19,13 +19,13 @@ try:
 except ImportError:
     HAS_C_WALK = False
 
-#: The bits of a number's first byte that say that another byte follows, and that it is negative.
+#: The continuation bit and the sign bit in the first byte of a varint.
 _LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
 
 
 class Survey(NamedTuple):
-    """The records of one batch, taken together. Deltas are those of their timestamps, in milliseconds."""
+    """A summary of a batch's records: the range of timestamp deltas in ms, and whether every record has a key."""
 
     timestamp_delta_min: int
     timestamp_delta_max: int
@@ -33,10 +33,10 @@ class Survey(NamedTuple):
 
 
 def survey_records(payload: Buffer, record_count: int) -> Survey:
-    """Look at each of the `record_count` records of a decompressed payload.
+    """Validate and summarize the `record_count` records of a decompressed payload.
 
-    Raises KafkaError(INVALID_RECORD) when it is not exactly that many well-formed records with the offset deltas 0, 1,
-    2 and so on.
+    Raises KafkaError(INVALID_RECORD) unless it consists of exactly that many well-formed records with the offset deltas
+    0, 1, 2 and so on.
     """
     found = walk_in_c(payload, record_count) if HAS_C_WALK else None
     return walk_in_python(payload, record_count) if found is None else tuple.__new__(Survey, found)
@@ -47,14 +47,14 @@ def walk_in_python(payload: Buffer, record_count: int) -> Survey:
     size = len(payload)
     if not 0 < record_count * RECORD_SIZE_MIN <= size:
         raise _invalid(f"{record_count} records in {size} bytes")
-    # The copy pays: bytes are read faster than a view.
+    # Copy first, because indexing bytes is faster than indexing a memoryview.
     data = bytes(payload)
     lowest, highest = 1 << 63, -1 << 63
     all_keyed = True
     position = index = 0
     try:
         for index in range(record_count):
-            # Each number is read in place: most have one or two bytes, and a call costs more than all the rest. The
+            # Varints are decoded inline: most have one or two bytes, and a function call would dominate the cost. The
             # lowest bit is the sign.
             start = position
             number = data[start]
@@ -125,16 +125,16 @@ def walk_in_python(payload: Buffer, record_count: int) -> Survey:
 
 
 def _long_number(data: bytes, position: int) -> tuple[int, int]:
-    """(the number at `position`, with its sign as the lowest bit; the position behind it)."""
+    """Return the varint at `position`, still zigzag-encoded, and the position after it."""
     value, position = decode_varint(data, position)
     return value << 1 ^ value >> 63, position
 
 
 def _skip_headers(data: bytes, position: int, end: int) -> int:
-    """The position behind the headers, whose number stands at `position`."""
+    """Skip the record headers, whose count is at `position`, and return the position after them."""
     number = data[position]
     count, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
-    # Two bytes are the least that a header takes.
+    # A header takes at least two bytes.
     if not 0 <= 2 * count <= end - position:
         raise _invalid(f"{count} headers in {end - position} bytes")
     for _ in range(count):

@@ -1,6 +1,5 @@
-"""Zigzag variable-length integers as records use them.
+"""Zigzag varints, as used in records. The request codec has its own, unsigned varints.
 
-Owns the encoding of one number. Never used by the request codec, whose compact lengths are unsigned.
 Source: KIP-98; the Protocol Buffers encoding of sint64.
 """
 
@@ -9,10 +8,10 @@ from typing import Final
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Buffer
 
-#: A 64-bit number needs no more bytes than this.
+#: The maximum encoded size of a 64-bit number.
 VARINT_BYTES_MAX: Final = 10
 
-#: Lengths and deltas are almost always among the first numbers, of one and two bytes: those are encoded once.
+#: Encodings of numbers below this are precomputed, because most lengths and deltas are small.
 _COMMON_END: Final = 0x800
 _COMMON: Final = tuple(
     bytes((value << 1,)) if value < 0x40 else bytes((value << 1 & 0x7F | 0x80, value >> 6))
@@ -21,7 +20,7 @@ _COMMON: Final = tuple(
 
 
 def encode_varint(value: int) -> bytes:
-    """The bytes of a signed number, -2^63 <= value < 2^63."""
+    """Encode a signed number, -2^63 <= value < 2^63."""
     if 0 <= value < _COMMON_END:
         return _COMMON[value]
     zigzag = (value << 1) ^ (value >> 63)
@@ -34,9 +33,9 @@ def encode_varint(value: int) -> bytes:
 
 
 def decode_varint(buffer: Buffer, position: int) -> tuple[int, int]:
-    """(the number at `position`, the position behind it).
+    """Return the varint at `position` and the position after it.
 
-    Raises IndexError at the end of the buffer and KafkaError(INVALID_RECORD) for a number of more than 64 bits.
+    Raises IndexError at the end of the buffer, and KafkaError(INVALID_RECORD) for a number of more than 64 bits.
     """
     byte = buffer[position]
     if byte < 0x80:

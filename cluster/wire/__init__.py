@@ -1,9 +1,8 @@
-"""The Kafka protocol as bytes: tables of all messages, and the codec that is generated from them.
+"""The Kafka wire protocol: the schemas of all messages, and the codec that is generated from them.
 
-- `headers`: requests and responses with their headers; `codec`: messages without; `frames`: where they start and end.
-- `registry`: the APIs by key. Each family of APIs has a module of tables (`produce`, `fetch`, `groups`, ...);
-  `consumer_protocol` and `internal_records` hold tables of what travels inside of others.
-- `schema`: the notation of the tables; `decoder`, `encoder`, `source`, `primitives`: from a table to a function.
+- `frames` finds frame boundaries, `headers` and `requests` handle headers, and `codec` handles message bodies.
+- `messages/` has the schemas, one module per family of APIs, and `registry` lists the APIs by key.
+- `schema` defines the notation; `decoder`, `encoder`, `source` and `primitives` compile a schema into functions.
 
-Nothing here does I/O, keeps state about a connection, or knows what a request means.
+This package does no I/O, keeps no connection state, and does not interpret requests.
 """

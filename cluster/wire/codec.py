@@ -1,7 +1,7 @@
-"""Messages to bytes and back, without headers: bodies of requests and responses, and data kept in bytes fields.
+"""Encode and decode messages without headers: request and response bodies, and data embedded in bytes fields.
 
-Codecs are generated for a (message, version) when it is first met and kept for the life of the process. `headers` puts
-requests and responses around this, `frames` finds where they start and end.
+The codec for each (message, version) is generated on first use and cached. `headers` adds the request and response
+headers, and `frames` finds the frame boundaries.
 """
 
 from typing import Final, TypeVar
@@ -15,16 +15,16 @@ from cluster.wire.schema import Data, Message, Records
 MessageT = TypeVar("MessageT", bound=Message)
 DataT = TypeVar("DataT", bound=Data)
 
-# At most one codec for each version of each table: a version that its table does not have never gets in.
+# These caches are bounded, because only supported versions are added.
 _decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
 _encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
 
 
 def decode_message(cls: type[MessageT], version: int, buffer: Buffer, position: int = 0) -> MessageT:
-    """The message that fills `buffer` from `position` to its end.
+    """Decode the message that fills `buffer` from `position` to its end.
 
-    Records fields are views of `buffer`, everything else is copied. Raises DecodeError, and nothing else: for bytes
-    that are not such a message, for bytes behind it, and for a version that `cls` does not have.
+    Records fields are views of `buffer`; all other fields are copied. Raises only DecodeError: for malformed data,
+    trailing bytes or an unsupported version.
     """
     message, end = read_message(cls, version, buffer, position)
     if end != len(buffer):
@@ -34,7 +34,7 @@ def decode_message(cls: type[MessageT], version: int, buffer: Buffer, position: 
 
 
 def read_message(cls: type[MessageT], version: int, buffer: Buffer, position: int) -> tuple[MessageT, int]:
-    """The message at `position`, and the position behind it, which lies beyond the end if `buffer` is truncated.
+    """Return the message at `position` and its end position, which exceeds the buffer's size if it is truncated.
 
     Raises DecodeError.
     """
@@ -47,10 +47,10 @@ def read_message(cls: type[MessageT], version: int, buffer: Buffer, position: in
 
 
 def write_message(message: Message, version: int, parts: list[Buffer], buffers: list[Buffer]) -> None:
-    """Append `message` to `parts`; what comes before a large records field, and that field, move on to `buffers`.
+    """Append the encoding of `message` to `parts`. A large records field and everything before it move to `buffers`.
 
-    So `buffers` followed by `parts` is what goes on the wire. `version` must be one that the message has. Raises
-    EncodeError for a value that its field cannot carry; fields that the version does not have are left out silently.
+    The wire bytes are `buffers` followed by `parts`. `version` must be supported; fields that it lacks are omitted.
+    Raises EncodeError for a value that does not fit its field.
     """
     key = (type(message), version)
     encoder = _encoders.get(key)
@@ -60,7 +60,7 @@ def write_message(message: Message, version: int, parts: list[Buffer], buffers: 
 
 
 def encode_message(message: Message, version: int) -> bytes:
-    """`message` as one piece of bytes. Raises EncodeError."""
+    """Encode `message` into a single bytes object. Raises EncodeError."""
     parts: list[Buffer] = []
     buffers: list[Buffer] = []
     write_message(message, version, parts, buffers)
@@ -68,22 +68,22 @@ def encode_message(message: Message, version: int) -> bytes:
 
 
 def records_view(records: Records | None) -> memoryview | None:
-    """A records field as one view: of a decoded message the very bytes that were received."""
+    """Return a records field as a single view. For a decoded message, no bytes are copied."""
     if records is None or isinstance(records, memoryview):
         return records
     return memoryview(records if isinstance(records, Buffer) else b"".join(records))
 
 
 def encode_versioned(message: Data, version: int) -> bytes:
-    """`message` with its version in front, an int16. Raises EncodeError."""
+    """Encode `message`, prefixed with its version as an int16. Raises EncodeError."""
     return version.to_bytes(2, "big") + encode_message(message, version)
 
 
 def decode_versioned(cls: type[DataT], buffer: Buffer, *, newer: bool = False) -> DataT:
-    """What `encode_versioned` made.
+    """Decode the output of `encode_versioned`. Raises DecodeError.
 
-    With `newer` a version above those that `cls` has is read as the highest of them and bytes behind it are ignored,
-    which is how the consumer protocol evolves. Raises DecodeError.
+    With `newer`, an unknown higher version is read as the highest known one and trailing bytes are ignored, as the
+    consumer protocol requires.
     """
     version = peek_version(buffer)
     if newer:
@@ -92,14 +92,14 @@ def decode_versioned(cls: type[DataT], buffer: Buffer, *, newer: bool = False) -
 
 
 def peek_version(buffer: Buffer) -> int:
-    """The int16 that `buffer` starts with. Raises DecodeError."""
+    """Return the int16 version at the start of `buffer`. Raises DecodeError."""
     if len(buffer) < 2:
         raise DecodeError("version", "", 0, "truncated")
     return int.from_bytes(buffer[:2], "big", signed=True)
 
 
 def _read_prefix(cls: type[DataT], version: int, buffer: Buffer) -> DataT:
-    """The message behind the version of `buffer`, whatever follows it. Raises DecodeError."""
+    """Decode the message after the version prefix, ignoring trailing bytes. Raises DecodeError."""
     message, end = read_message(cls, version, buffer, 2)
     if end > len(buffer):
         raise DecodeError(f"{cls.__name__} v{version}", "", len(buffer), "truncated")

@@ -1,9 +1,9 @@
-"""Generates the function that reads one message at one version: straight-line, one unpack for each run of fixed fields.
+"""Generate the decoder for one version of a message, with one unpack call for each run of fixed-size fields.
 
-A generated `decode(buffer, position)` returns (message, position behind it). It reads the buffer in place and copies
-every field out of it except records. It trusts nothing: a length that runs over the end ends in an exception, at the
-latest in the caller's comparison of the final position with the size of the buffer; an array's count is compared with
-the bytes that remain before anything is made; whatever goes wrong is a `DecodeError`.
+A generated `decode(buffer, position)` returns the message and its end position. All fields except records are copied
+out of the buffer. The input is untrusted: a length that overruns the buffer is detected at the latest when the caller
+checks the end position, and array counts are checked against the remaining bytes before allocating. All failures raise
+`DecodeError`.
 """
 
 from collections.abc import Callable
@@ -29,7 +29,7 @@ from cluster.wire.source import Source
 
 Decoder = Callable[[Buffer, int], tuple[Any, int]]
 
-#: By a type's kind: the format of its length in versions that are not flexible, and the expression that reads it.
+#: For each variable-length type: its length format in non-flexible versions, and the expression that reads it.
 _LENGTH_CODES: Final = {"str": "h", "bytes": "i", "records": "i"}
 _SLICES: Final = {
     "str": 'str(buffer[position:stop], "utf-8")',
@@ -40,7 +40,7 @@ _array_unpackers: Final = cache(ArrayUnpackers)
 
 
 def compile_decoder(cls: type[Message], version: int) -> Decoder:
-    """The decoder of `cls` at `version`, which must be one of its versions. Takes around a millisecond."""
+    """Generate the decoder of `cls` for a supported `version`. Takes about a millisecond."""
     assert version in cls.versions, (cls, version)
     return _Generator(cls, version).generate()
 
@@ -57,7 +57,7 @@ class _Generator:
         self._version = version
         self._flexible = version in cls.flexible
         self._source = Source({"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__})
-        #: Fixed-size fields that are due: they go into one `unpack`.
+        #: Pending fixed-size fields, which are read with a single `unpack`.
         self._run: list[_RunField] = []
 
     def generate(self) -> Decoder:
@@ -82,7 +82,7 @@ class _Generator:
         return decoder
 
     def _flush(self) -> None:
-        """Unpack the fields that are due."""
+        """Emit the code that unpacks the pending fields."""
         run, self._run = self._run, []
         if not run:
             return
@@ -96,11 +96,11 @@ class _Generator:
                     size = sum(due.fixed.size for due in run)
                     self._source.line(f"{targets}= {unpack}(buffer, position); position += {size}")
 
-    def _due(self, fixed: Fixed, target: str) -> None:
+    def _add_pending(self, fixed: Fixed, target: str) -> None:
         self._run.append(_RunField(fixed, target, self._source.path))
 
     def _read_struct(self, target: str, cls: type[Struct]) -> None:
-        """Make a `cls` named `target`, a local name, and read it. Fixed fields at its end may still be due."""
+        """Emit code that reads a `cls` into the local `target`. Trailing fixed-size fields may stay pending."""
         source = self._source
         source.line(f"{target} = new({class_name(cls, source.scope)})")
         tagged = []
@@ -119,7 +119,7 @@ class _Generator:
     def _read_tags(self, target: str, tagged: list[Column]) -> None:
         source = self._source
         count, tag, size, stop = (source.name(prefix) for prefix in ("tags", "tag", "size", "stop"))
-        self._due(Fixed("B", 1), count)
+        self._add_pending(Fixed("B", 1), count)
         self._flush()
         if not tagged:
             source.line(f"if {count}: position = skip_tags(buffer, position - 1)")
@@ -139,10 +139,10 @@ class _Generator:
                 source.line(f"position = {stop}")
 
     def _read(self, target: str, wire_type: WireType, *, nullable: bool) -> None:
-        """Read one value into `target`, a name or an attribute."""
+        """Emit code that reads one value into `target`, a name or an attribute."""
         match wire_type:
             case Fixed():
-                self._due(wire_type, target)
+                self._add_pending(wire_type, target)
             case Variable():
                 self._read_variable(target, wire_type, nullable=nullable)
             case ArrayOf():
@@ -159,7 +159,7 @@ class _Generator:
             source.line(f"{target} = {nested}")
             return
         presence = source.name("presence")
-        self._due(Fixed("b", 1), presence)
+        self._add_pending(Fixed("b", 1), presence)
         self._flush()
         with source.block(f"if {presence} < 0:"):
             source.line(f"{target} = None")
@@ -169,9 +169,9 @@ class _Generator:
             source.line(f"{target} = {nested}")
 
     def _read_length(self, code: str, *, nullable: bool) -> str:
-        """Read a length and return its name. It is >= 0, or -1 for null, which is refused where it may not be."""
+        """Emit code that reads a length, and return its variable's name. -1 means null and requires `nullable`."""
         source, length = self._source, self._source.name("length")
-        self._due(Fixed("B", 1) if self._flexible else Fixed(code, 2 if code == "h" else 4), length)
+        self._add_pending(Fixed("B", 1) if self._flexible else Fixed(code, 2 if code == "h" else 4), length)
         self._flush()
         if self._flexible:
             source.line(f"if {length} > 127: {length}, position = uvarint(buffer, position - 1)")
@@ -220,7 +220,7 @@ class _Generator:
             source.line(f"{append}({item})")
 
     def _size_min(self, wire_type: WireType) -> int:
-        """The bytes that a value of this type takes at least, never less than 1."""
+        """Return the minimum encoded size of this type, which is at least 1."""
         match wire_type:
             case Fixed(size=size):
                 return size

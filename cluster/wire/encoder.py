@@ -1,9 +1,8 @@
-"""Generates the function that writes one message at one version: straight-line, one pack for each run of fixed fields.
+"""Generate the encoder for one version of a message, with one pack call for each run of fixed-size fields.
 
-A generated `encode(message, parts, buffers)` appends small pieces of bytes to `parts`. Records pass through by
-reference: the pieces before them are joined into one buffer and moved to `buffers`, and the records follow there. What
-is in `parts` in the end belongs behind `buffers`. A value that its field cannot carry raises `EncodeError`; fields that
-the version does not know are left out silently.
+A generated `encode(message, parts, buffers)` appends small byte strings to `parts`. Records are not copied: the
+preceding parts are joined and moved to `buffers`, followed by the records. The wire bytes are `buffers` followed by
+`parts`. A value that does not fit its field raises `EncodeError`. Fields that the version lacks are omitted.
 """
 
 from collections.abc import Callable
@@ -42,14 +41,14 @@ _array_packers: Final = cache(ArrayPackers)
 
 
 def compile_encoder(cls: type[Message], version: int) -> Encoder:
-    """The encoder of `cls` at `version`, which must be one of its versions. Takes around a millisecond."""
+    """Generate the encoder of `cls` for a supported `version`. Takes about a millisecond."""
     assert version in cls.versions, (cls, version)
     return _Generator(cls, version).generate()
 
 
-class _Due(NamedTuple):
+class _Pending(NamedTuple):
     code: str
-    #: The expression of the value.
+    #: The source expression for the value.
     value: str
     path: tuple[str, ...]
 
@@ -68,9 +67,9 @@ class _Generator:
                 "put_records": put_records,
             }
         )
-        #: Fixed-size values that are due: they go into one `pack`.
-        self._run: list[_Due] = []
-        #: The name of the function that takes the next piece.
+        #: Pending fixed-size values, which are written with a single `pack`.
+        self._run: list[_Pending] = []
+        #: The name of the function that the generated code calls to append bytes.
         self._put = "put"
 
     def generate(self) -> Encoder:
@@ -92,22 +91,22 @@ class _Generator:
         return encoder
 
     def _flush(self) -> None:
-        """Pack the values that are due."""
+        """Emit the code that packs the pending values."""
         run, self._run = self._run, []
         if not run:
             return
         with self._source.at(_span(run)):
-            if all((due.code, due.value) == ("B", "0") for due in run):
+            if all((item.code, item.value) == ("B", "0") for item in run):
                 self._source.line(f"{self._put}({bytes(len(run))!r})")
             else:
                 self._source.line(f"{self._put}({self._pack(run)})")
 
-    def _due(self, code: str, value: str) -> None:
-        self._run.append(_Due(code, value, self._source.path))
+    def _add_pending(self, code: str, value: str) -> None:
+        self._run.append(_Pending(code, value, self._source.path))
 
-    def _pack(self, run: list[_Due]) -> str:
-        packer = self._source.packer("".join(due.code for due in run))
-        return f"{packer}({', '.join(due.value for due in run)})"
+    def _pack(self, run: list[_Pending]) -> str:
+        packer = self._source.packer("".join(item.code for item in run))
+        return f"{packer}({', '.join(item.value for item in run)})"
 
     def _write_struct(self, value: str, cls: type[Struct]) -> None:
         source, tagged = self._source, []
@@ -123,7 +122,7 @@ class _Generator:
             assert self._flexible, f"{cls.__name__} has tagged fields in a version that is not flexible"
             self._write_tags(value, sorted(tagged, key=lambda column: column.tag or 0))
         elif self._flexible:
-            self._due("B", "0")
+            self._add_pending("B", "0")
 
     def _write_tags(self, value: str, tagged: list[Column]) -> None:
         source, tags = self._source, self._source.name("tags")
@@ -150,10 +149,10 @@ class _Generator:
             self._put = outer
 
     def _write(self, value: str, wire_type: WireType, *, nullable: bool) -> None:
-        """Write the value of an expression."""
+        """Emit code that writes the value of an expression."""
         match wire_type:
             case Fixed(code=code):
-                self._due(code, value)
+                self._add_pending(code, value)
             case Variable():
                 self._write_variable(value, wire_type, nullable=nullable)
             case ArrayOf():
@@ -173,19 +172,19 @@ class _Generator:
         with source.block(f"if {nested} is None:"):
             source.line(f'{self._put}(b"\\xff")')
         with source.block("else:"):
-            self._due("b", "1")
+            self._add_pending("b", "1")
             self._write_struct(nested, cls)
             self._flush()
 
     def _write_length(self, length: str, code: str) -> None:
-        """Write a length, in front of it whatever is due. Flexible lengths are one more, so that 0 means null."""
+        """Emit code that writes the pending values and a length. Flexible versions add 1, so that 0 means null."""
         source = self._source
         if not self._flexible:
-            self._due(code, length)
+            self._add_pending(code, length)
             self._flush()
             return
         run = list(self._run)
-        self._due("B", length)
+        self._add_pending("B", length)
         together, self._run = self._run, []
         with source.at(_span(together)):
             piece = self._pack(together) if run else f"UVARINT[{length}]"
@@ -236,13 +235,13 @@ class _Generator:
             self._flush()
 
     def _write_integers(self, array: str, length: str, code: str) -> None:
-        """Write what is due, a length and an array of integers: one `pack` where the length takes a fixed size."""
+        """Emit code that writes the pending values and an integer array, in one `pack` if the length is fixed-size."""
         source, run = self._source, self._run
         self._run = []
-        values = "".join(f"{due.value}, " for due in run)
-        prefix = "".join(due.code for due in run) + ("B" if self._flexible else "i")
+        values = "".join(f"{item.value}, " for item in run)
+        prefix = "".join(item.code for item in run) + ("B" if self._flexible else "i")
         together = f"{self._put}({self._array_packer(prefix, code)}[len({array})]({values}{length}, *{array}))"
-        with source.at(_span([*run, _Due("", "", source.path)])):
+        with source.at(_span([*run, _Pending("", "", source.path)])):
             source.line(f"if {length} < 128: {together}" if self._flexible else together)
         if not self._flexible:
             return
@@ -258,7 +257,7 @@ class _Generator:
         return name
 
 
-def _span(run: list[_Due]) -> str:
-    """The fields of a run, which one `pack` writes: it does not say which of them it could not."""
+def _span(run: list[_Pending]) -> str:
+    """Name the fields of a run for an error message, because `pack` does not report which of them failed."""
     first, last = ".".join(run[0].path), ".".join(run[-1].path)
     return first if first == last else f"{first} to {last}"

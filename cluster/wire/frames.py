@@ -1,8 +1,6 @@
-"""Where a frame starts and ends: an int32 size and as many bytes, checked before anybody makes room for them.
+"""Find the boundaries of frames, each an int32 size and that many bytes. Sizes are checked before any allocation.
 
-Nothing here copies or keeps bytes. A size that no client of Kafka can have sent is usually another protocol talking to
-the wrong port, so the error says which.
-
+An invalid size usually means that another protocol connected to the wrong port, so the error names that protocol.
 Source: the protocol guide.
 """
 
@@ -18,7 +16,7 @@ _SIZE: Final = Struct(">i")
 
 @dataclass(frozen=True, slots=True)
 class NeedMore:
-    """The frame is not complete: come back when at least `size_bytes` bytes follow the position asked for."""
+    """The frame is incomplete. Retry when at least `size_bytes` bytes are available from its start."""
 
     size_bytes: int
 
@@ -31,10 +29,10 @@ class Frame(NamedTuple):
 
 
 class FrameError(Exception):
-    """This is not, or no longer, a sequence of frames: the connection can only be closed. Says what was seen."""
+    """The data is not a valid frame, so the connection must be closed. The message describes the data."""
 
 
-_STRANGERS: Final = (
+_OTHER_PROTOCOLS: Final = (
     (b"\x16\x03", "a TLS client on a listener without TLS"),
     (b"\x15\x03", "a TLS alert on a listener without TLS"),
     (b"GET ", "an HTTP client"),
@@ -53,10 +51,10 @@ _STRANGERS: Final = (
 
 
 def find_frame(buffer: Buffer, position: int, end: int, size_max: int, size_min: int = 1) -> Frame | NeedMore:
-    """The frame that starts with its size at `position`, where `buffer` is filled up to `end`.
+    """Find the frame whose size prefix is at `position`. `buffer` is filled up to `end`.
 
-    `size_min` and `size_max` are inclusive bounds of the size; a minimum of 0 is for the bare tokens of SASL. Raises
-    FrameError as soon as the size is there and outside of them.
+    Raises FrameError as soon as the size is known to be outside `size_min` to `size_max`, inclusive. Raw SASL tokens
+    need a minimum of 0.
     """
     available = end - position
     if available < SIZE_SIZE:
@@ -71,9 +69,9 @@ def find_frame(buffer: Buffer, position: int, end: int, size_max: int, size_min:
 
 
 def _explain(seen: bytes, size: int, size_max: int) -> str:
-    for prefix, stranger in _STRANGERS:
+    for prefix, description in _OTHER_PROTOCOLS:
         if seen.startswith(prefix):
-            return f"this is {stranger}: the first bytes are {seen!r}"
+            return f"this is {description}: the first bytes are {seen!r}"
     if size > size_max:
         return f"a frame of {size} bytes is larger than the limit of {size_max}"
     return f"a frame of {size} bytes is impossible"

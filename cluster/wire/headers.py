@@ -1,12 +1,9 @@
-"""Requests and responses with their headers: what stands between two frame boundaries.
+"""Encode requests and responses with their headers, and decode responses.
 
-A frame here is what follows the int32 size; what is encoded here has the size in front, ready for a transport. Header
-versions: requests of flexible versions have tagged fields behind the client id, which itself never becomes compact;
-responses of flexible versions have tagged fields behind the correlation id, but for ApiVersions.
-
-What a server reads is in `requests`, which knows every API: clients do without most of them.
-
-Source: the protocol guide; KIP-482 (flexible headers), KIP-511 (ApiVersions).
+The decoding functions take a frame without its int32 size, and the encoding functions include the size. In flexible
+versions, a request header has tagged fields after the client id (which is never compact), and a response header has
+them after the correlation id, except in ApiVersions. Requests are decoded in `requests`, so that clients need not
+import every API. Source: the protocol guide; KIP-482 (flexible headers), KIP-511 (ApiVersions).
 """
 
 from struct import Struct
@@ -30,7 +27,7 @@ _CLIENT_ID_LENGTH_MAX: Final = 0x7FFF
 
 
 def encode_request(message: Request[Any], version: int, correlation_id: int, client_id: str | None) -> list[Buffer]:
-    """A request with size and header: buffers to be sent one behind the other. Raises EncodeError."""
+    """Encode a request with its size and header, as buffers to send in order. Raises EncodeError."""
     name = b"" if client_id is None else client_id.encode()
     if len(name) > _CLIENT_ID_LENGTH_MAX:
         raise EncodeError(f"a client id of {len(name)} bytes is too long")
@@ -46,10 +43,9 @@ def encode_request(message: Request[Any], version: int, correlation_id: int, cli
 
 
 def encode_response(message: Response, version: int, correlation_id: int) -> list[Buffer]:
-    """A response with size and header: buffers to be sent one behind the other.
+    """Encode a response with its size and header, as buffers to send in order. Raises EncodeError.
 
-    One buffer, unless there are records: those larger than a kilobyte are passed through by reference, so that they
-    must not change before they are sent. Raises EncodeError.
+    Records larger than a kilobyte are not copied, so they must not be modified until they are sent.
     """
     parts: list[Buffer] = []
     buffers: list[Buffer] = []
@@ -65,7 +61,7 @@ def encode_response(message: Response, version: int, correlation_id: int) -> lis
 
 
 def decode_correlation_id(frame: Buffer) -> int:
-    """Which request a response answers. Raises DecodeError."""
+    """Return the correlation id of a response. Raises DecodeError."""
     if len(frame) < _CORRELATION_ID.size:
         raise DecodeError("response header", "correlation_id", 0, "truncated")
     (correlation_id,) = _CORRELATION_ID.unpack_from(frame)
@@ -73,9 +69,9 @@ def decode_correlation_id(frame: Buffer) -> int:
 
 
 def decode_response(cls: type[ResponseT], version: int, frame: Buffer) -> ResponseT:
-    """The response in `frame`, to a request of the same version. Records are views of `frame`. Raises DecodeError.
+    """Decode the response in `frame`, using the request's version. Records are views of `frame`. Raises DecodeError.
 
-    A broker that does not speak a version of ApiVersions says so in version 0, which is read as such (KIP-511).
+    A broker rejects an unsupported ApiVersions version with a version 0 response, which is handled here (KIP-511).
     """
     position = _CORRELATION_ID.size
     if _has_tagged_header(cls, version):
@@ -91,13 +87,13 @@ def _has_tagged_header(response: Response | type[Response], version: int) -> boo
 
 
 def _seal(parts: list[Buffer], buffers: list[Buffer]) -> None:
-    """Move what is left in `parts` to `buffers`, so that there is a first buffer of bytes for the header."""
+    """Join the remaining `parts` into `buffers`, and ensure that there is a first buffer for the header."""
     if parts or not buffers:
         buffers.append(b"".join(parts))
 
 
 def skip_header_tags(header: str, frame: Buffer, position: int) -> int:
-    """The position behind the tagged fields of a header. Raises DecodeError."""
+    """Return the position after the tagged fields of a header. Raises DecodeError."""
     try:
         return skip_tags(frame, position)
     except (IndexError, ValueError) as error:

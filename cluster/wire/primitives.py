@@ -1,4 +1,4 @@
-"""What generated codecs call: variable-length integers, tag buffers, record payloads, and their two exceptions.
+"""Helpers that the generated codecs call: varints, tag buffers and record payloads, plus the codec's exceptions.
 
 Source: KIP-482 (unsigned varints, tag buffers), the protocol guide's primitive types.
 """
@@ -12,9 +12,9 @@ from cluster.seams import Buffer
 
 #: Kafka's own limit for an unsigned varint: five bytes.
 _UVARINT_SHIFT_MAX: Final = 28
-#: Record payloads up to this size are copied into the bytes around them: one buffer more costs the transport as much.
+#: Record payloads up to this size are copied, because a separate buffer costs the transport as much as the copy.
 RECORDS_COPIED_SIZE_MAX: Final = 1024
-#: Packers are cached for arrays up to this length, a few of each: replicas, partitions.
+#: Packers are cached for arrays up to this length, which covers typical replica and partition lists.
 _CACHED_LENGTH_MAX: Final = 32
 
 #: One-byte varints.
@@ -22,10 +22,10 @@ UVARINT: Final = tuple(bytes((n,)) for n in range(128))
 
 
 class DecodeError(Exception):
-    """Bytes that are not the message they should be.
+    """The bytes are not a valid message.
 
-    `field` is the dotted path of the field that could not be read ("" where no field is to blame), `offset` the
-    position in the buffer at which it starts.
+    `field` is the dotted path of the field that failed, or "" if no single field did. `offset` is the position of that
+    field in the buffer.
     """
 
     def __init__(self, message: str, field: str, offset: int, reason: str) -> None:
@@ -36,11 +36,11 @@ class DecodeError(Exception):
 
 
 class EncodeError(ValueError):
-    """A value that its field cannot carry: None where it must not be, an integer out of range, a string too long."""
+    """A value does not fit its field: an unexpected None, an integer out of range, or a string that is too long."""
 
 
 def decode_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
-    """The unsigned varint at `position`, and the position behind it. Raises ValueError or IndexError."""
+    """Return the unsigned varint at `position` and the position after it. Raises ValueError or IndexError."""
     result = shift = 0
     while True:
         byte = buffer[position]
@@ -54,7 +54,7 @@ def decode_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
 
 
 def encode_uvarint(value: int) -> bytes:
-    """`value` >= 0 as an unsigned varint."""
+    """Encode a non-negative `value` as an unsigned varint."""
     if value < 0x80:
         return UVARINT[value]
     if value < 0x4000:
@@ -68,7 +68,7 @@ def encode_uvarint(value: int) -> bytes:
 
 
 def skip_tags(buffer: Buffer, position: int) -> int:
-    """The position behind the tag buffer at `position`. Raises ValueError or IndexError."""
+    """Return the position after the tag buffer at `position`. Raises ValueError or IndexError."""
     count, position = decode_uvarint(buffer, position)
     for _ in range(count):
         _tag, position = decode_uvarint(buffer, position)
@@ -80,7 +80,7 @@ def skip_tags(buffer: Buffer, position: int) -> int:
 
 
 def encode_tags(tags: list[tuple[int, bytes]]) -> bytes:
-    """A tag buffer of (tag, payload) in ascending order of tags."""
+    """Encode a tag buffer from (tag, payload) pairs, which must be sorted by tag."""
     parts = [encode_uvarint(len(tags))]
     for tag, payload in tags:
         parts += (encode_uvarint(tag), encode_uvarint(len(payload)), payload)
@@ -88,12 +88,12 @@ def encode_tags(tags: list[tuple[int, bytes]]) -> bytes:
 
 
 def records_size(records: Buffer | Sequence[Buffer]) -> int:
-    """The size in bytes of a records field, in one buffer or several."""
+    """Return the size in bytes of a records field, which may be one buffer or several."""
     return len(records) if isinstance(records, Buffer) else sum(map(len, records))
 
 
 def put_records(records: Buffer | Sequence[Buffer], size: int, parts: list[Buffer], buffers: list[Buffer]) -> None:
-    """Send `records`, `size` > 0 bytes, behind `parts`: by reference to `buffers` unless they are small."""
+    """Append `records` (`size` > 0 bytes) to the output. Large records go to `buffers` without being copied."""
     pieces: Sequence[Buffer] = (records,) if isinstance(records, Buffer) else records
     if size <= RECORDS_COPIED_SIZE_MAX:
         parts += pieces
@@ -104,7 +104,7 @@ def put_records(records: Buffer | Sequence[Buffer], size: int, parts: list[Buffe
 
 
 class ArrayPackers(dict[int, Callable[..., bytes]]):
-    """`pack` functions for a fixed-size prefix and n integers behind it, by n."""
+    """Maps n to a `pack` function for a fixed-size prefix followed by n integers."""
 
     def __init__(self, prefix: str, code: str) -> None:
         self._prefix, self._code = prefix, code
@@ -117,7 +117,7 @@ class ArrayPackers(dict[int, Callable[..., bytes]]):
 
 
 class ArrayUnpackers(dict[int, Callable[[Buffer, int], tuple[Any, ...]]]):
-    """`unpack_from` functions for n integers, by n."""
+    """Maps n to an `unpack_from` function for n integers."""
 
     def __init__(self, code: str) -> None:
         self._code = code
@@ -130,9 +130,9 @@ class ArrayUnpackers(dict[int, Callable[[Buffer, int], tuple[Any, ...]]]):
 
 
 def failing_field(failure: BaseException, fields: Sequence[str]) -> str:
-    """The field that the generated function was at when it failed; `fields` has one path for each of its lines.
+    """Return the field at which a generated function failed, based on the line number in the traceback.
 
-    A straight-line function needs no bookkeeping to say where it is: the interpreter's line number does.
+    `fields` holds the field path for each line of the function.
     """
     traceback: TracebackType | None = failure.__traceback__
     assert traceback is not None

@@ -1,6 +1,6 @@
-"""The APIs that have a table, by key.
+"""All APIs that have a schema, by API key.
 
-The versions here are the ones that the codec knows; those that a broker serves and advertises are its handlers'.
+The versions listed are those that the codec supports. The broker's handlers determine which ones it advertises.
 """
 
 from types import MappingProxyType
@@ -100,6 +100,6 @@ APIS: Final = MappingProxyType(
 
 
 def api_name(api_key: int) -> str:
-    """Kafka's name of an API, or its number where there is no table."""
+    """Return Kafka's name for an API, or a placeholder with its key if the API is unknown."""
     api = APIS.get(api_key)
     return api.name if api is not None else f"ApiKey({api_key})"

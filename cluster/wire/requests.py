@@ -1,6 +1,6 @@
-"""Requests as a server reads them: the header, which may be of an API that nobody knows, and then the body.
+"""Decode requests on the server: first the header, whose API may be unknown, and then the body.
 
-A frame here is what follows the int32 size. Source: the protocol guide; KIP-482 (flexible headers).
+The functions take a frame without its int32 size. Source: the protocol guide; KIP-482 (flexible headers).
 """
 
 from struct import Struct
@@ -19,18 +19,18 @@ _REQUEST: Final = Struct(">hhih")
 
 
 class RequestHeader(NamedTuple):
-    """What precedes the body of a request. The api key and version may be ones that nobody knows."""
+    """A request header. Its API key and version may be unsupported."""
 
     api_key: int
     api_version: int
     correlation_id: int
     client_id: str | None
-    #: Where in the frame the body starts.
+    #: The position of the body in the frame.
     body_offset: int
 
 
 def decode_request_header(frame: Buffer) -> RequestHeader:
-    """The header of a request. Of an unknown API it is read as if its version was not flexible. Raises DecodeError."""
+    """Decode a request header. For an unknown API, a non-flexible version is assumed. Raises DecodeError."""
     if len(frame) < _REQUEST.size:
         raise DecodeError("request header", "", len(frame), "truncated")
     api_key, api_version, correlation_id, client_id_size = _REQUEST.unpack_from(frame)
@@ -58,5 +58,5 @@ def decode_request_header(frame: Buffer) -> RequestHeader:
 
 
 def decode_request(cls: type[RequestT], version: int, frame: Buffer, body_offset: int) -> RequestT:
-    """The body of a request, which must end where `frame` ends. Records are views of `frame`. Raises DecodeError."""
+    """Decode a request body, which must fill the rest of `frame`. Records are views of `frame`. Raises DecodeError."""
     return decode_message(cls, version, frame, body_offset)

@@ -1,17 +1,15 @@
-"""The notation in which message tables are written: typed classes whose annotations are the wire format.
+"""The notation for message schemas: typed classes whose annotations define the wire format.
 
-A table reads like Kafka's own:
+A schema reads like Kafka's own:
 
     class DeletableGroupResult(Struct):
         group_id: str = field("0+")
         error_code: int16 = field("0+")
 
-Every row states its type and the versions that carry it; `field` adds where it may be null, its tag (KIP-482) and its
-default. The columns of a class are resolved on first use, so that importing all tables costs next to nothing. This
-module knows what the rows mean, never how they look on the wire (`decoder`, `encoder`) or which APIs exist
-(`registry`).
-
-Source: the protocol guide; KIP-482 (flexible versions, tagged fields), KIP-893 (nullable structs).
+Each field states its type and versions, and optionally its nullable versions, its tag (KIP-482) and its default.
+Annotations are resolved on first use, which keeps imports fast. `decoder` and `encoder` implement the wire format, and
+`registry` lists the APIs. Source: the protocol guide; KIP-482 (flexible versions, tagged fields), KIP-893 (nullable
+structs).
 """
 
 import sys
@@ -39,12 +37,12 @@ class Fixed:
 
 @value_class(frozen=True, slots=True)
 class Variable:
-    """A type with a length in front of it: "str" (UTF-8), "bytes" (copied) or "records" (passed by reference)."""
+    """A length-prefixed type: "str" (UTF-8), "bytes" (copied) or "records" (passed by reference)."""
 
     kind: str
 
 
-# The types of the protocol that Python's own do not name. For a type checker these are int and buffers.
+# Protocol types without a Python equivalent. Type checkers see them as plain numbers and buffers.
 int8 = Annotated[int, Fixed("b", 1)]
 int16 = Annotated[int, Fixed("h", 2)]
 int32 = Annotated[int, Fixed("i", 4)]
@@ -52,10 +50,10 @@ int64 = Annotated[int, Fixed("q", 8)]
 uint16 = Annotated[int, Fixed("H", 2)]
 uint32 = Annotated[int, Fixed("I", 4)]
 float64 = Annotated[float, Fixed("d", 8)]
-#: A decoded array is a list. A tuple may be sent; the empty default is one, so that no two messages share a list.
+#: Arrays are decoded as lists, but any sequence can be encoded. The default is an empty tuple, which is safe to share.
 Array = Sequence
-#: Record batches. Decoded: one memoryview into the buffer that was decoded, which lives as long as the view. Sent: one
-#: buffer, or several that follow each other on the wire. A memoryview must be one of bytes (`format` "B").
+#: Record batches. They are decoded as one memoryview of the input buffer, which the view keeps alive. They can be
+#: encoded from one buffer or a sequence of buffers. A memoryview must have the format "B".
 Records = Annotated[Union[bytes, bytearray, memoryview, Sequence[Buffer]], Variable("records")]  # noqa: UP007
 
 _NATIVE: Final[dict[object, Fixed | Variable]] = {
@@ -77,7 +75,7 @@ WireType = Fixed | Variable | ArrayOf | type["Struct"]
 
 
 class Column(NamedTuple):
-    """One resolved row of a table. `default` may be a Struct class: then every message gets an instance of its own."""
+    """One resolved field of a schema. If `default` is a Struct class, each message gets a new instance of it."""
 
     name: str
     type: WireType
@@ -98,17 +96,17 @@ _OF_TYPE: Final = object()
 
 
 def field(versions: str, *, nullable: str = "none", tag: int | None = None, default: object = _OF_TYPE) -> Any:
-    """State the versions that carry a field: "3+", "0-7" or "2". Below and above them it keeps its default.
+    """Declare a field that exists in `versions`: "3+", "0-7" or "2". In other versions it has its default value.
 
-    `nullable` are the versions that may carry None. A field with a `tag` is left out of a message while it equals its
-    default; a tagged struct is None then. Where `default` is not stated it is None for an annotation that admits None,
-    and otherwise zero, empty, or a struct of defaults.
+    `nullable` lists the versions in which it may be None. A field with a `tag` is omitted if it equals its default; a
+    tagged struct defaults to None. Without `default`, a field defaults to None if its annotation allows that, and
+    otherwise to zero, empty, or a struct of defaults.
     """
     return _Row(versions, nullable, tag, default)
 
 
 def parse_versions(text: str) -> range:
-    """The versions named by "3+", "0-7", "2" or "none"."""
+    """Parse a version range: "3+", "0-7", "2" or "none"."""
     if text == "none":
         return range(0)
     if text.endswith("+"):
@@ -119,7 +117,7 @@ def parse_versions(text: str) -> range:
 
 @dataclass_transform(kw_only_default=True, eq_default=True)
 class StructMeta(type):
-    """Turns the rows of a class body into `__slots__`."""
+    """Turns the field declarations of a class body into `__slots__`."""
 
     def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any], **options: Any) -> "StructMeta":
         rows = {key: value for key, value in namespace.items() if isinstance(value, _Row)}
@@ -131,7 +129,7 @@ class StructMeta(type):
 
 
 class Struct(metaclass=StructMeta):
-    """A table's in-memory form: constructed by keyword, compared by value, mutable, not hashable."""
+    """Base class of all schemas. Instances take keyword arguments, compare by value, and are mutable and unhashable."""
 
     rows: ClassVar[dict[str, Any]]
 
@@ -156,7 +154,7 @@ class Struct(metaclass=StructMeta):
         value = getattr(self, name)
         if not isinstance(value, Buffer):
             return repr(value)
-        # Other bytes may be megabytes, or a password.
+        # Show only the size of other bytes fields: they may be huge or contain a password.
         return format_uuid(Uuid(bytes(value))) if self.__annotations__[name] == "Uuid" else f"<{len(value)} bytes>"
 
 
@@ -167,14 +165,14 @@ def _same(one: object, other: object) -> bool:
 
 
 class Message(Struct):
-    """A struct that stands alone on the wire; `flexible` versions use compact lengths and tagged fields (KIP-482)."""
+    """A top-level struct. Its `flexible` versions use compact lengths and tagged fields (KIP-482)."""
 
     versions: ClassVar[range]
     flexible: ClassVar[range]
 
 
 class Data(Message):
-    """A message without a header: what coordinators and consumers keep in bytes fields and in internal topics."""
+    """A message without a header, which is stored in a bytes field or in an internal topic."""
 
     def __init_subclass__(cls, *, versions: str, flexible: str = "none") -> None:
         cls.versions = parse_versions(versions)
@@ -182,9 +180,9 @@ class Data(Message):
 
 
 class Api:
-    """One API: its key and name, the versions this codec knows, and the two messages that declare themselves with it.
+    """One API: its key, its name, the versions that the codec supports, and its request and response classes.
 
-    Which versions a broker serves is the broker's decision.
+    A broker may serve fewer versions.
     """
 
     request: type["Request[Any]"]
@@ -201,7 +199,7 @@ class Api:
 
 
 class Response(Message):
-    """The answer of an API."""
+    """The response of an API."""
 
     api: ClassVar[Api]
 
@@ -214,7 +212,7 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 
 class Request(Message, Generic[ResponseT]):
-    """The question of an API, typed by its answer."""
+    """The request of an API. The type parameter is its response class."""
 
     api: ClassVar[Api]
 
@@ -224,7 +222,7 @@ class Request(Message, Generic[ResponseT]):
 
 
 def columns(cls: type[Struct]) -> tuple[Column, ...]:
-    """The rows of `cls` with their types, in wire order. Costs a few microseconds a row: the callers are compilers."""
+    """Return the resolved fields of `cls` in wire order. Not cached, because only code generators call it."""
     scope = vars(sys.modules[cls.__module__])
     return tuple(_resolve(name, row, eval(cls.__annotations__[name], scope)) for name, row in cls.rows.items())
 
@@ -279,13 +277,15 @@ def _zero(wire_type: WireType) -> object:
 
 
 def default_expression(column: Column, scope: dict[str, Any]) -> str:
-    """Source text for the default of `column`; a class that it needs is added to `scope`."""
+    """Return source code for the default of `column`, adding any class that it needs to `scope`."""
     default = column.default
     return f"{class_name(default, scope)}()" if isinstance(default, type) else repr(default)
 
 
 def class_name(cls: type, scope: dict[str, Any]) -> str:
-    """The name of `cls` in `scope`, put there if need be: classes of several modules may share a name."""
+    """Add `cls` to `scope` if necessary and return its unique name there. Classes of different modules may share a
+    name.
+    """
     name = base = f"{cls.__module__}.{cls.__qualname__}".replace(".", "_").replace("<locals>", "")
     number = 1
     while scope.setdefault(name, cls) is not cls:

@@ -1,4 +1,4 @@
-"""The tables of access control lists.
+"""The schemas of access control lists.
 
 Source: KIP-140, KIP-290 (prefixed patterns).
 """
@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32
 
-#: v1 pattern types (KIP-290), v2 flexible, v3 user resources (KIP-373). So do the other two.
+#: v1 pattern types (KIP-290), v2 flexible, v3 user resources (KIP-373). CreateAcls and DeleteAcls have the same
+#: versions.
 DESCRIBE_ACLS = Api(29, "DescribeAcls", versions="0-3", flexible="2+")
 
 

@@ -1,4 +1,4 @@
-"""The table of ApiVersions, the first message of every client.
+"""The schema of ApiVersions, the first message of every client.
 
 Source: KIP-35, KIP-511 (client software, fallback to version 0), KIP-584 (features). Its responses have a version 0
 header at every version, so that a client can read them before it knows the broker.

@@ -1,4 +1,4 @@
-"""The tables of configuration: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs, ListConfigResources.
+"""The schemas of configuration: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs, ListConfigResources.
 
 Source: KIP-133, KIP-226 (synonyms), KIP-339 (incremental), KIP-569 (types and documentation), KIP-1142 (listing).
 """
@@ -54,7 +54,7 @@ class DescribeConfigsSynonym(Struct):
     source: int8 = field("1+")
 
 
-#: Replaces the whole set of a resource. v2 flexible.
+#: Replaces all configs of a resource. v2 flexible.
 ALTER_CONFIGS = Api(33, "AlterConfigs", versions="0-2", flexible="2+")
 
 

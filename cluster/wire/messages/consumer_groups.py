@@ -1,6 +1,6 @@
-"""The tables of consumer groups whose assignments the broker makes.
+"""The schemas of the consumer group protocol, in which the broker computes the assignments.
 
-Source: KIP-848; KIP-1082 (member ids made by clients), KIP-1099 (member types).
+Source: KIP-848; KIP-1082 (client-generated member ids), KIP-1099 (member types).
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ CONSUMER_GROUP_DESCRIBE = Api(69, "ConsumerGroupDescribe", versions="0-1", flexi
 class ConsumerGroupDescribeRequest(Request["ConsumerGroupDescribeResponse"], api=CONSUMER_GROUP_DESCRIBE):
     group_ids: Array[str] = field("0+")
     include_authorized_operations: bool = field("0+")
-    #: Whether the answer should say why groups rebalanced.
+    #: Whether the response should include the rebalance history.
     include_history: bool = field("0+", tag=PRIVATE_TAG)
 
 
@@ -71,7 +71,7 @@ class DescribedConsumerGroup(Struct):
     assignor_name: str = field("0+")
     members: Array[DescribedMember] = field("0+")
     authorized_operations: int32 = field("0+", default=-(1 << 31))
-    #: For who asked, oldest first.
+    #: The rebalance history, oldest first, if it was requested.
     history: Array[ToldHappening] = field("0+", tag=PRIVATE_TAG)
 
 

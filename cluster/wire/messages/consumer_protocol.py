@@ -1,8 +1,7 @@
-"""The tables of the consumer protocol: what members of classic groups put into bytes fields of JoinGroup and SyncGroup.
+"""The schemas of the consumer protocol, which classic group members embed in JoinGroup and SyncGroup.
 
-Each is preceded by its version (`codec.encode_versioned`), and is read with `newer=True`: a member may speak a version
-that the reader has never heard of. The broker passes these bytes on and looks into them only to find subscriptions.
-
+Each message is prefixed with its version (`codec.encode_versioned`) and is read with `newer=True`, because a member may
+use a newer version than the reader. The broker forwards these bytes, and parses them only to find subscriptions.
 Source: KIP-429 (owned partitions), KIP-792 (generations), KIP-881 (racks).
 """
 

@@ -1,4 +1,4 @@
-"""The tables of delegation tokens: CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and
+"""The schemas of delegation tokens: CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and
 DescribeDelegationToken.
 
 Source: KIP-48, KIP-373 (tokens for others).
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int16, int32, int64
 
-#: v2 flexible, v3 owners. So is the last one.
+#: v2 flexible, v3 owners. DescribeDelegationToken has the same versions.
 CREATE_DELEGATION_TOKEN = Api(38, "CreateDelegationToken", versions="0-3", flexible="2+")
 
 

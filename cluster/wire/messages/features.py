@@ -1,10 +1,10 @@
-"""The table of UpdateFeatures: which of the cluster's abilities are used. Source: KIP-584, KIP-778."""
+"""The schema of UpdateFeatures, which changes the cluster's feature levels. Source: KIP-584, KIP-778."""
 
 from __future__ import annotations
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32
 
-#: v1 upgrade types and validation alone (KIP-778), v2 no results of single features.
+#: v1 upgrade_type and validate_only (KIP-778), v2 no per-feature results.
 UPDATE_FEATURES = Api(57, "UpdateFeatures", versions="0-2", flexible="0+")
 
 

@@ -1,4 +1,4 @@
-"""The table of Fetch, for consumers.
+"""The schema of Fetch, for consumers.
 
 Source: KIP-74 (soft size limits), KIP-98 (isolation), KIP-227 (sessions), KIP-320 (leader epochs), KIP-392 (closest
 replica), KIP-516 (topic ids), KIP-595 (divergence), KIP-951 (hints at the new leader).
@@ -17,7 +17,7 @@ FETCH = Api(1, "Fetch", versions="4-18", flexible="12+")
 
 class FetchRequest(Request["FetchResponse"], api=FETCH):
     cluster_id: str | None = field("12+", nullable="12+", tag=0)
-    # Consumers are -1; from v15 on only followers say who they are (KIP-903).
+    # -1 for consumers. From v15 on, followers send replica_state instead (KIP-903).
     replica_id: int32 = field("0-14", default=-1)
     replica_state: ReplicaState | None = field("15+", tag=1)
     max_wait_ms: int32 = field("0+")
@@ -84,7 +84,7 @@ class PartitionData(Struct):
     snapshot_id: SnapshotId | None = field("12+", tag=2)
     aborted_transactions: Array[AbortedTransaction] | None = field("4+", nullable="4+")
     preferred_read_replica: int32 = field("11+", default=-1)
-    # Empty where there are none, also beside an error: librdkafka takes null for a protocol error (KAFKA-18646).
+    # Empty rather than null, even on errors, because librdkafka treats null as a protocol error (KAFKA-18646).
     records: Records | None = field("0+", nullable="0+", default=b"")
 
 

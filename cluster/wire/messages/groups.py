@@ -1,4 +1,4 @@
-"""The tables of classic groups: finding a coordinator, membership, inspection, deletion.
+"""The schemas of classic groups: finding a coordinator, membership, inspection, deletion.
 
 Source: KIP-62 (rebalance timeout), KIP-345 (static members), KIP-394 (member ids), KIP-429, KIP-559 (protocol type),
 KIP-699 (batched FindCoordinator), KIP-800 (reasons), KIP-814 (static leader), KIP-848 (group types).
@@ -10,7 +10,7 @@ from typing import Final
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
-#: Of the fields that only our own brokers and clients know: whoever else reads a message skips them (KIP-482).
+#: The tag of Blumfeld's own extension fields. Other implementations skip unknown tags (KIP-482).
 PRIVATE_TAG: Final = 10_848
 
 #: v1 key_type (KIP-98), v3 flexible, v4 many keys (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),
@@ -160,7 +160,7 @@ DESCRIBE_GROUPS = Api(15, "DescribeGroups", versions="0-6", flexible="5+")
 class DescribeGroupsRequest(Request["DescribeGroupsResponse"], api=DESCRIBE_GROUPS):
     groups: Array[str] = field("0+")
     include_authorized_operations: bool = field("3+")
-    #: Whether the answer should say why groups rebalanced.
+    #: Whether the response should include the rebalance history.
     include_history: bool = field("5+", tag=PRIVATE_TAG)
 
 
@@ -178,12 +178,12 @@ class DescribedGroup(Struct):
     protocol_data: str = field("0+")
     members: Array[DescribedGroupMember] = field("0+")
     authorized_operations: int32 = field("3+", default=-(1 << 31))
-    #: For who asked, oldest first.
+    #: The rebalance history, oldest first, if it was requested.
     history: Array[ToldHappening] = field("5+", tag=PRIVATE_TAG)
 
 
 class ToldHappening(Struct):
-    """Why a group rebalanced, in words; in `generation`, or group epoch."""
+    """One human-readable event of a group's rebalance history. `generation` is the generation or group epoch."""
 
     wall_ms: int64 = field("0+")
     generation: int32 = field("0+")

@@ -1,11 +1,9 @@
-"""The tables of the records in `__consumer_offsets` and `__transaction_state`, where coordinators keep their state.
+"""The schemas of the records in `__consumer_offsets` and `__transaction_state`, which hold the coordinators' state.
 
-A key and a value both start with an int16 (`codec.encode_versioned`, `codec.decode_versioned`). In a value it is the
-version of the table; in a key it says which table: the "versions" of the key tables do not overlap. A value of null is
-a tombstone.
-
-Source: KIP-848 (consumer groups), KIP-915 (flexible versions: newer brokers add tagged fields only), KIP-890
-(transaction log version 1), KIP-1101 (metadata hash).
+Keys and values both start with an int16 (`codec.encode_versioned`, `codec.decode_versioned`). In a value it is the
+schema version. In a key it identifies the record type, so the "versions" of the key schemas do not overlap. A null
+value is a tombstone. Source: KIP-848 (consumer groups), KIP-915 (flexible versions: newer brokers add tagged fields
+only), KIP-890 (transaction log version 1), KIP-1101 (metadata hash).
 """
 
 from __future__ import annotations
@@ -81,7 +79,7 @@ class ConsumerGroupMetadataValue(Data, versions="0", flexible="0+"):
 
 
 class ConsumerGroupPartitionMetadataKey(Data, versions="4"):
-    """Of brokers before 4.1 (KIP-1101); met again as a tombstone."""
+    """Written by Kafka before 4.1 (KIP-1101). Later versions use it only for tombstones."""
 
     group_id: str = field("4")
 
@@ -104,7 +102,7 @@ class ConsumerGroupMemberMetadataValue(Data, versions="0", flexible="0+"):
 
 
 class ClassicMemberMetadata(Struct):
-    """What a member that still speaks the classic protocol said when it joined. The timeout is in milliseconds."""
+    """The JoinGroup data of a member that still uses the classic protocol."""
 
     session_timeout_ms: int32 = field("0+")
     supported_protocols: Array[ClassicProtocol] = field("0+")
@@ -153,7 +151,7 @@ class ConsumerGroupCurrentMemberAssignmentValue(Data, versions="0", flexible="0+
 class OwnedTopicPartitions(Struct):
     topic_id: Uuid = field("0+")
     partitions: Array[int32] = field("0+")
-    #: Since which member epoch the member has each of `partitions`. Empty in records of brokers before Kafka 4.3.
+    #: The member epoch at which each of `partitions` was assigned. Empty in records written before Kafka 4.3.
     assignment_epochs: Array[int32] = field("0+", tag=0)
 
 
@@ -198,7 +196,7 @@ _GROUP_KEYS: Final[dict[int, type[GroupKey]]] = {
 
 
 def decode_group_key(key: Buffer) -> GroupKey | None:
-    """The key of a record in `__consumer_offsets`; None for a kind that came after us. Raises DecodeError."""
+    """Decode the key of a record in `__consumer_offsets`. Return None for an unknown type. Raises DecodeError."""
     cls = _GROUP_KEYS.get(peek_version(key))
     return None if cls is None else decode_versioned(cls, key)
 

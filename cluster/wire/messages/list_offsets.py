@@ -1,4 +1,4 @@
-"""The tables of ListOffsets and OffsetForLeaderEpoch: which offset answers to a time or to an epoch.
+"""The schemas of ListOffsets and OffsetForLeaderEpoch, which look up offsets by timestamp or leader epoch.
 
 Source: KIP-79 (by timestamp), KIP-207 (after an election), KIP-320 (leader epochs), KIP-734 (maximum timestamp).
 """

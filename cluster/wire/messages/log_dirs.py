@@ -1,4 +1,4 @@
-"""The tables of log directories: where replicas are to lie, the sizes of replicas and of the disks below them.
+"""The schemas of AlterReplicaLogDirs and DescribeLogDirs.
 
 Source: KIP-113, KIP-827 (disk sizes).
 """
@@ -68,7 +68,7 @@ class DescribeLogDirsResult(Struct):
     total_bytes: int64 = field("4+", default=-1)
     usable_bytes: int64 = field("4+", default=-1)
     is_cordoned: bool = field("5+")
-    #: Folders of logs that the metadata does not know.
+    #: Log directories of partitions that are not in the metadata.
     strays: Array[str] = field("2+", tag=PRIVATE_TAG)
 
 

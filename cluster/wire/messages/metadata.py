@@ -1,4 +1,4 @@
-"""The table of Metadata: brokers, topics, leaders.
+"""The schema of Metadata: brokers, topics, leaders.
 
 Source: the protocol guide; KIP-430 (authorized operations), KIP-516 (topic ids), KIP-700 (DescribeCluster instead).
 """
@@ -14,7 +14,7 @@ METADATA = Api(3, "Metadata", versions="0-13", flexible="9+")
 
 
 class MetadataRequest(Request["MetadataResponse"], api=METADATA):
-    # Null asks for all of them, from v1 on; before that an empty array does.
+    # To request all topics, v1 and later send null, and v0 sends an empty array.
     topics: Array[MetadataRequestTopic] | None = field("0+", nullable="1+", default=())
     allow_auto_topic_creation: bool = field("4+", default=True)
     include_cluster_authorized_operations: bool = field("8-10")

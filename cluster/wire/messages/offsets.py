@@ -1,4 +1,4 @@
-"""The tables of committed offsets: OffsetCommit, OffsetFetch, OffsetDelete.
+"""The schemas of committed offsets: OffsetCommit, OffsetFetch, OffsetDelete.
 
 Source: KIP-211 (retention), KIP-320 (leader epochs), KIP-447 (stable offsets), KIP-496 (deletion), KIP-516 (topic ids),
 KIP-709 (many groups), KIP-848 (member epochs).

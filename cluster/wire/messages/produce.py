@@ -1,4 +1,4 @@
-"""The table of Produce.
+"""The schema of Produce.
 
 Source: KIP-98 (transactional producers), KIP-467 (errors of single records), KIP-951 (hints at the new leader), KIP-516
 (topic ids). Versions 0-2 carry message sets of magic 0 and 1, which this codec does not know.

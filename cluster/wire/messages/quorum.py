@@ -1,4 +1,4 @@
-"""The table of DescribeQuorum: who leads the controllers, and how far each of them is.
+"""The schema of DescribeQuorum, which reports the controller quorum's leader and each voter's progress.
 
 Source: KIP-595, KIP-836 (times), KIP-853 (nodes and directories).
 """
@@ -49,7 +49,7 @@ class QuorumPartitionDescription(Struct):
 
 
 class ReplicaState(Struct):
-    """How far one controller's log is; -1 for what the leader does not know."""
+    """The replication progress of one controller. -1 means unknown."""
 
     replica_id: int32 = field("0+")
     replica_directory_id: Uuid = field("2+")

@@ -1,4 +1,4 @@
-"""The tables of client quotas.
+"""The schemas of client quotas.
 
 Source: KIP-546.
 """

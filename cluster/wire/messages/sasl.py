@@ -1,4 +1,4 @@
-"""The tables of authentication: SaslHandshake and SaslAuthenticate.
+"""The schemas of authentication: SaslHandshake and SaslAuthenticate.
 
 Source: KIP-43 (handshake), KIP-152 (SaslAuthenticate), KIP-368 (re-authentication).
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from cluster.wire.schema import Api, Array, Request, Response, field, int16, int64
 
-#: After v0 bare tokens follow, each with its size in front; after v1 SaslAuthenticate.
+#: v0 is followed by raw size-prefixed SASL tokens, and v1 by SaslAuthenticate requests.
 SASL_HANDSHAKE = Api(17, "SaslHandshake", versions="0-1", flexible="none")
 
 

@@ -1,4 +1,4 @@
-"""The tables of SCRAM credentials.
+"""The schemas of SCRAM credentials.
 
 Source: KIP-554.
 """

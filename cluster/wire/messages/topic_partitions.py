@@ -1,4 +1,4 @@
-"""The table of DescribeTopicPartitions: topics page by page, with their eligible leader replicas.
+"""The schema of DescribeTopicPartitions: topics page by page, with their eligible leader replicas.
 
 Source: KIP-966.
 """
@@ -22,7 +22,7 @@ class TopicRequest(Struct):
 
 
 class Cursor(Struct):
-    """Where the next page begins."""
+    """The first partition of the next page."""
 
     topic_name: str = field("0+")
     partition_index: int32 = field("0+")

@@ -1,7 +1,7 @@
-"""The tables of topic administration: CreateTopics, DeleteTopics, CreatePartitions, DeleteRecords.
+"""The schemas of topic administration: CreateTopics, DeleteTopics, CreatePartitions, DeleteRecords.
 
 Source: KIP-4, KIP-107 (DeleteRecords), KIP-195 (CreatePartitions), KIP-464 (broker defaults), KIP-516 (topic ids),
-KIP-525 (configs in the answer), KIP-599 (quotas).
+KIP-525 (configs in the response), KIP-599 (quotas).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from cluster.ids import Uuid
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
-#: v4 -1 for the default of the broker (KIP-464), v5 flexible, configs in the answer (KIP-525), v6 quotas (KIP-599),
+#: v4 -1 for the default of the broker (KIP-464), v5 flexible, configs in the response (KIP-525), v6 quotas (KIP-599),
 #: v7 topic_id (KIP-516).
 CREATE_TOPICS = Api(19, "CreateTopics", versions="2-7", flexible="5+")
 

@@ -1,4 +1,4 @@
-"""The tables of idempotence and transactions, of the producer's side and of the tools that look at them.
+"""The schemas of the APIs for idempotent and transactional producers, and for inspecting transactions.
 
 Source: KIP-98, KIP-360 (epoch recovery), KIP-447 (group metadata), KIP-664 (tools for hanging transactions), KIP-890
 (verification, transactions V2), KIP-939 (two-phase commit).
