@@ -1,6 +1,6 @@
-"""Work that many may ask for at the same time and that is done once for all of them.
+"""Run an operation once for all callers that request it concurrently.
 
-Owns the task that is under way. Never does anything again by itself: who comes when it is over begins anew.
+Callers that arrive during a run share its result. A call after completion starts a new run.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ ResultT = TypeVar("ResultT")
 
 
 class SharedWork(Generic[ResultT]):
-    """`work` as a task named `name`. Everybody gets `otherwise` when it comes to no end, as the process stops."""
+    """Runs `work` as a task named `name`. Callers get `otherwise` if the task is cancelled or fails."""
 
     def __init__(
         self, *, spawner: Spawner, name: str, work: Callable[[], Awaitable[ResultT]], otherwise: ResultT
@@ -23,17 +23,17 @@ class SharedWork(Generic[ResultT]):
         self._name = name
         self._work = work
         self._otherwise = otherwise
-        self._under_way: asyncio.Future[ResultT] | None = None
+        self._in_flight: asyncio.Future[ResultT] | None = None
 
     def begin(self) -> asyncio.Future[ResultT]:
-        """Begin unless it is under way. Await the future with `await_shared`: it is everybody's."""
-        if self._under_way is None:
-            self._under_way = asyncio.get_running_loop().create_future()
-            self._spawner.spawn(self._run(self._under_way), self._name)
-        return self._under_way
+        """Start a run unless one is in flight. The returned future is shared, so await it with `await_shared`."""
+        if self._in_flight is None:
+            self._in_flight = asyncio.get_running_loop().create_future()
+            self._spawner.spawn(self._run(self._in_flight), self._name)
+        return self._in_flight
 
     async def result(self) -> ResultT:
-        """Of the work that is under way, or begins now."""
+        """Return the result of the run in flight, starting one if necessary."""
         return await await_shared(self.begin())
 
     async def _run(self, outcome: asyncio.Future[ResultT]) -> None:
@@ -41,5 +41,5 @@ class SharedWork(Generic[ResultT]):
         try:
             result = await self._work()
         finally:
-            self._under_way = None
+            self._in_flight = None
             outcome.set_result(result)

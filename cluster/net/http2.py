@@ -88,13 +88,13 @@ class Http2Stream:
 
     __slots__ = (
         "_assembled",
+        "_bytes_needed",
         "_connection",
         "_inbox",
         "_receiver",
         "_sender",
         "_take",
         "_unread",
-        "_bytes_needed",
         "id",
         "is_half_closed",
         "on_end",

@@ -1,4 +1,4 @@
-"""The source text of one generated function: lines, indentation, fresh names, and the field that each line serves."""
+"""A builder for the source code of one generated function. It records which message field each line handles."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,7 +17,7 @@ class Source:
 
     def __init__(self, scope: dict[str, Any]) -> None:
         self.scope = scope
-        #: For each line the dotted path of the field that it serves; complete when the function is compiled.
+        #: The dotted path of the field that each line handles.
         self.fields: list[str] = []
         self._lines: list[str] = []
         self._path: tuple[str, ...] = ()
@@ -26,7 +26,7 @@ class Source:
 
     @property
     def path(self) -> tuple[str, ...]:
-        """The field that is being served."""
+        """The path of the current field."""
         return self._path
 
     def line(self, text: str) -> None:
@@ -35,7 +35,7 @@ class Source:
 
     @contextmanager
     def block(self, opening: str) -> Iterator[None]:
-        """Lines written inside are indented below `opening`."""
+        """Add the line `opening`, and indent the lines that are added inside the context."""
         self.line(opening)
         self._indent += 1
         yield
@@ -43,30 +43,30 @@ class Source:
 
     @contextmanager
     def at(self, *path: str) -> Iterator[None]:
-        """Lines written inside serve the field at `path`."""
+        """Attribute the lines that are added inside the context to the field at `path`."""
         before, self._path = self._path, path
         yield
         self._path = before
 
     def name(self, prefix: str) -> str:
-        """A local name that is not in use yet."""
+        """Return an unused local variable name."""
         self._names += 1
         return f"{prefix}{self._names}"
 
     def unpacker(self, codes: str) -> str:
-        """The name of `unpack_from` for the big-endian format `codes`."""
+        """Add `unpack_from` for the big-endian format `codes` to the scope, and return its name."""
         name = f"unpack_{_identifier(codes)}"
         self.scope[name] = _big_endian(codes).unpack_from
         return name
 
     def packer(self, codes: str) -> str:
-        """The name of `pack` for the big-endian format `codes`."""
+        """Add `pack` for the big-endian format `codes` to the scope, and return its name."""
         name = f"pack_{_identifier(codes)}"
         self.scope[name] = _big_endian(codes).pack
         return name
 
     def compile(self, function: str, filename: str) -> Any:
-        """The function named `function` that the lines define."""
+        """Compile the lines and return the function named `function`."""
         exec(compile("\n".join(self._lines), filename, "exec"), self.scope)
         return self.scope.pop(function)
 
