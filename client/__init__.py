@@ -1,7 +1,7 @@
-"""The Python client of Kafka-compatible clusters: `Producer`, `Consumer` and `Admin`, on asyncio.
+"""An asyncio client for Kafka-compatible clusters: `Producer`, `Consumer` and `Admin`.
 
-Works against Blumfeld and Apache Kafka alike; `client.sync` has the same three for programs without an event loop. The
-names below are imported when they are first used, so that a command that lists topics does not pay for the producer.
+Works with Blumfeld and Apache Kafka. `client.sync` has blocking versions of the three classes. The names below are
+imported on first use, so a command that only lists topics does not load the producer.
 """
 
 from importlib import import_module
@@ -38,11 +38,11 @@ if TYPE_CHECKING:
     from cluster.security.acls import Permission as Permission
     from cluster.security.scram import ScramMechanism as ScramMechanism
 
-#: Of this library, as it introduces itself to brokers (KIP-511), and of the whole distribution.
+#: The version of the distribution. The client also reports it to brokers (KIP-511).
 VERSION = "0.3.0"
 
-#: Name -> the module of this package that has it.
-_HOMES = {
+#: Exported name -> the module of this package that defines it.
+_EXPORTS = {
     "AbortableError": "errors",
     "Acl": "admin.acls",
     "AclFilter": "admin.acls",
@@ -71,13 +71,13 @@ _HOMES = {
     "SubscriptionPattern": "consumer.subscription",
     "TopicPartition": "offsets",
 }
-__all__ = sorted(_HOMES)
+__all__ = sorted(_EXPORTS)
 
 moved_modules.install()
 
-if not TYPE_CHECKING:  # or a type checker would believe in every name
+if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute name
 
     def __getattr__(name):
-        if name not in _HOMES:
+        if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.{_HOMES[name]}"), name)
+        return getattr(import_module(f"{__name__}.{_EXPORTS[name]}"), name)

@@ -1,7 +1,8 @@
-"""Which offset answers to a question about time: the beginning, the end, or a timestamp.
+"""Looks up offsets with ListOffsets: the start of a log, its end, or the first record at a timestamp.
 
-Owns ListOffsets on the client's side: one request for each leader, attempts until the deadline for partitions whose
-leader moves. Source: KIP-79, KIP-207 (a new leader that does not know yet), KIP-734 (the maximum timestamp).
+Sends one request per leader, and retries until the deadline for partitions whose leader is changing.
+
+Source: KIP-79, KIP-207 (a new leader whose high watermark is not current yet), KIP-734 (the maximum timestamp).
 """
 
 import asyncio
@@ -21,25 +22,24 @@ from cluster.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 
-#: In place of a timestamp: the end of the log, its beginning, the record with the largest timestamp.
+#: Special timestamps for the end of the log, its start, and the record with the largest timestamp.
 LATEST: Final = -1
 EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
-#: Never sent: the time that auto.offset.reset=by_duration means at the moment of the question.
+#: Stands for auto.offset.reset=by_duration. It is replaced by a real timestamp before the request is sent.
 BY_DURATION: Final = -1000
 
 READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 
-#: A topic that is not there is not waited for.
+#: The errors to retry. An unknown topic name fails immediately.
 _RETRIED: Final = TRANSIENT | {ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INCONSISTENT_TOPIC_ID}
 
 
 class OffsetAndTimestamp(NamedTuple):
-    """What a partition answered. `offset` and `timestamp` are -1 where no record is that late.
+    """The result of an offset lookup. `offset` and `timestamp` are -1 if no record is at or after the timestamp.
 
-    For LATEST the offset is that of the next record to be visible, for EARLIEST of the first one there; both come
-    without a timestamp.
+    LATEST gives the offset after the last visible record and EARLIEST the log start offset, both without a timestamp.
     """
 
     offset: int
@@ -48,20 +48,22 @@ class OffsetAndTimestamp(NamedTuple):
 
 
 class OffsetAndMetadata(NamedTuple):
-    """A committed offset: of the next record to be read. `metadata` is whatever the committer wanted to remember."""
+    """A committed offset, which is the offset of the next record to read. `metadata` is free text for the
+    application.
+    """
 
     offset: int
     metadata: str = ""
-    #: Of the record before it; -1 where it is not known.
+    #: Leader epoch of the record before `offset`, or -1 if unknown.
     leader_epoch: int = -1
 
 
 async def list_offsets(
     cluster: Cluster, wanted: Mapping[TopicPartition, int], isolation_level: int, deadline: Deadline
 ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
-    """For each partition the first offset whose timestamp is at least the wanted one, or LATEST, EARLIEST and so on.
+    """Return each partition's first offset at or after its timestamp, which may also be LATEST, EARLIEST and so on.
 
-    A partition that fails has its error in the result; nothing is raised for it.
+    Errors are returned per partition, not raised.
     """
     results: dict[TopicPartition, OffsetAndTimestamp | KafkaError] = {}
 
@@ -71,7 +73,7 @@ async def list_offsets(
             for partition, timestamp in wanted.items()
             if not isinstance(results.get(partition), OffsetAndTimestamp)
         }
-        results.update(await _ask_leaders(cluster, remaining, isolation_level, deadline))
+        results.update(await _query_leaders(cluster, remaining, isolation_level, deadline))
         for result in results.values():
             if isinstance(result, KafkaError) and result.code in _RETRIED:
                 raise result
@@ -84,7 +86,7 @@ async def list_offsets(
     return results
 
 
-async def _ask_leaders(
+async def _query_leaders(
     cluster: Cluster, wanted: Mapping[TopicPartition, int], isolation_level: int, deadline: Deadline
 ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
     results: dict[TopicPartition, OffsetAndTimestamp | KafkaError] = {}
@@ -95,49 +97,52 @@ async def _ask_leaders(
         except KafkaError as error:
             results[partition] = error
             continue
-        question = ListOffsetsPartition(
+        query = ListOffsetsPartition(
             partition_index=partition.partition, current_leader_epoch=leader_epoch, timestamp=timestamp
         )
-        by_connection.setdefault(connection, []).append((partition, question))
-    answers = await asyncio.gather(
-        *(_ask(cluster, connection, asked, isolation_level, deadline) for connection, asked in by_connection.items())
+        by_connection.setdefault(connection, []).append((partition, query))
+    responses = await asyncio.gather(
+        *(
+            _query_leader(cluster, connection, requested, isolation_level, deadline)
+            for connection, requested in by_connection.items()
+        )
     )
-    for answer in answers:
-        results.update(answer)
+    for item in responses:
+        results.update(item)
     return results
 
 
-async def _ask(
+async def _query_leader(
     cluster: Cluster,
     connection: Connection,
-    asked: list[tuple[TopicPartition, ListOffsetsPartition]],
+    requested: list[tuple[TopicPartition, ListOffsetsPartition]],
     isolation_level: int,
     deadline: Deadline,
 ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
     topics: dict[str, list[ListOffsetsPartition]] = {}
-    for partition, question in asked:
-        topics.setdefault(partition.topic, []).append(question)
+    for partition, query in requested:
+        topics.setdefault(partition.topic, []).append(query)
     timeout_ms = deadline.cap(cluster.config.request_timeout_ms)
     request = ListOffsetsRequest(
         replica_id=-1,
         isolation_level=isolation_level,
-        topics=[ListOffsetsTopic(name=name, partitions=questions) for name, questions in topics.items()],
+        topics=[ListOffsetsTopic(name=name, partitions=queries) for name, queries in topics.items()],
         timeout_ms=timeout_ms,
     )
     try:
         response = await connection.call(request, timeout_ms=timeout_ms)
     except KafkaError as error:
-        return {partition: error for partition, _ in asked}
-    answers = {
-        TopicPartition(topic.name, answer.partition_index): _result(topic.name, answer)
+        return {partition: error for partition, _ in requested}
+    responses = {
+        TopicPartition(topic.name, item.partition_index): _result(topic.name, item)
         for topic in response.topics
-        for answer in topic.partitions
+        for item in topic.partitions
     }
-    missing = failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker left this partition out of its answer")
-    return {partition: answers.get(partition, missing) for partition, _ in asked}
+    missing = failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker left this partition out of its response")
+    return {partition: responses.get(partition, missing) for partition, _ in requested}
 
 
-def _result(topic: str, answer: ListOffsetsPartitionResponse) -> OffsetAndTimestamp | KafkaError:
-    if answer.error_code != ErrorCode.NONE:
-        return failure(answer.error_code, f"{topic}/{answer.partition_index}")
-    return OffsetAndTimestamp(answer.offset, answer.timestamp, answer.leader_epoch)
+def _result(topic: str, item: ListOffsetsPartitionResponse) -> OffsetAndTimestamp | KafkaError:
+    if item.error_code != ErrorCode.NONE:
+        return failure(item.error_code, f"{topic}/{item.partition_index}")
+    return OffsetAndTimestamp(item.offset, item.timestamp, item.leader_epoch)

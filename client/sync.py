@@ -1,4 +1,4 @@
-"""`Producer`, `Consumer` and `Admin` for programs without an event loop: the same calls, which wait.
+"""Blocking versions of `Producer`, `Consumer` and `Admin`, for programs without an event loop.
 
     from blumfeld.sync import Consumer, Producer
 
@@ -6,9 +6,9 @@
         producer.send("orders", b"one", key=b"1")
         producer.flush()
 
-Each object runs an event loop on a thread of its own, so that a group's heartbeats go on while the program works; it
-may be used by any number of threads, one call after the other. Parameters, results and errors are those of the
-asyncio classes, except where a docstring says otherwise; listeners and callbacks run on that thread.
+Each object runs an event loop in its own thread, so group heartbeats continue while the program works. Listeners and
+callbacks run in that thread. Any number of threads may use an object, one call at a time. Parameters, results and
+errors are those of the asyncio classes unless a docstring says otherwise.
 """
 
 import asyncio
@@ -37,21 +37,21 @@ P = ParamSpec("P")
 
 
 class _Facade(Generic[Inner_co]):
-    """An asyncio object on a loop of its own. Once closed it takes no calls."""
+    """Wraps an asyncio client that runs on a private event loop. It cannot be used after closing."""
 
     def __init__(self, make: Callable[[], Inner_co], name: str) -> None:
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name=name, daemon=True)
         self._thread.start()
         try:
-            # Clients belong to the loop that they are made on.
+            # A client must be created on the loop that will run it.
             self._inner = self._call(make)
         except BaseException:
             self._stop()
             raise
 
     def _wait(self, work: Coroutine[Any, Any, ResultT]) -> ResultT:
-        """What `work` returns or raises; an interrupt of this thread cancels it."""
+        """Run a coroutine on the loop and return its result. An interrupt of the calling thread cancels it."""
         future = start_on(self._loop, work)
         try:
             return future.result()
@@ -60,7 +60,7 @@ class _Facade(Generic[Inner_co]):
             raise
 
     def _call(self, work: Callable[[], ResultT]) -> ResultT:
-        """What `work`, which does not wait, returns or raises on the loop."""
+        """Run a non-blocking function on the loop and return its result."""
 
         async def call() -> ResultT:
             return work()
@@ -75,10 +75,10 @@ class _Facade(Generic[Inner_co]):
         self._loop.close()
 
 
-def _waiting(
+def _blocking(
     method: Callable[Concatenate[InnerT, P], Coroutine[Any, Any, ResultT]],
 ) -> Callable[Concatenate[_Facade[InnerT], P], ResultT]:
-    """`method` as one that waits."""
+    """Wrap an async method as a blocking method."""
 
     def call(self: _Facade[InnerT], /, *args: P.args, **kwargs: P.kwargs) -> ResultT:
         return self._wait(method(self._inner, *args, **kwargs))
@@ -87,8 +87,8 @@ def _waiting(
     return call
 
 
-def _at_once(method: Callable[Concatenate[InnerT, P], ResultT]) -> Callable[Concatenate[_Facade[InnerT], P], ResultT]:
-    """`method`, which does not wait, on the loop."""
+def _on_loop(method: Callable[Concatenate[InnerT, P], ResultT]) -> Callable[Concatenate[_Facade[InnerT], P], ResultT]:
+    """Wrap a non-async method so that it runs on the loop."""
 
     def call(self: _Facade[InnerT], /, *args: P.args, **kwargs: P.kwargs) -> ResultT:
         return self._call(lambda: method(self._inner, *args, **kwargs))
@@ -112,52 +112,52 @@ class Admin(_Facade[admin.Admin]):
         self.close()
 
     def close(self) -> None:
-        """Idempotent."""
+        """Close the client and stop its thread. Idempotent."""
         if not self._loop.is_closed():
             self._wait(self._inner.close())
             self._stop()
 
-    describe_cluster = _waiting(admin.Admin.describe_cluster)
-    describe_quorum = _waiting(admin.Admin.describe_quorum)
-    unregister_broker = _waiting(admin.Admin.unregister_broker)
-    describe_features = _waiting(admin.Admin.describe_features)
-    update_features = _waiting(admin.Admin.update_features)
-    describe_log_dirs = _waiting(admin.Admin.describe_log_dirs)
-    describe_user_scram_credentials = _waiting(admin.Admin.describe_user_scram_credentials)
-    alter_user_scram_credentials = _waiting(admin.Admin.alter_user_scram_credentials)
-    create_acls = _waiting(admin.Admin.create_acls)
-    describe_acls = _waiting(admin.Admin.describe_acls)
-    delete_acls = _waiting(admin.Admin.delete_acls)
-    describe_client_quotas = _waiting(admin.Admin.describe_client_quotas)
-    alter_client_quotas = _waiting(admin.Admin.alter_client_quotas)
-    elect_leaders = _waiting(admin.Admin.elect_leaders)
-    alter_partition_reassignments = _waiting(admin.Admin.alter_partition_reassignments)
-    list_partition_reassignments = _waiting(admin.Admin.list_partition_reassignments)
-    create_topics = _waiting(admin.Admin.create_topics)
-    create_topic = _waiting(admin.Admin.create_topic)
-    delete_topics = _waiting(admin.Admin.delete_topics)
-    list_topics = _waiting(admin.Admin.list_topics)
-    describe_topics = _waiting(admin.Admin.describe_topics)
-    wait_for_topic = _waiting(admin.Admin.wait_for_topic)
-    create_partitions = _waiting(admin.Admin.create_partitions)
-    describe_configs = _waiting(admin.Admin.describe_configs)
-    alter_configs = _waiting(admin.Admin.alter_configs)
-    list_offsets = _waiting(admin.Admin.list_offsets)
-    delete_records = _waiting(admin.Admin.delete_records)
-    list_groups = _waiting(admin.Admin.list_groups)
-    list_transactions = _waiting(admin.Admin.list_transactions)
-    describe_transactions = _waiting(admin.Admin.describe_transactions)
-    describe_producers = _waiting(admin.Admin.describe_producers)
-    find_hanging_transactions = _waiting(admin.Admin.find_hanging_transactions)
-    abort_transaction = _waiting(admin.Admin.abort_transaction)
-    fence_producers = _waiting(admin.Admin.fence_producers)
-    describe_groups = _waiting(admin.Admin.describe_groups)
-    delete_groups = _waiting(admin.Admin.delete_groups)
-    list_group_offsets = _waiting(admin.Admin.list_group_offsets)
-    alter_group_offsets = _waiting(admin.Admin.alter_group_offsets)
-    delete_group_offsets = _waiting(admin.Admin.delete_group_offsets)
-    remove_members = _waiting(admin.Admin.remove_members)
-    group_lag = _waiting(admin.Admin.group_lag)
+    describe_cluster = _blocking(admin.Admin.describe_cluster)
+    describe_quorum = _blocking(admin.Admin.describe_quorum)
+    unregister_broker = _blocking(admin.Admin.unregister_broker)
+    describe_features = _blocking(admin.Admin.describe_features)
+    update_features = _blocking(admin.Admin.update_features)
+    describe_log_dirs = _blocking(admin.Admin.describe_log_dirs)
+    describe_user_scram_credentials = _blocking(admin.Admin.describe_user_scram_credentials)
+    alter_user_scram_credentials = _blocking(admin.Admin.alter_user_scram_credentials)
+    create_acls = _blocking(admin.Admin.create_acls)
+    describe_acls = _blocking(admin.Admin.describe_acls)
+    delete_acls = _blocking(admin.Admin.delete_acls)
+    describe_client_quotas = _blocking(admin.Admin.describe_client_quotas)
+    alter_client_quotas = _blocking(admin.Admin.alter_client_quotas)
+    elect_leaders = _blocking(admin.Admin.elect_leaders)
+    alter_partition_reassignments = _blocking(admin.Admin.alter_partition_reassignments)
+    list_partition_reassignments = _blocking(admin.Admin.list_partition_reassignments)
+    create_topics = _blocking(admin.Admin.create_topics)
+    create_topic = _blocking(admin.Admin.create_topic)
+    delete_topics = _blocking(admin.Admin.delete_topics)
+    list_topics = _blocking(admin.Admin.list_topics)
+    describe_topics = _blocking(admin.Admin.describe_topics)
+    wait_for_topic = _blocking(admin.Admin.wait_for_topic)
+    create_partitions = _blocking(admin.Admin.create_partitions)
+    describe_configs = _blocking(admin.Admin.describe_configs)
+    alter_configs = _blocking(admin.Admin.alter_configs)
+    list_offsets = _blocking(admin.Admin.list_offsets)
+    delete_records = _blocking(admin.Admin.delete_records)
+    list_groups = _blocking(admin.Admin.list_groups)
+    list_transactions = _blocking(admin.Admin.list_transactions)
+    describe_transactions = _blocking(admin.Admin.describe_transactions)
+    describe_producers = _blocking(admin.Admin.describe_producers)
+    find_hanging_transactions = _blocking(admin.Admin.find_hanging_transactions)
+    abort_transaction = _blocking(admin.Admin.abort_transaction)
+    fence_producers = _blocking(admin.Admin.fence_producers)
+    describe_groups = _blocking(admin.Admin.describe_groups)
+    delete_groups = _blocking(admin.Admin.delete_groups)
+    list_group_offsets = _blocking(admin.Admin.list_group_offsets)
+    alter_group_offsets = _blocking(admin.Admin.alter_group_offsets)
+    delete_group_offsets = _blocking(admin.Admin.delete_group_offsets)
+    remove_members = _blocking(admin.Admin.remove_members)
+    group_lag = _blocking(admin.Admin.group_lag)
 
 
 class Producer(_Facade[producer.Producer]):
@@ -201,7 +201,7 @@ class Producer(_Facade[producer.Producer]):
         headers: HeaderPairs = (),
         on_delivery: OnDelivery | None = None,
     ) -> "Future[RecordMetadata]":
-        """See `blumfeld.Producer.send`. Returns when the record is taken; the future is its acknowledgement."""
+        """See `blumfeld.Producer.send`. Returns once the record is queued, with a future for its acknowledgement."""
         return self._wait(
             self._send(
                 topic,
@@ -218,28 +218,28 @@ class Producer(_Facade[producer.Producer]):
         delivery = await self._inner.send(topic, value, **rest)
         future: Future[RecordMetadata] = Future()
 
-        def tell(written: RecordMetadata | None, error: KafkaError | None) -> None:
+        def complete(written: RecordMetadata | None, error: KafkaError | None) -> None:
             if written is not None:
                 future.set_result(written)
             else:
                 future.set_exception(error)
 
-        # A program may have cancelled it: what is under way cannot be called back.
+        # Make the future uncancellable, because a queued record cannot be recalled.
         future.set_running_or_notify_cancel()
-        delivery.add_done_callback(tell)
+        delivery.add_done_callback(complete)
         return future
 
-    send_and_wait = _waiting(producer.Producer.send_and_wait)
-    partitions_for = _waiting(producer.Producer.partitions_for)
-    flush = _waiting(producer.Producer.flush)
-    begin = _waiting(producer.Producer.begin)
-    send_offsets = _waiting(producer.Producer.send_offsets)
-    commit = _waiting(producer.Producer.commit)
-    abort = _waiting(producer.Producer.abort)
+    send_and_wait = _blocking(producer.Producer.send_and_wait)
+    partitions_for = _blocking(producer.Producer.partitions_for)
+    flush = _blocking(producer.Producer.flush)
+    begin = _blocking(producer.Producer.begin)
+    send_offsets = _blocking(producer.Producer.send_offsets)
+    commit = _blocking(producer.Producer.commit)
+    abort = _blocking(producer.Producer.abort)
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """See `blumfeld.Producer.transaction`, with `with`."""
+        """See `blumfeld.Producer.transaction`. Use it in a plain `with` statement."""
         transaction = self._inner.transaction()
         self._wait(transaction.__aenter__())
         try:
@@ -251,7 +251,7 @@ class Producer(_Facade[producer.Producer]):
 
 
 class Consumer(_Facade[consumer.Consumer]):
-    """See `blumfeld.Consumer`. Iterating waits for records without end."""
+    """See `blumfeld.Consumer`. Iteration waits for records indefinitely."""
 
     def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
         super().__init__(lambda: consumer.Consumer({**(config or {}), **settings}), "consumer client")
@@ -273,12 +273,12 @@ class Consumer(_Facade[consumer.Consumer]):
                 self._stop()
 
     def wakeup(self) -> None:
-        """See `blumfeld.Consumer.wakeup`; from any thread."""
+        """See `blumfeld.Consumer.wakeup`. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._inner.wakeup)
 
     @property
     def assignment(self) -> frozenset[TopicPartition]:
-        """What is read now."""
+        """The currently assigned partitions."""
         return self._inner.assignment
 
     @property
@@ -292,25 +292,25 @@ class Consumer(_Facade[consumer.Consumer]):
     def __next__(self) -> ConsumerRecord:
         return self._wait(anext(self._inner))
 
-    subscribe = _at_once(consumer.Consumer.subscribe)
-    assign = _at_once(consumer.Consumer.assign)
-    seek = _at_once(consumer.Consumer.seek)
-    seek_to_beginning = _at_once(consumer.Consumer.seek_to_beginning)
-    seek_to_end = _at_once(consumer.Consumer.seek_to_end)
-    seek_to_committed = _at_once(consumer.Consumer.seek_to_committed)
-    pause = _at_once(consumer.Consumer.pause)
-    resume = _at_once(consumer.Consumer.resume)
-    high_watermark = _at_once(consumer.Consumer.high_watermark)
-    lag = _at_once(consumer.Consumer.lag)
-    consumed = _at_once(consumer.Consumer.consumed)
-    commit_async = _at_once(consumer.Consumer.commit_async)
-    unsubscribe = _waiting(consumer.Consumer.unsubscribe)
-    position = _waiting(consumer.Consumer.position)
-    poll = _waiting(consumer.Consumer.poll)
-    getmany = _waiting(consumer.Consumer.getmany)
-    commit = _waiting(consumer.Consumer.commit)
-    committed = _waiting(consumer.Consumer.committed)
-    partitions_for = _waiting(consumer.Consumer.partitions_for)
-    beginning_offsets = _waiting(consumer.Consumer.beginning_offsets)
-    end_offsets = _waiting(consumer.Consumer.end_offsets)
-    offsets_for_times = _waiting(consumer.Consumer.offsets_for_times)
+    subscribe = _on_loop(consumer.Consumer.subscribe)
+    assign = _on_loop(consumer.Consumer.assign)
+    seek = _on_loop(consumer.Consumer.seek)
+    seek_to_beginning = _on_loop(consumer.Consumer.seek_to_beginning)
+    seek_to_end = _on_loop(consumer.Consumer.seek_to_end)
+    seek_to_committed = _on_loop(consumer.Consumer.seek_to_committed)
+    pause = _on_loop(consumer.Consumer.pause)
+    resume = _on_loop(consumer.Consumer.resume)
+    high_watermark = _on_loop(consumer.Consumer.high_watermark)
+    lag = _on_loop(consumer.Consumer.lag)
+    consumed = _on_loop(consumer.Consumer.consumed)
+    commit_async = _on_loop(consumer.Consumer.commit_async)
+    unsubscribe = _blocking(consumer.Consumer.unsubscribe)
+    position = _blocking(consumer.Consumer.position)
+    poll = _blocking(consumer.Consumer.poll)
+    getmany = _blocking(consumer.Consumer.getmany)
+    commit = _blocking(consumer.Consumer.commit)
+    committed = _blocking(consumer.Consumer.committed)
+    partitions_for = _blocking(consumer.Consumer.partitions_for)
+    beginning_offsets = _blocking(consumer.Consumer.beginning_offsets)
+    end_offsets = _blocking(consumer.Consumer.end_offsets)
+    offsets_for_times = _blocking(consumer.Consumer.offsets_for_times)

@@ -1,4 +1,4 @@
-"""Work for an event loop that another thread runs."""
+"""Submits coroutines to an event loop that runs in another thread."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -9,7 +9,10 @@ ResultT = TypeVar("ResultT")
 
 
 def start_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, ResultT]) -> "Future[ResultT]":
-    """The future result of `work`. Raises RuntimeError when `loop` is closed, and lets `work` end without a warning."""
+    """Schedule `work` on `loop` and return its future.
+
+    If the loop is closed, closes the coroutine to avoid a "never awaited" warning and raises RuntimeError.
+    """
     try:
         return asyncio.run_coroutine_threadsafe(work, loop)
     except RuntimeError:

@@ -1,7 +1,4 @@
-"""Administration of access control lists: who may do what.
-
-Owns the part of `Admin` that concerns them. Source: KIP-140, KIP-290.
-"""
+"""The `Admin` calls for ACLs. Source: KIP-140, KIP-290."""
 
 from collections.abc import Collection, Sequence
 
@@ -21,14 +18,14 @@ from cluster.wire.messages.acls import (
 
 
 class AclAdmin(AdminCalls):
-    """The calls of `Admin` about access control lists."""
+    """Creates, describes and deletes ACLs."""
 
     async def create_acls(
         self, acls: Collection[Acl], *, timeout_ms: int | None = None
     ) -> dict[Acl, KafkaError | None]:
-        """For each entry None, also where it was there already, or why it was not made."""
+        """Create ACLs. Return None for each ACL that was created or already existed, and the error for each other."""
         deadline = self._cluster.deadline(timeout_ms)
-        wanted = list(dict.fromkeys(acls))
+        unique = list(dict.fromkeys(acls))
         request = CreateAclsRequest(
             creations=[
                 AclCreation(
@@ -40,22 +37,22 @@ class AclAdmin(AdminCalls):
                     operation=acl.operation,
                     permission_type=acl.permission,
                 )
-                for acl in wanted
+                for acl in unique
             ]
         )
 
         async def attempt() -> dict[Acl, KafkaError | None]:
-            response = await self._ask_controller(request, deadline)
-            _check_count(len(response.results), len(wanted))
+            response = await self._call_controller(request, deadline)
+            _check_count(len(response.results), len(unique))
             return {
-                acl: error_or_none(answer.error_code, acl.principal, answer.error_message)
-                for acl, answer in zip(wanted, response.results, strict=True)
+                acl: error_or_none(item.error_code, acl.principal, item.error_message)
+                for acl, item in zip(unique, response.results, strict=True)
             }
 
-        return await self._cluster.retrying(attempt, deadline) if wanted else {}
+        return await self._cluster.retrying(attempt, deadline) if unique else {}
 
     async def describe_acls(self, wanted: AclFilter | None = None, *, timeout_ms: int | None = None) -> list[Acl]:
-        """The entries that a filter finds, all without one. Raises KafkaError."""
+        """Return the ACLs that match the filter, or all ACLs if there is no filter. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
         chosen = wanted or AclFilter()
         request = DescribeAclsRequest(
@@ -69,13 +66,13 @@ class AclAdmin(AdminCalls):
         )
 
         async def attempt() -> list[Acl]:
-            response = await self._ask(None, request, deadline)
+            response = await self._call(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "access control lists", response.error_message)
             return sorted(
-                _acl(resource.resource_type, resource.resource_name, resource.pattern_type, answer)
+                _acl(resource.resource_type, resource.resource_name, resource.pattern_type, item)
                 for resource in response.resources
-                for answer in resource.acls
+                for item in resource.acls
             )
 
         return await self._cluster.retrying(attempt, deadline)
@@ -83,9 +80,9 @@ class AclAdmin(AdminCalls):
     async def delete_acls(
         self, filters: Sequence[AclFilter], *, timeout_ms: int | None = None
     ) -> dict[AclFilter, list[Acl] | KafkaError]:
-        """Delete what the filters find. For each the entries that are gone, or why they are not."""
+        """Delete the ACLs that match the filters. Return the deleted ACLs or an error for each filter."""
         deadline = self._cluster.deadline(timeout_ms)
-        wanted = list(dict.fromkeys(filters))
+        unique = list(dict.fromkeys(filters))
         request = DeleteAclsRequest(
             filters=[
                 DeleteAclsFilter(
@@ -97,50 +94,50 @@ class AclAdmin(AdminCalls):
                     operation=each.operation,
                     permission_type=each.permission,
                 )
-                for each in wanted
+                for each in unique
             ]
         )
 
         async def attempt() -> dict[AclFilter, list[Acl] | KafkaError]:
-            response = await self._ask_controller(request, deadline)
-            _check_count(len(response.filter_results), len(wanted))
+            response = await self._call_controller(request, deadline)
+            _check_count(len(response.filter_results), len(unique))
             results: dict[AclFilter, list[Acl] | KafkaError] = {}
-            for each, answer in zip(wanted, response.filter_results, strict=True):
-                failed = next((acl for acl in answer.matching_acls if acl.error_code != ErrorCode.NONE), answer)
+            for each, item in zip(unique, response.filter_results, strict=True):
+                failed = next((acl for acl in item.matching_acls if acl.error_code != ErrorCode.NONE), item)
                 if failed.error_code != ErrorCode.NONE:
                     results[each] = failure(failed.error_code, "access control lists", failed.error_message)
                     continue
                 results[each] = sorted(
-                    _acl(acl.resource_type, acl.resource_name, acl.pattern_type, acl) for acl in answer.matching_acls
+                    _acl(acl.resource_type, acl.resource_name, acl.pattern_type, acl) for acl in item.matching_acls
                 )
             return results
 
-        return await self._cluster.retrying(attempt, deadline) if wanted else {}
+        return await self._cluster.retrying(attempt, deadline) if unique else {}
 
 
 def _acl(
-    resource_type: int, resource_name: str, pattern_type: int, told: AclDescription | DeleteAclsMatchingAcl
+    resource_type: int, resource_name: str, pattern_type: int, entry: AclDescription | DeleteAclsMatchingAcl
 ) -> Acl:
     try:
         return Acl(
             resource_type=AclResourceType(resource_type),
             resource_name=resource_name,
             pattern_type=PatternType(pattern_type),
-            principal=told.principal,
-            host=told.host,
-            operation=AclOperation(told.operation),
-            permission=Permission(told.permission_type),
+            principal=entry.principal,
+            host=entry.host,
+            operation=AclOperation(entry.operation),
+            permission=Permission(entry.permission_type),
         )
     except ValueError as error:
-        # To leave it out would be to say that it does not hold.
+        # Omitting the ACL would wrongly suggest that it is not in effect.
         raise ClientError(
             ErrorCode.UNSUPPORTED_VERSION,
-            f"there is an entry for {told.principal} that this client cannot read: {error}",
+            f"there is an entry for {entry.principal} that this client cannot read: {error}",
             subject=resource_name,
             advice="use a newer client",
         ) from None
 
 
-def _check_count(told: int, asked: int) -> None:
-    if told != asked:
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail=f"the broker answered {told} of {asked} questions")
+def _check_count(received: int, expected: int) -> None:
+    if received != expected:
+        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail=f"the broker returned {received} of {expected} results")

@@ -1,11 +1,11 @@
-"""Administration of a cluster: `Admin`, and of its calls those about topics, configuration and records.
+"""The `Admin` client and its calls for topics, configs and records.
 
-Those about groups are in `admin_groups`, about transactions in `admin_transactions`, about features in
-`admin_features`, about brokers and replicas in `admin_cluster`, about users, access control lists and quotas in
-`admin_users`, `admin_acls` and `admin_quotas`. Owns the translation between the admin APIs and plain
-values. A call about several things returns a result or an error for each; a call about one thing raises its error.
-Attempts are repeated while the cluster moves; a request whose answer was lost is sent again, so that "exists already"
-may then mean that the first one went through, and says so.
+The other calls come from mixins, one module per subject: groups, transactions, features, cluster, quorum, users, ACLs
+and quotas. They translate between the admin APIs and plain values. A call on several resources returns a result or an
+error for each; a call on one resource raises its error.
+
+Transient errors are retried, and so is a request whose response was lost. An "already exists" error after a retry may
+therefore mean that the first attempt succeeded; the error message points this out.
 
 Source: KIP-4, KIP-107, KIP-195, KIP-339 (incremental configuration), KIP-525, KIP-700.
 """
@@ -56,14 +56,14 @@ from cluster.wire.messages.topics import (
 
 ResultT = TypeVar("ResultT")
 
-#: In place of a number: what the cluster's configuration says.
+#: Partition count or replication factor that selects the cluster's default.
 BROKER_DEFAULT: Final = -1
-#: In place of an offset for `delete_records`: everything up to the high watermark.
+#: Offset for `delete_records` that deletes everything below the high watermark.
 HIGH_WATERMARK: Final = -1
 
 
 class ResourceType(IntEnum):
-    """What has a configuration. The numbers are those of the protocol."""
+    """The types of resource that have a config. The values are the protocol's."""
 
     TOPIC = 2
     BROKER = 4
@@ -72,7 +72,7 @@ class ResourceType(IntEnum):
 
 
 class ConfigSource(IntEnum):
-    """Where a value comes from. The numbers are those of DescribeConfigs."""
+    """The origin of a config value. The values are those used by DescribeConfigs."""
 
     UNKNOWN = -1
     TOPIC = 1
@@ -83,7 +83,7 @@ class ConfigSource(IntEnum):
 
 
 class AlterOperation(IntEnum):
-    """What to do with a configuration key. APPEND and SUBTRACT are for lists."""
+    """An operation on a config key. APPEND and SUBTRACT apply to list values."""
 
     SET = 0
     DELETE = 1
@@ -93,7 +93,7 @@ class AlterOperation(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ConfigResource:
-    """Something that has a configuration; of brokers `name` is the id, or "" for the default of all."""
+    """A resource that has a config. For brokers, `name` is the broker id, or "" for the cluster-wide default."""
 
     type: ResourceType
     name: str
@@ -101,7 +101,7 @@ class ConfigResource:
 
 @dataclass(frozen=True, slots=True)
 class ConfigEntry:
-    """One key of a configuration. `value` is None where it is secret or unset."""
+    """One config key and its value. `value` is None if it is sensitive or unset."""
 
     name: str
     value: str | None
@@ -112,7 +112,7 @@ class ConfigEntry:
 
 @dataclass(frozen=True, slots=True)
 class ConfigChange:
-    """One key to be changed. `value` is None with DELETE alone."""
+    """A change to one config key. `value` is None only for DELETE."""
 
     name: str
     value: str | None
@@ -121,7 +121,10 @@ class ConfigChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewTopic:
-    """A topic to be made. With `assignments` (the brokers of each partition) the two numbers stay at their defaults."""
+    """A topic to create.
+
+    If `assignments` lists the brokers of each partition, leave `partitions` and `replication_factor` at their defaults.
+    """
 
     name: str
     partitions: int = BROKER_DEFAULT
@@ -132,7 +135,7 @@ class NewTopic:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CreatedTopic:
-    """A topic that was made, or would be. What an old broker does not tell is the zero uuid, -1 or empty."""
+    """A created or validated topic. Fields that an old broker does not report are the zero UUID, -1 or empty."""
 
     name: str
     topic_id: Uuid
@@ -142,10 +145,10 @@ class CreatedTopic:
 
 
 class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmin, UserAdmin, AclAdmin, QuotaAdmin):
-    """`Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`, used with `async with`.
+    """The admin client: `Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`.
 
-    Every call takes a `timeout_ms` for all its attempts, default.api.timeout.ms when left out, and raises KafkaError.
-    The constructor raises ConfigError.
+    Use it with `async with`. Every call raises KafkaError and takes a `timeout_ms` that covers all retries (default:
+    default.api.timeout.ms). The constructor raises ConfigError.
     """
 
     # Topics.
@@ -164,23 +167,23 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         async def attempt() -> dict[str, CreatedTopic | KafkaError]:
             nonlocal sent
             sent += 1
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             results: dict[str, CreatedTopic | KafkaError] = {}
-            for answer in response.topics:
-                if answer.error_code != ErrorCode.NONE:
-                    results[answer.name] = failure(answer.error_code, answer.name, answer.error_message)
+            for item in response.topics:
+                if item.error_code != ErrorCode.NONE:
+                    results[item.name] = failure(item.error_code, item.name, item.error_message)
                     continue
-                results[answer.name] = CreatedTopic(
-                    name=answer.name,
-                    topic_id=answer.topic_id,
-                    partitions=answer.num_partitions,
-                    replication_factor=answer.replication_factor,
-                    configs=_entries(answer.configs or ()),
+                results[item.name] = CreatedTopic(
+                    name=item.name,
+                    topic_id=item.topic_id,
+                    partitions=item.num_partitions,
+                    replication_factor=item.replication_factor,
+                    configs=_entries(item.configs or ()),
                 )
             return _raise_transient(results)
 
         results = await self._cluster.retrying(attempt, deadline)
-        return results if sent == 1 else {name: _perhaps_ours(result) for name, result in results.items()}
+        return results if sent == 1 else {name: _note_possible_retry(result) for name, result in results.items()}
 
     async def create_topic(
         self, topic: NewTopic, *, validate_only: bool = False, timeout_ms: int | None = None
@@ -191,7 +194,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
     async def delete_topics(
         self, names: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, KafkaError | None]:
-        """For each name None, or why the topic was not deleted."""
+        """Delete topics. Return None for each deleted topic and the error for each other."""
         deadline = self._cluster.deadline(timeout_ms)
         request = DeleteTopicsRequest(
             topics=[DeleteTopicState(name=name) for name in names],
@@ -200,20 +203,20 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         )
 
         async def attempt() -> dict[str, KafkaError | None]:
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             return _raise_transient(
                 {
-                    answer.name or "": error_or_none(answer.error_code, answer.name or "", answer.error_message)
-                    for answer in response.responses
+                    item.name or "": error_or_none(item.error_code, item.name or "", item.error_message)
+                    for item in response.responses
                 }
             )
 
         return await self._cluster.retrying(attempt, deadline)
 
     async def list_topics(self, *, internal: bool = False, timeout_ms: int | None = None) -> list[TopicMetadata]:
-        """All topics that this user may see, by name; internal ones only when asked for."""
+        """Return the topics that this user may see, sorted by name. Set `internal` to include internal topics."""
         response = await self._cluster.describe_topics(None, self._cluster.deadline(timeout_ms))
-        topics = [topic_metadata(answer) for answer in response.topics if answer.error_code == ErrorCode.NONE]
+        topics = [topic_metadata(item) for item in response.topics if item.error_code == ErrorCode.NONE]
         return sorted((topic for topic in topics if internal or not topic.is_internal), key=lambda topic: topic.name)
 
     async def describe_topics(
@@ -221,13 +224,13 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
     ) -> dict[str, TopicMetadata | KafkaError]:
         response = await self._cluster.describe_topics(names, self._cluster.deadline(timeout_ms))
         return {
-            answer.name: failure(answer.error_code, answer.name) if answer.error_code else topic_metadata(answer)
-            for answer in response.topics
-            if answer.name is not None
+            item.name: failure(item.error_code, item.name) if item.error_code else topic_metadata(item)
+            for item in response.topics
+            if item.name is not None
         }
 
     async def wait_for_topic(self, name: str, *, timeout_ms: int | None = None) -> TopicMetadata:
-        """A topic that was just made, once every partition has a leader: brokers learn of it one after the other."""
+        """Wait until a newly created topic is visible and each of its partitions has a leader."""
         deadline = self._cluster.deadline(timeout_ms)
 
         async def attempt() -> TopicMetadata:
@@ -244,7 +247,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
     async def create_partitions(
         self, topic: str, total: int, *, validate_only: bool = False, timeout_ms: int | None = None
     ) -> None:
-        """Raise the number of partitions to `total`. Records of a key may then go to another partition than before."""
+        """Increase the partition count to `total`. This can change the partition to which a key maps."""
         deadline = self._cluster.deadline(timeout_ms)
         request = CreatePartitionsRequest(
             topics=[CreatePartitionsTopic(name=topic, count=total, assignments=None)],
@@ -253,10 +256,10 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         )
 
         async def attempt() -> None:
-            response = await self._ask_controller(request, deadline)
-            for answer in response.results:
-                if answer.error_code != ErrorCode.NONE:
-                    raise failure(answer.error_code, answer.name, answer.error_message)
+            response = await self._call_controller(request, deadline)
+            for item in response.results:
+                if item.error_code != ErrorCode.NONE:
+                    raise failure(item.error_code, item.name, item.error_message)
 
         await self._cluster.retrying(attempt, deadline)
 
@@ -269,11 +272,14 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         names: Collection[str] | None = None,
         timeout_ms: int | None = None,
     ) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
-        """The configuration of each resource, by key; of brokers, what the broker itself says. `names` None is all."""
+        """Return each resource's config, sorted by key and limited to `names` if given.
+
+        A broker's config is requested from that broker.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         by_node = _by_node(resources)
 
-        async def ask(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
+        async def describe_at(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
             request = DescribeConfigsRequest(
                 resources=[
                     DescribeConfigsResource(
@@ -285,16 +291,15 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
                 ]
             )
             return {
-                ConfigResource(ResourceType(answer.resource_type), answer.resource_name): (
-                    error_or_none(answer.error_code, answer.resource_name, answer.error_message)
-                    or _entries(answer.configs)
+                ConfigResource(ResourceType(item.resource_type), item.resource_name): (
+                    error_or_none(item.error_code, item.resource_name, item.error_message) or _entries(item.configs)
                 )
-                for answer in (await self._ask(node_id, request, deadline)).results
+                for item in (await self._call(node_id, request, deadline)).results
             }
 
-        results = await self._cluster.retrying(partial(ask, None), deadline) if None in by_node else {}
+        results = await self._cluster.retrying(partial(describe_at, None), deadline) if None in by_node else {}
         brokers = [node_id for node_id in by_node if node_id is not None]
-        for found in (await self._of_brokers(brokers, ask, deadline)).values():
+        for found in (await self._for_each_broker(brokers, describe_at, deadline)).values():
             if isinstance(found, KafkaError):
                 raise found
             results |= found
@@ -308,7 +313,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         validate_only: bool = False,
         timeout_ms: int | None = None,
     ) -> None:
-        """Change some keys of a configuration and leave the others as they are."""
+        """Change the given config keys and keep all others."""
         deadline = self._cluster.deadline(timeout_ms)
         request = IncrementalAlterConfigsRequest(
             resources=[
@@ -329,12 +334,12 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
 
         async def attempt() -> None:
             if node_id is None:
-                response = await self._ask_controller(request, deadline)
+                response = await self._call_controller(request, deadline)
             else:
-                response = await self._ask(node_id, request, deadline)
-            for answer in response.responses:
-                if answer.error_code != ErrorCode.NONE:
-                    raise failure(answer.error_code, answer.resource_name, answer.error_message)
+                response = await self._call(node_id, request, deadline)
+            for item in response.responses:
+                if item.error_code != ErrorCode.NONE:
+                    raise failure(item.error_code, item.resource_name, item.error_message)
 
         await self._cluster.retrying(attempt, deadline)
 
@@ -347,13 +352,13 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         isolation_level: int = READ_UNCOMMITTED,
         timeout_ms: int | None = None,
     ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
-        """For each partition the offset of a timestamp (ms since the epoch), or of LATEST, EARLIEST, MAX_TIMESTAMP."""
+        """Look up an offset per partition, by timestamp (ms since the epoch) or LATEST, EARLIEST or MAX_TIMESTAMP."""
         return await list_offsets(self._cluster, wanted, isolation_level, self._cluster.deadline(timeout_ms))
 
     async def delete_records(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int | KafkaError]:
-        """Delete every record below an offset, or all for HIGH_WATERMARK. Returns where each log begins now."""
+        """Delete the records below each offset (all records for HIGH_WATERMARK). Return the new log start offsets."""
         deadline = self._cluster.deadline(timeout_ms)
         results: dict[TopicPartition, int | KafkaError] = {}
         for partition, offset in sorted(before.items()):
@@ -378,11 +383,11 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         )
         response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
         for topic in response.topics:
-            for answer in topic.partitions:
-                if answer.error_code == ErrorCode.NONE:
-                    return answer.low_watermark
-                raise failure(answer.error_code, f"{partition.topic}/{partition.partition}")
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, str(partition), "the broker's answer is empty")
+            for item in topic.partitions:
+                if item.error_code == ErrorCode.NONE:
+                    return item.low_watermark
+                raise failure(item.error_code, f"{partition.topic}/{partition.partition}")
+        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, str(partition), "the broker's response is empty")
 
 
 def _creatable(topic: NewTopic) -> CreatableTopic:
@@ -399,39 +404,39 @@ def _creatable(topic: NewTopic) -> CreatableTopic:
 
 
 def _raise_transient(results: dict[str, ResultT]) -> dict[str, ResultT]:
-    """Give the attempt up when all of it has to be repeated; a part that succeeded is never repeated."""
+    """Raise to trigger a retry if every result is a transient error. Partial success is never retried."""
     errors = [result for result in results.values() if isinstance(result, KafkaError)]
     if errors and len(errors) == len(results) and all(error.code in TRANSIENT for error in errors):
         raise errors[0]
     return results
 
 
-def _perhaps_ours(result: CreatedTopic | KafkaError) -> CreatedTopic | KafkaError:
+def _note_possible_retry(result: CreatedTopic | KafkaError) -> CreatedTopic | KafkaError:
     if isinstance(result, ClientError) and result.code is ErrorCode.TOPIC_ALREADY_EXISTS:
-        return result.with_message(f"{result.message}; it may be from this call, as an earlier answer to it was lost")
+        return result.with_message(f"{result.message}; this call may have created it, as an earlier response was lost")
     return result
 
 
 def _only(results: Mapping[str, ResultT | KafkaError], name: str) -> ResultT:
     result = results.get(name)
     if result is None:
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, name, "the broker left this topic out of its answer")
+        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, name, "the broker left this topic out of its response")
     if isinstance(result, KafkaError):
         raise result
     return result
 
 
-def _entries(answers: Iterable[CreatableTopicConfigs | DescribeConfigsResourceResult]) -> tuple[ConfigEntry, ...]:
-    """Keys and values, by key."""
+def _entries(items: Iterable[CreatableTopicConfigs | DescribeConfigsResourceResult]) -> tuple[ConfigEntry, ...]:
+    """Convert the config entries of a response, sorted by key."""
     entries = (
         ConfigEntry(
-            answer.name,
-            answer.value,
-            _config_source(answer.config_source),
-            answer.read_only,
-            answer.is_sensitive,
+            item.name,
+            item.value,
+            _config_source(item.config_source),
+            item.read_only,
+            item.is_sensitive,
         )
-        for answer in answers
+        for item in items
     )
     return tuple(sorted(entries, key=lambda entry: entry.name))
 
@@ -444,7 +449,7 @@ def _config_source(number: int) -> ConfigSource:
 
 
 def _node_of(resource: ConfigResource) -> int | None:
-    """The broker that has to be asked about its own configuration."""
+    """Return the id of the broker that must handle this resource, or None if any broker can."""
     if resource.type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER) and resource.name:
         return int(resource.name)
     return None

@@ -1,4 +1,4 @@
-"""What all administrative calls have in common: whom to ask, how long to wait, how a refusal is told."""
+"""Helpers shared by all admin calls: request routing, timeouts, retries and error conversion."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -17,14 +17,14 @@ from cluster.wire.schema import Request, Response
 T = TypeVar("T")
 ResponseT = TypeVar("ResponseT", bound=Response)
 
-#: A broker gets this much less time than the client waits, so that its "timed out" arrives.
-_ANSWER_TRAVELS_MS: Final = 500
-#: Questions about different groups or transactions that are under way at a time.
-_AT_ONCE: Final = 16
+#: The timeout sent to the broker is this much shorter than the client's, so the broker's timeout error arrives first.
+_RESPONSE_MARGIN_MS: Final = 500
+#: Maximum number of concurrent requests when a call covers several groups or transactions.
+_CONCURRENCY_MAX: Final = 16
 
 
 class AdminCalls:
-    """The part of `Admin` that its calls are built on."""
+    """Base class of the `Admin` mixins."""
 
     def __init__(
         self, config: Mapping[str, Setting] | None = None, /, *, cluster: Cluster | None = None, **settings: Setting
@@ -40,25 +40,25 @@ class AdminCalls:
         await self.close()
 
     async def close(self) -> None:
-        """Idempotent."""
+        """Close all connections. Idempotent."""
         await self._cluster.close()
 
     async def open(self, timeout_ms: int) -> None:
-        """Reach the cluster now or never: any other call goes on trying until its own deadline."""
+        """Connect to the cluster without retries. Other calls keep retrying until their deadline."""
         await self._cluster.open(timeout_ms)
 
     def _request_timeout_ms(self, deadline: Deadline) -> int:
         return deadline.cap(self._cluster.config.request_timeout_ms)
 
     def _broker_timeout_ms(self, deadline: Deadline) -> int:
-        return max(1, self._request_timeout_ms(deadline) - _ANSWER_TRAVELS_MS)
+        return max(1, self._request_timeout_ms(deadline) - _RESPONSE_MARGIN_MS)
 
-    async def _ask_controller(self, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
+    async def _call_controller(self, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
         connection = await self._cluster.controller_connection(deadline)
         return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
 
-    async def _ask(self, node_id: int | None, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
-        """Ask one broker, or any for None."""
+    async def _call(self, node_id: int | None, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
+        """Send a request to the given broker, or to any broker if `node_id` is None."""
         if node_id is None:
             connection = await self._cluster.any_connection()
         else:
@@ -66,14 +66,14 @@ class AdminCalls:
             connection = await self._cluster.connection(node_id)
         return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
 
-    async def _ask_coordinator(
+    async def _call_coordinator(
         self, coordinator: CoordinatorAddress, request: Request[ResponseT], deadline: Deadline
     ) -> ResponseT:
         connection = await coordinator.connection(deadline)
         return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
 
     def _check(self, number: int, subject: str, coordinator: CoordinatorAddress, detail: str | None = None) -> None:
-        """Raises the error of a coordinator's answer."""
+        """Raise the error code of a coordinator's response, and forget the coordinator if it has moved."""
         if number == ErrorCode.NONE:
             return
         if error_code(number) in COORDINATOR_GONE:
@@ -83,37 +83,41 @@ class AdminCalls:
     async def _retrying(self, attempt: Callable[[], Awaitable[T]], deadline: Deadline) -> T:
         return await self._cluster.retrying(attempt, deadline, RETRIED)
 
-    async def _of_brokers(
-        self, node_ids: Collection[int], ask: Callable[[int], Awaitable[T]], deadline: Deadline
+    async def _for_each_broker(
+        self, node_ids: Collection[int], call: Callable[[int], Awaitable[T]], deadline: Deadline
     ) -> dict[int, T | KafkaError]:
-        """What `ask` returns or raises for each broker. A broker is retried only while it is in service."""
+        """Call `call` for each broker and return its result or error. A broker is retried only while it is in
+        service.
+        """
 
         async def attempt(node_id: int) -> T | KafkaError:
             try:
-                return await ask(node_id)
+                return await call(node_id)
             except KafkaError as error:
                 if error.code is ErrorCode.NETWORK_EXCEPTION and node_id not in await self._in_service(deadline):
                     return error
                 raise
 
-        async def one(node_id: int) -> T | KafkaError:
+        async def result_or_error(node_id: int) -> T | KafkaError:
             try:
                 return await self._cluster.retrying(lambda: attempt(node_id), deadline)
             except KafkaError as error:
                 return error
 
-        return dict(zip(node_ids, await asyncio.gather(*map(one, node_ids)), strict=True))
+        return dict(zip(node_ids, await asyncio.gather(*map(result_or_error, node_ids)), strict=True))
 
-    async def _of_all_coordinators(self, ask: Callable[[int], Awaitable[list[T]]], deadline: Deadline) -> list[T]:
-        """What `ask` returns for all brokers in service, together.
+    async def _collect_from_coordinators(
+        self, call: Callable[[int], Awaitable[list[T]]], deadline: Deadline
+    ) -> list[T]:
+        """Call `call` for every broker in service and concatenate the results.
 
-        If one fails, all are asked again: the others may have taken over what it coordinated.
+        If one broker fails, all are queried again, because the others may have taken over as coordinators.
         """
 
         async def attempt() -> list[T]:
-            asked = map(ask, await self._in_service(deadline))
+            calls = map(call, await self._in_service(deadline))
             items: list[T] = []
-            for found in await asyncio.gather(*asked, return_exceptions=True):
+            for found in await asyncio.gather(*calls, return_exceptions=True):
                 if isinstance(found, BaseException):
                     raise found
                 items += found
@@ -124,19 +128,19 @@ class AdminCalls:
     async def _in_service(self, deadline: Deadline) -> list[int]:
         return [broker.node_id for broker in (await self._cluster.describe(deadline)).brokers]
 
-    async def _of_each(self, names: Collection[str], ask: Callable[[str], Awaitable[T]]) -> dict[str, T | KafkaError]:
-        """What `ask` returns or raises for each name, a few at a time."""
-        limit = asyncio.Semaphore(_AT_ONCE)
+    async def _for_each(self, names: Collection[str], call: Callable[[str], Awaitable[T]]) -> dict[str, T | KafkaError]:
+        """Call `call` for each name with limited concurrency and return its result or error."""
+        limit = asyncio.Semaphore(_CONCURRENCY_MAX)
 
-        async def one(name: str) -> T | KafkaError:
+        async def result_or_error(name: str) -> T | KafkaError:
             async with limit:
                 try:
-                    return await ask(name)
+                    return await call(name)
                 except KafkaError as error:
                     return error
 
         each = list(dict.fromkeys(names))
-        return dict(zip(each, await asyncio.gather(*map(one, each)), strict=True))
+        return dict(zip(each, await asyncio.gather(*map(result_or_error, each)), strict=True))
 
 
 def error_or_none(number: int, subject: str, detail: str | None = None) -> KafkaError | None:

@@ -1,7 +1,6 @@
-"""Administration of brokers and replicas: disks, elections, reassignments.
+"""The `Admin` calls for brokers and replicas: log directories, leader elections and reassignments.
 
-Owns the part of `Admin` that concerns the cluster itself. Source: KIP-113 and KIP-827 (log dirs), KIP-183 and KIP-460
-(elections), KIP-455 (reassignments), KIP-700.
+Source: KIP-113 and KIP-827 (log dirs), KIP-183 and KIP-460 (elections), KIP-455 (reassignments), KIP-700.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -28,17 +27,17 @@ from cluster.wire.messages.log_dirs import DescribeLogDirsRequest, DescribeLogDi
 
 
 class ElectionType(IntEnum):
-    """Which leader to elect. The numbers are those of the protocol."""
+    """The type of a leader election. The values are the protocol's."""
 
     #: The first replica of the assignment, if it is in sync.
     PREFERRED = 0
-    #: Any replica, where there is none in sync: acknowledged records may be lost.
+    #: Any replica, if none is in sync. Acknowledged records may be lost.
     UNCLEAN = 1
 
 
 @dataclass(frozen=True, slots=True)
 class ReplicaSize:
-    """A replica on a disk. `offset_lag` is how far it is behind the high watermark, in offsets."""
+    """The size of a replica on disk. `offset_lag` is the number of offsets by which it trails the high watermark."""
 
     size_bytes: int
     offset_lag: int
@@ -47,20 +46,20 @@ class ReplicaSize:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogDir:
-    """A log directory of a broker. Sizes of the disk are -1 where the broker does not tell."""
+    """A broker's log directory. The disk sizes are -1 if the broker does not report them."""
 
     path: str
     error: KafkaError | None
     total_bytes: int
     usable_bytes: int
     replicas: Mapping[TopicPartition, ReplicaSize]
-    #: Folders of logs that the broker keeps although the metadata does not know them; only Blumfeld tells.
+    #: Directories of logs that the broker keeps although they are not in the metadata. Only Blumfeld reports these.
     strays: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Reassignment:
-    """Replicas on their way to other brokers."""
+    """A partition reassignment in progress."""
 
     replicas: tuple[int, ...]
     adding: tuple[int, ...]
@@ -68,18 +67,18 @@ class Reassignment:
 
 
 class ClusterAdmin(AdminCalls):
-    """The calls of `Admin` about brokers and replicas."""
+    """Describes and manages brokers and replicas."""
 
     async def describe_cluster(self, *, timeout_ms: int | None = None) -> ClusterDescription:
         deadline = self._cluster.deadline(timeout_ms)
         return await self._cluster.retrying(lambda: self._cluster.describe(deadline), deadline)
 
     async def unregister_broker(self, node_id: int, *, timeout_ms: int | None = None) -> None:
-        """Make the cluster forget a broker. Its replicas stay assigned to it, and a running broker registers again."""
+        """Remove a broker's registration. Its replicas stay assigned to it, and a running broker registers again."""
         deadline = self._cluster.deadline(timeout_ms)
 
         async def attempt() -> None:
-            response = await self._ask_controller(UnregisterBrokerRequest(broker_id=node_id), deadline)
+            response = await self._call_controller(UnregisterBrokerRequest(broker_id=node_id), deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, f"broker {node_id}", response.error_message)
 
@@ -88,17 +87,17 @@ class ClusterAdmin(AdminCalls):
     async def describe_log_dirs(
         self, node_ids: Collection[int] | None = None, *, timeout_ms: int | None = None
     ) -> dict[int, list[LogDir] | KafkaError]:
-        """The log directories of brokers, by default of all that are in service, with what is in them."""
+        """Return the log directories and replicas of the given brokers (default: all brokers in service)."""
         deadline = self._cluster.deadline(timeout_ms)
         if node_ids is None:
             cluster = await self.describe_cluster(timeout_ms=timeout_ms)
             node_ids = [broker.node_id for broker in cluster.brokers]
         request = DescribeLogDirsRequest(topics=None, include_strays=True)
 
-        async def ask(node_id: int) -> list[LogDir]:
-            return _log_dirs(await self._ask(node_id, request, deadline), node_id)
+        async def describe_at(node_id: int) -> list[LogDir]:
+            return _log_dirs(await self._call(node_id, request, deadline), node_id)
 
-        return await self._of_brokers(node_ids, ask, deadline)
+        return await self._for_each_broker(node_ids, describe_at, deadline)
 
     async def elect_leaders(
         self,
@@ -107,7 +106,10 @@ class ClusterAdmin(AdminCalls):
         *,
         timeout_ms: int | None = None,
     ) -> dict[TopicPartition, KafkaError | None]:
-        """Elect leaders of `partitions`, or wherever one is due; ELECTION_NOT_NEEDED where it leads already."""
+        """Elect leaders for `partitions`, or for all partitions that need an election.
+
+        The result is ELECTION_NOT_NEEDED for a partition that already has the requested leader.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         request = ElectLeadersRequest(
             election_type=kind,
@@ -118,15 +120,15 @@ class ClusterAdmin(AdminCalls):
         )
 
         async def attempt() -> dict[TopicPartition, KafkaError | None]:
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "election")
             return {
-                TopicPartition(topic.topic, answer.partition_id): error_or_none(
-                    answer.error_code, f"{topic.topic}/{answer.partition_id}", answer.error_message
+                TopicPartition(topic.topic, item.partition_id): error_or_none(
+                    item.error_code, f"{topic.topic}/{item.partition_id}", item.error_message
                 )
                 for topic in response.replica_election_results
-                for answer in topic.partition_result
+                for item in topic.partition_result
             }
 
         return await self._cluster.retrying(attempt, deadline)
@@ -134,7 +136,9 @@ class ClusterAdmin(AdminCalls):
     async def alter_partition_reassignments(
         self, targets: Mapping[TopicPartition, Sequence[int] | None], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, KafkaError | None]:
-        """Move replicas to these brokers, the first of them preferred; None cancels a move that is under way."""
+        """Move each partition to the listed brokers, with the first as preferred leader. None cancels a
+        reassignment.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         request = AlterPartitionReassignmentsRequest(
             timeout_ms=self._broker_timeout_ms(deadline),
@@ -151,15 +155,15 @@ class ClusterAdmin(AdminCalls):
         )
 
         async def attempt() -> dict[TopicPartition, KafkaError | None]:
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "reassignment", response.error_message)
             return {
-                TopicPartition(topic.name, answer.partition_index): error_or_none(
-                    answer.error_code, f"{topic.name}/{answer.partition_index}", answer.error_message
+                TopicPartition(topic.name, item.partition_index): error_or_none(
+                    item.error_code, f"{topic.name}/{item.partition_index}", item.error_message
                 )
                 for topic in response.responses
-                for answer in topic.partitions
+                for item in topic.partitions
             }
 
         return await self._cluster.retrying(attempt, deadline)
@@ -167,7 +171,7 @@ class ClusterAdmin(AdminCalls):
     async def list_partition_reassignments(
         self, partitions: Collection[TopicPartition] | None = None, *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, Reassignment]:
-        """Moves that are under way, of `partitions` or of all."""
+        """Return the reassignments in progress for `partitions` (default: all)."""
         deadline = self._cluster.deadline(timeout_ms)
         request = ListPartitionReassignmentsRequest(
             timeout_ms=self._broker_timeout_ms(deadline),
@@ -180,15 +184,15 @@ class ClusterAdmin(AdminCalls):
         )
 
         async def attempt() -> dict[TopicPartition, Reassignment]:
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "reassignment", response.error_message)
             return {
-                TopicPartition(topic.name, answer.partition_index): Reassignment(
-                    tuple(answer.replicas), tuple(answer.adding_replicas), tuple(answer.removing_replicas)
+                TopicPartition(topic.name, item.partition_index): Reassignment(
+                    tuple(item.replicas), tuple(item.adding_replicas), tuple(item.removing_replicas)
                 )
                 for topic in response.topics
-                for answer in topic.partitions
+                for item in topic.partitions
             }
 
         return await self._cluster.retrying(attempt, deadline)
@@ -200,7 +204,7 @@ def _replicas(targets: Mapping[TopicPartition, Sequence[int] | None], topic: str
 
 
 def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
-    """Raises KafkaError."""
+    """Convert a DescribeLogDirs response. Raises KafkaError."""
     if response.error_code != ErrorCode.NONE:
         raise failure(response.error_code, f"broker {node_id}")
     return [

@@ -1,7 +1,4 @@
-"""Administration of features: which of a cluster's abilities its brokers use together.
-
-Owns the part of `Admin` that concerns their levels. Source: KIP-584, KIP-778.
-"""
+"""The `Admin` calls for cluster-wide feature levels. Source: KIP-584, KIP-778."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,32 +10,32 @@ from cluster.errors import ErrorCode
 from cluster.wire.messages.api_versions import ApiVersionsRequest
 from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest
 
-#: The kinds of changes, as the protocol numbers them.
+#: The protocol's upgrade types.
 _UPGRADE = 1
 _SAFE_DOWNGRADE = 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FeatureDescription:
-    """A feature of the cluster. `lowest` and `highest` are what the broker that was asked supports."""
+    """A cluster feature. `lowest` and `highest` are the levels supported by the broker that responded."""
 
     name: str
-    #: The one that holds; 0 where the feature is not used.
+    #: The finalized level, or 0 if the feature is disabled.
     level: int
     lowest: int
     highest: int
 
 
 class FeatureAdmin(AdminCalls):
-    """The calls of `Admin` about features."""
+    """Describes and updates feature levels."""
 
     async def describe_features(self, *, timeout_ms: int | None = None) -> list[FeatureDescription]:
-        """All features that the cluster supports, by name. Raises KafkaError."""
+        """Return all supported features, sorted by name. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
 
         async def attempt() -> list[FeatureDescription]:
             request = ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
-            response = await self._ask(None, request, deadline)
+            response = await self._call(None, request, deadline)
             levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
             return [
                 FeatureDescription(
@@ -60,9 +57,9 @@ class FeatureAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: int | None = None,
     ) -> None:
-        """Bring features to other levels, all of them or none. Raises KafkaError.
+        """Update feature levels atomically. Raises KafkaError.
 
-        Levels rise, or fall with `downgrade`. Nothing is changed with `validate_only`.
+        Set `downgrade` to lower the levels instead of raising them. With `validate_only`, nothing is changed.
         """
         deadline = self._cluster.deadline(timeout_ms)
         kind = _SAFE_DOWNGRADE if downgrade else _UPGRADE
@@ -76,7 +73,7 @@ class FeatureAdmin(AdminCalls):
                 ],
                 validate_only=validate_only,
             )
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, ", ".join(levels), response.error_message)
             for result in response.results:

@@ -1,7 +1,7 @@
-"""Administration of groups: who is there, how far they are, where they go on.
+"""The `Admin` calls for groups: members, committed offsets and lag.
 
-Owns the part of `Admin` that concerns groups of either protocol; each question goes to the group's coordinator. Offsets
-of a group can be changed only while it has no members, or of topics that none of them subscribes.
+Both group protocols are supported, and each request goes to the group's coordinator. Offsets can be altered only while
+the group is empty, and deleted only for topics to which no member subscribes.
 
 Source: KIP-222, KIP-496 (OffsetDelete), KIP-518 (states), KIP-571 (removing members), KIP-848, KIP-1043.
 """
@@ -41,14 +41,14 @@ from cluster.wire.primitives import DecodeError
 
 T = TypeVar("T")
 
-#: Questions about different groups that are under way at a time.
-_AT_ONCE: Final = 16
-_NOT_FOUND_IN_TEXT: Final = "Dead"
+_STATE_OF_UNKNOWN_GROUP: Final = "Dead"
 
 
 @dataclass(frozen=True, slots=True)
 class GroupListing:
-    """A group, as the list of all groups tells. `type` is classic or consumer; "" where an old broker does not tell."""
+    """An entry in the list of groups. `type` is "classic" or "consumer", or "" if the broker is too old to report
+    it.
+    """
 
     group_id: str
     protocol_type: str
@@ -58,7 +58,9 @@ class GroupListing:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupMember:
-    """A member, with what it subscribes and has. Epochs are those of KIP-848, -1 in classic groups."""
+    """A group member with its subscription and assignment. `epoch` is the KIP-848 member epoch, -1 in classic
+    groups.
+    """
 
     member_id: str
     group_instance_id: str | None
@@ -68,28 +70,28 @@ class GroupMember:
     topics: frozenset[str] = frozenset()
     regex: str | None = None
     assignment: frozenset[TopicPartition] = frozenset()
-    #: What it shall have when everybody has let go of what they shall not have.
+    #: The assignment that the member will have once other members have revoked their partitions.
     target: frozenset[TopicPartition] = frozenset()
     epoch: int = -1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupHappening:
-    """Why a group rebalanced, in words."""
+    """An event that caused a rebalance, described as text."""
 
-    #: By the clock of the coordinator, in ms since the Unix epoch.
+    #: Milliseconds since the Unix epoch, by the coordinator's clock.
     timestamp: int
-    #: The generation of a classic group, the group epoch of another, that ended with it.
+    #: The generation (classic protocol) or group epoch (consumer protocol) that this event ended.
     generation: int
     text: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupDescription:
-    """A group as its coordinator sees it. Subscriptions and assignments are known of consumers alone."""
+    """A group as its coordinator sees it. Subscriptions and assignments are decoded only for consumer members."""
 
     group_id: str
-    #: classic or consumer.
+    #: "classic" or "consumer".
     type: str
     protocol_type: str
     state: str
@@ -98,40 +100,43 @@ class GroupDescription:
     members: tuple[GroupMember, ...]
     epoch: int = -1
     assignment_epoch: int = -1
-    #: What made it rebalance lately, oldest first, since its coordinator is where it is. Apache Kafka does not tell.
+    #: Recent rebalance causes seen by the current coordinator, oldest first. Apache Kafka does not report these.
     history: tuple[GroupHappening, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionLag:
-    """How far a group is in one partition. `committed` is None where it has committed nothing."""
+    """A group's progress in one partition. `committed` is None if the group has no committed offset."""
 
     partition: TopicPartition
     committed: OffsetAndMetadata | None
-    #: The offset of the next record to be visible; None where the partition does not tell.
+    #: The high watermark, or None if it could not be looked up.
     end: int | None
     member: GroupMember | None
 
     @property
     def lag(self) -> int | None:
-        """Offsets between what is committed and the end; None where either is unknown."""
+        """The number of offsets between the committed offset and the end, or None if either is unknown."""
         if self.committed is None or self.end is None:
             return None
         return max(0, self.end - self.committed.offset)
 
 
 class GroupAdmin(AdminCalls):
-    """The calls of `Admin` about groups."""
+    """Lists, describes and changes groups and their offsets."""
 
     async def list_groups(
         self, *, states: Collection[str] = (), types: Collection[str] = (), timeout_ms: int | None = None
     ) -> list[GroupListing]:
-        """All groups, by name; `states` and `types` as Kafka spells them, as in Stable, Empty; classic, consumer."""
+        """Return all groups, sorted by id.
+
+        `states` (such as Stable or Empty) and `types` (classic or consumer) filter the list and use Kafka's spelling.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
 
-        async def of_broker(node_id: int) -> list[GroupListing]:
-            response = await self._ask(node_id, request, deadline)
+        async def list_at(node_id: int) -> list[GroupListing]:
+            response = await self._call(node_id, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, f"broker {node_id}")
             return [
@@ -139,30 +144,30 @@ class GroupAdmin(AdminCalls):
                 for group in response.groups
             ]
 
-        return sorted(set(await self._of_all_coordinators(of_broker, deadline)), key=lambda group: group.group_id)
+        return sorted(set(await self._collect_from_coordinators(list_at, deadline)), key=lambda group: group.group_id)
 
     async def describe_groups(
         self, group_ids: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, GroupDescription | KafkaError]:
-        """Groups of either protocol; GROUP_ID_NOT_FOUND for one that does not exist."""
+        """Describe groups of either protocol. The result for an unknown group is GROUP_ID_NOT_FOUND."""
         deadline = self._cluster.deadline(timeout_ms)
-        return await self._of_each(group_ids, lambda group_id: self._describe(group_id, deadline))
+        return await self._for_each(group_ids, lambda group_id: self._describe(group_id, deadline))
 
     async def delete_groups(
         self, group_ids: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, KafkaError | None]:
-        """For each group None, or why it was not deleted; it must have no members."""
+        """Delete empty groups. Return None for each deleted group and the error for each other."""
         deadline = self._cluster.deadline(timeout_ms)
 
         async def delete(group_id: str) -> None:
-            response = await self._ask_coordinator(
+            response = await self._call_coordinator(
                 Coordinator(self._cluster, group_id), DeleteGroupsRequest(groups_names=[group_id]), deadline
             )
             for result in response.results:
                 if result.error_code != ErrorCode.NONE:
                     raise failure(result.error_code, group_id)
 
-        return await self._of_each(group_ids, lambda group_id: self._retrying(lambda: delete(group_id), deadline))
+        return await self._for_each(group_ids, lambda group_id: self._retrying(lambda: delete(group_id), deadline))
 
     async def list_group_offsets(
         self,
@@ -172,7 +177,7 @@ class GroupAdmin(AdminCalls):
         require_stable: bool = False,
         timeout_ms: int | None = None,
     ) -> dict[TopicPartition, OffsetAndMetadata]:
-        """What a group committed, of `partitions` or of all; partitions without a commit are left out."""
+        """Return the group's committed offsets for `partitions` (default: all). Partitions without one are omitted."""
         coordinator = Coordinator(self._cluster, group_id)
         deadline = self._cluster.deadline(timeout_ms)
         return await coordinator.committed(partitions, deadline, require_stable=require_stable)
@@ -180,7 +185,7 @@ class GroupAdmin(AdminCalls):
     async def alter_group_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, KafkaError | None]:
-        """Have a group without members go on at other offsets; it is made if it does not exist."""
+        """Set the committed offsets of an empty group. The group is created if it does not exist."""
         deadline = self._cluster.deadline(timeout_ms)
         coordinator = Coordinator(self._cluster, group_id)
 
@@ -196,7 +201,9 @@ class GroupAdmin(AdminCalls):
     async def delete_group_offsets(
         self, group_id: str, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, KafkaError | None]:
-        """Forget what a group committed; GROUP_SUBSCRIBED_TO_TOPIC where a member still subscribes the topic."""
+        """Delete committed offsets. The result is GROUP_SUBSCRIBED_TO_TOPIC if a member still subscribes to the
+        topic.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         coordinator = Coordinator(self._cluster, group_id)
         request = OffsetDeleteRequest(
@@ -211,14 +218,14 @@ class GroupAdmin(AdminCalls):
         )
 
         async def attempt() -> dict[TopicPartition, KafkaError | None]:
-            response = await self._ask_coordinator(coordinator, request, deadline)
+            response = await self._call_coordinator(coordinator, request, deadline)
             self._check(response.error_code, group_id, coordinator)
             return {
-                TopicPartition(topic.name, answer.partition_index): error_or_none(
-                    answer.error_code, f"{topic.name}/{answer.partition_index}"
+                TopicPartition(topic.name, item.partition_index): error_or_none(
+                    item.error_code, f"{topic.name}/{item.partition_index}"
                 )
                 for topic in response.topics
-                for answer in topic.partitions
+                for item in topic.partitions
             }
 
         return await self._retrying(attempt, deadline)
@@ -231,38 +238,38 @@ class GroupAdmin(AdminCalls):
         reason: str = "removed by an administrator",
         timeout_ms: int | None = None,
     ) -> dict[str, KafkaError | None]:
-        """Have members leave a classic group: by group.instance.id or member id; None removes all of them."""
+        """Remove members from a classic group, by group.instance.id or member id. None removes all members."""
         deadline = self._cluster.deadline(timeout_ms)
         described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
         if isinstance(described, KafkaError):
             raise described
-        there = {member.group_instance_id or member.member_id: member for member in described.members}
-        wanted = [
+        current = {member.group_instance_id or member.member_id: member for member in described.members}
+        leaving = [
             MemberIdentity(
-                member_id="" if name in there and there[name].group_instance_id else name,
-                group_instance_id=name if name in there and there[name].group_instance_id else None,
+                member_id="" if name in current and current[name].group_instance_id else name,
+                group_instance_id=name if name in current and current[name].group_instance_id else None,
                 reason=reason,
             )
-            for name in (there if members is None else members)
+            for name in (current if members is None else members)
         ]
-        if not wanted:
+        if not leaving:
             return {}
         coordinator = Coordinator(self._cluster, group_id)
 
         async def attempt() -> dict[str, KafkaError | None]:
-            request = LeaveGroupRequest(group_id=group_id, members=wanted)
-            response = await self._ask_coordinator(coordinator, request, deadline)
+            request = LeaveGroupRequest(group_id=group_id, members=leaving)
+            response = await self._call_coordinator(coordinator, request, deadline)
             self._check(response.error_code, group_id, coordinator)
             results: dict[str, KafkaError | None] = {}
-            for answer in response.members:
-                name = answer.group_instance_id or answer.member_id
-                results[name] = error_or_none(answer.error_code, f"{group_id} member {name}")
+            for item in response.members:
+                name = item.group_instance_id or item.member_id
+                results[name] = error_or_none(item.error_code, f"{group_id} member {name}")
             return results
 
         return await self._retrying(attempt, deadline)
 
     async def group_lag(self, group_id: str, *, timeout_ms: int | None = None) -> list[PartitionLag]:
-        """How far a group is in every partition that it committed or that is assigned to a member, by partition."""
+        """Return the group's lag in every partition that has a committed offset or is assigned, sorted by partition."""
         deadline = self._cluster.deadline(timeout_ms)
         described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
         if isinstance(described, KafkaError):
@@ -284,7 +291,7 @@ class GroupAdmin(AdminCalls):
             )
         return lags
 
-    # Questions.
+    # Requests.
 
     async def _describe(self, group_id: str, deadline: Deadline) -> GroupDescription:
         coordinator = Coordinator(self._cluster, group_id)
@@ -297,7 +304,7 @@ class GroupAdmin(AdminCalls):
                 connection.version_for(CONSUMER_GROUP_DESCRIBE)
                 described = await self._describe_consumer_group(coordinator, node_id, group_id, deadline)
             except KafkaError as error:
-                # A broker of before KIP-848, or a group of the other kind.
+                # Either the broker predates KIP-848 or this is a classic group.
                 if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.GROUP_ID_NOT_FOUND):
                     raise
                 described = await self._describe_classic_group(coordinator, node_id, group_id, deadline)
@@ -309,7 +316,7 @@ class GroupAdmin(AdminCalls):
         self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
     ) -> GroupDescription:
         request = ConsumerGroupDescribeRequest(group_ids=[group_id], include_history=True)
-        response = await self._ask_coordinator(coordinator, request, deadline)
+        response = await self._call_coordinator(coordinator, request, deadline)
         for group in response.groups:
             self._check(group.error_code, group_id, coordinator, group.error_message)
             return _consumer_group(group, node_id)
@@ -319,10 +326,10 @@ class GroupAdmin(AdminCalls):
         self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
     ) -> GroupDescription:
         request = DescribeGroupsRequest(groups=[group_id], include_history=True)
-        response = await self._ask_coordinator(coordinator, request, deadline)
+        response = await self._call_coordinator(coordinator, request, deadline)
         for group in response.groups:
             self._check(group.error_code, group_id, coordinator)
-            if group.group_state != _NOT_FOUND_IN_TEXT:
+            if group.group_state != _STATE_OF_UNKNOWN_GROUP:
                 return _classic_group(group, node_id)
         raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
 
@@ -377,8 +384,8 @@ def _classic_group(group: DescribedGroup, node_id: int) -> GroupDescription:
     )
 
 
-def _history(told: Sequence[ToldHappening]) -> tuple[GroupHappening, ...]:
-    return tuple(GroupHappening(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in told)
+def _history(events: Sequence[ToldHappening]) -> tuple[GroupHappening, ...]:
+    return tuple(GroupHappening(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in events)
 
 
 def _classic_member(member: DescribedGroupMember, group: DescribedGroup) -> GroupMember:
@@ -386,12 +393,12 @@ def _classic_member(member: DescribedGroupMember, group: DescribedGroup) -> Grou
     assignment: frozenset[TopicPartition] = frozenset()
     rack = None
     if group.protocol_type == PROTOCOL_TYPE:
-        # Others, like Connect, put bytes of their own there; and a group that rebalances has none.
+        # Other protocol types, such as Connect, use their own format. During a rebalance the bytes are empty.
         try:
             assignment = decode_assignment(bytes(member.member_assignment))
             if member.member_metadata:
-                told = decode_subscription(member.member_id, None, bytes(member.member_metadata), "")
-                topics, rack = told.topics, told.rack
+                subscription = decode_subscription(member.member_id, None, bytes(member.member_metadata), "")
+                topics, rack = subscription.topics, subscription.rack
         except DecodeError:
             pass
     return GroupMember(

@@ -15,42 +15,48 @@ _SUBJECT: Final = "controllers"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Voter:
-    """A controller as the active one sees it. None stands for never since the last election, or not reported."""
+    """A controller as seen by the active controller.
+
+    A time is None if it was not reported or the event has not occurred since the last election.
+    """
 
     node_id: int
     endpoint: Endpoint | None = None
-    #: How long ago it last responded.
+    #: Time since the controller last responded.
     silent_ms: int | None = None
-    #: How long ago it last had the whole log.
+    #: Time since the controller was last caught up with the log.
     behind_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumDescription:
-    """The controllers of a cluster, by id."""
+    """The controller quorum. `voters` is sorted by id."""
 
     leader_id: int
     voters: tuple[Voter, ...]
 
 
 class QuorumAdmin(AdminCalls):
-    """The calls of `Admin` about controllers."""
+    """Describes the controller quorum."""
 
     async def describe_quorum(self, *, timeout_ms: int | None = None) -> QuorumDescription:
-        """Needs the right to describe the cluster. Raises KafkaError, REQUEST_TIMED_OUT if no controller is active."""
+        """Describe the quorum. Requires the Describe permission on the cluster.
+
+        Raises KafkaError, with REQUEST_TIMED_OUT if no controller is active.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         request = DescribeQuorumRequest(
             topics=[QuorumTopic(topic_name=_METADATA_TOPIC, partitions=[QuorumPartition(partition_index=0)])]
         )
 
         async def attempt() -> QuorumDescription:
-            return _description(await self._ask(None, request, deadline))
+            return _description(await self._call(None, request, deadline))
 
         return await self._cluster.retrying(attempt, deadline)
 
 
 def _description(response: DescribeQuorumResponse) -> QuorumDescription:
-    """Raises KafkaError."""
+    """Convert a DescribeQuorum response. Raises KafkaError."""
     if response.error_code != ErrorCode.NONE:
         raise failure(response.error_code, _SUBJECT, response.error_message)
     log = next((partition for topic in response.topics for partition in topic.partitions), None)
@@ -63,7 +69,7 @@ def _description(response: DescribeQuorumResponse) -> QuorumDescription:
         for node in response.nodes
         if node.listeners
     }
-    # All times are by the leader's clock, and its own entry has the present one.
+    # All timestamps come from the leader's clock, and the leader's own entry holds the current time.
     now_ms = max((voter.last_fetch_timestamp for voter in log.current_voters), default=-1)
 
     def age_ms(timestamp_ms: int) -> int | None:

@@ -1,8 +1,9 @@
-"""Administration of quotas: how much of a cluster a client gets.
+"""The `Admin` calls for client quotas.
 
-Owns the part of `Admin` that concerns them. Whom a quota holds for is written {"user": "alice"}, {"client-id": "app"},
-both, or {"ip": "10.0.0.1"}; None in place of a name means all who have no quota of their own. Limits have the names of
-`cluster.security.quotas`, such as producer_byte_rate. Source: KIP-546.
+A quota entity is {"user": "alice"}, {"client-id": "app"}, both combined, or {"ip": "10.0.0.1"}. A name of None selects
+the default quota. Limits use the names in `cluster.security.quotas`, such as producer_byte_rate.
+
+Source: KIP-546.
 """
 
 from collections.abc import Collection, Mapping
@@ -24,14 +25,14 @@ from cluster.wire.messages.quotas import (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientQuota:
-    """The limits that are set for somebody; see this module for both."""
+    """The limits set for one entity. The module docstring describes both fields."""
 
     entity: Mapping[str, str | None]
     limits: Mapping[str, float]
 
 
 class QuotaAdmin(AdminCalls):
-    """The calls of `Admin` about quotas."""
+    """Describes and changes client quotas."""
 
     async def describe_client_quotas(
         self,
@@ -41,9 +42,10 @@ class QuotaAdmin(AdminCalls):
         strict: bool = False,
         timeout_ms: int | None = None,
     ) -> list[ClientQuota]:
-        """All quotas, or those that are about this entity, and about anybody of these `kinds`. Raises KafkaError.
+        """Return the quotas that match `entity` and have any name for each entity type in `kinds`. Raises KafkaError.
 
-        With `strict` they are about nothing else: {"user": "alice"} without her client ids.
+        Without filters, all quotas match. With `strict`, quotas that have additional entity types are excluded:
+        {"user": "alice"} then does not match the quotas of her client ids.
         """
         deadline = self._cluster.deadline(timeout_ms)
         components = [
@@ -56,12 +58,12 @@ class QuotaAdmin(AdminCalls):
         request = DescribeClientQuotasRequest(components=components, strict=strict)
 
         async def attempt() -> list[ClientQuota]:
-            response = await self._ask(None, request, deadline)
+            response = await self._call(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "quotas", response.error_message)
             found = [
                 ClientQuota(
-                    entity={part.entity_type: part.entity_name for part in sorted(entry.entity, key=_kind)},
+                    entity={part.entity_type: part.entity_name for part in sorted(entry.entity, key=_entity_order)},
                     limits={value.key: value.value for value in sorted(entry.values, key=lambda value: value.key)},
                 )
                 for entry in response.entries or ()
@@ -78,7 +80,7 @@ class QuotaAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: int | None = None,
     ) -> None:
-        """Set limits for somebody, or take away those that are None; others stay as they are. Raises KafkaError."""
+        """Set limits for an entity. A value of None removes the limit; unlisted limits are kept. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
         entry = AlterQuotaEntry(
             entity=[QuotaEntity(entity_type=kind, entity_name=name) for kind, name in entity.items()],
@@ -87,16 +89,16 @@ class QuotaAdmin(AdminCalls):
         request = AlterClientQuotasRequest(entries=[entry], validate_only=validate_only)
 
         async def attempt() -> None:
-            response = await self._ask_controller(request, deadline)
-            for answer in response.entries:
-                if answer.error_code != ErrorCode.NONE:
-                    raise failure(answer.error_code, _subject(entity), answer.error_message)
+            response = await self._call_controller(request, deadline)
+            for item in response.entries:
+                if item.error_code != ErrorCode.NONE:
+                    raise failure(item.error_code, _subject(entity), item.error_message)
 
         await self._cluster.retrying(attempt, deadline)
 
 
-def _kind(part: QuotaEntity) -> str:
-    # Kafka names users before their client ids.
+def _entity_order(part: QuotaEntity) -> str:
+    # Sort the user before the client id, as Kafka does.
     return {"user": "0", "client-id": "1"}.get(part.entity_type, part.entity_type)
 
 

@@ -1,8 +1,7 @@
-"""Administration of transactions: which there are, what they hold up, how to end one that nobody ends.
+"""The `Admin` calls for transactions and transactional producers.
 
-Owns the part of `Admin` that concerns transactions and the producers that write them. A transaction is known to two
-sides: its coordinator, by the transactional id, and the leaders of its partitions, by the producer id. One that hangs
-is open for a leader and over for every coordinator; nobody but an administrator will end it.
+The coordinator tracks a transaction by transactional id, and partition leaders track it by producer id. A hanging
+transaction is open on a leader but finished on the coordinator, so only an administrator can end it.
 
 Source: KIP-664 (tools for hanging transactions), KIP-588 and KIP-707 (fencing), KIP-994, KIP-1152 (filters).
 """
@@ -33,23 +32,23 @@ from cluster.wire.messages.transactions import (
     WriteTxnMarkersRequest,
 )
 
-#: The first versions of ListTransactions that filter by these.
+#: The first ListTransactions versions that support the duration and pattern filters.
 _VERSION_OF_DURATION: Final = 1
 _VERSION_OF_PATTERN: Final = 2
-#: Of the producer that fences: it begins no transaction, so that the time never runs.
+#: Transaction timeout sent when fencing. It never applies, because no transaction is started.
 _FENCING_TIMEOUT_MS: Final = 60_000
-#: Partitions that are asked about in one request.
-_PARTITIONS_AT_ONCE: Final = 500
-#: Kafka's default for transaction.max.timeout.ms: no coordinator lets a transaction be open for longer.
+#: Maximum number of partitions in one DescribeProducers request.
+_PARTITIONS_PER_REQUEST: Final = 500
+#: Kafka's default for transaction.max.timeout.ms, the longest time that a coordinator lets a transaction stay open.
 HANGING_MS: Final = 15 * 60_000
-#: Of transactions that are not over.
+#: The states of unfinished transactions.
 OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 _NONE: Final = -1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionListing:
-    """A transactional id, as the list of all tells. The state is that of its latest transaction."""
+    """An entry in the list of transactional ids. `state` is the state of the id's latest transaction."""
 
     transactional_id: str
     state: str
@@ -59,7 +58,7 @@ class TransactionListing:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionDescription:
-    """What the coordinator knows of a transactional id."""
+    """The coordinator's state for a transactional id."""
 
     transactional_id: str
     state: str
@@ -67,38 +66,38 @@ class TransactionDescription:
     producer_epoch: int
     #: After this time an open transaction is aborted.
     timeout_ms: int
-    #: When the open transaction began, in ms since the Unix epoch; None where none is open.
+    #: Start of the open transaction in ms since the Unix epoch, or None if no transaction is open.
     start_time: int | None
-    #: Those that are written to, or that wait to hear how it ended.
+    #: The partitions in the transaction, or those still waiting for its marker.
     partitions: frozenset[TopicPartition]
     coordinator: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActiveProducer:
-    """A producer with an id, as the leader of a partition knows it."""
+    """A partition leader's state for one producer id."""
 
     producer_id: int
     producer_epoch: int
     last_sequence: int
-    #: When it wrote last, in ms since the Unix epoch.
+    #: Time of the producer's last write, in ms since the Unix epoch.
     last_timestamp: int
-    #: Of the coordinator that ended its last transaction here; -1 before the first.
+    #: Epoch of the coordinator that wrote this producer's last marker to the partition, or -1 if there is none.
     coordinator_epoch: int
-    #: The offset at which its open transaction begins; None where none is open.
+    #: First offset of the producer's open transaction, or None if no transaction is open.
     transaction_start: int | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HangingTransaction:
-    """A transaction that a partition holds open, and that no coordinator will end."""
+    """A transaction that is open in a partition and that no coordinator will end."""
 
     partition: TopicPartition
     producer: ActiveProducer
 
 
 class TransactionAdmin(AdminCalls):
-    """The calls of `Admin` about transactions."""
+    """Lists, describes and aborts transactions."""
 
     async def list_transactions(
         self,
@@ -109,15 +108,15 @@ class TransactionAdmin(AdminCalls):
         pattern: str | None = None,
         timeout_ms: int | None = None,
     ) -> list[TransactionListing]:
-        """All transactional ids that coordinators remember, by name.
+        """Return the transactional ids known to the coordinators, sorted by id.
 
-        `states` as Kafka spells them, as in Ongoing, CompleteCommit; `min_duration_ms` leaves those that have been open
-        for longer; `pattern` (RE2) is for whole ids. Raises KafkaError, UNSUPPORTED_VERSION for a filter that a broker
-        does not know.
+        `states` uses Kafka's spelling, such as Ongoing or CompleteCommit. `min_duration_ms` selects transactions that
+        have been open for longer than that. `pattern` (RE2) must match the whole id. Raises KafkaError, with
+        UNSUPPORTED_VERSION if a broker does not support a filter.
         """
         deadline = self._cluster.deadline(timeout_ms)
         request = ListTransactionsRequest(
-            # Brokers take an id without an open transaction for one that is open since 1970.
+            # The duration filter treats an id without an open transaction as open since 1970, so also filter by state.
             state_filters=list(states or (OPEN_STATES if min_duration_ms is not None else ())),
             producer_id_filters=list(producer_ids),
             duration_filter=_NONE if min_duration_ms is None else min_duration_ms,
@@ -129,7 +128,7 @@ class TransactionAdmin(AdminCalls):
         elif min_duration_ms is not None:
             version_min = _VERSION_OF_DURATION
 
-        async def of_broker(node_id: int) -> list[TransactionListing]:
+        async def list_at(node_id: int) -> list[TransactionListing]:
             subject = f"broker {node_id}"
             await self._cluster.refresh_if_stale(deadline)
             connection = await self._cluster.connection(node_id)
@@ -140,7 +139,7 @@ class TransactionAdmin(AdminCalls):
                 raise failure(response.error_code, subject)
             if response.unknown_state_filters:
                 unknown = ", ".join(response.unknown_state_filters)
-                raise failure(ErrorCode.INVALID_REQUEST, subject, f"it knows no state {unknown}")
+                raise failure(ErrorCode.INVALID_REQUEST, subject, f"it does not know the state {unknown}")
             return [
                 TransactionListing(
                     transactional_id=each.transactional_id,
@@ -151,21 +150,21 @@ class TransactionAdmin(AdminCalls):
                 for each in response.transaction_states
             ]
 
-        return sorted(await self._of_all_coordinators(of_broker, deadline), key=lambda each: each.transactional_id)
+        return sorted(await self._collect_from_coordinators(list_at, deadline), key=lambda each: each.transactional_id)
 
     async def describe_transactions(
         self, transactional_ids: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, TransactionDescription | KafkaError]:
-        """The latest transaction of each id; TRANSACTIONAL_ID_NOT_FOUND for one that no coordinator knows."""
+        """Describe each id's latest transaction. The result for an unknown id is TRANSACTIONAL_ID_NOT_FOUND."""
         deadline = self._cluster.deadline(timeout_ms)
-        return await self._of_each(transactional_ids, lambda name: self._describe_transaction(name, deadline))
+        return await self._for_each(transactional_ids, lambda name: self._describe_transaction(name, deadline))
 
     async def fence_producers(
         self, transactional_ids: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, ProducerId | KafkaError]:
-        """Abort the open transaction of each id, and refuse whatever its producer sends from now on.
+        """Abort each id's open transaction and fence its current producer.
 
-        A new producer may begin under the same id. Returns producer id and epoch that fenced each.
+        A new producer can still use the same id. Returns the new producer id and epoch for each id.
         """
         deadline = self._cluster.deadline(timeout_ms)
 
@@ -176,24 +175,24 @@ class TransactionAdmin(AdminCalls):
             )
 
             async def attempt() -> ProducerId:
-                response = await self._ask_coordinator(coordinator, request, deadline)
+                response = await self._call_coordinator(coordinator, request, deadline)
                 self._check(response.error_code, transactional_id, coordinator)
                 return ProducerId(response.producer_id, response.producer_epoch)
 
             return await self._cluster.retrying(attempt, deadline, RETRIED | {ErrorCode.CONCURRENT_TRANSACTIONS})
 
-        return await self._of_each(transactional_ids, fence)
+        return await self._for_each(transactional_ids, fence)
 
     async def describe_producers(
         self, partitions: Collection[TopicPartition], *, broker: int | None = None, timeout_ms: int | None = None
     ) -> dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError]:
-        """Who writes to each partition with a producer id, by that id: as its leader knows it, or replica `broker`."""
+        """Return each partition's producers, sorted by producer id, as known to the leader or to replica `broker`."""
         deadline = self._cluster.deadline(timeout_ms)
         results: dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError] = {}
 
         async def attempt() -> None:
             remaining = [partition for partition in partitions if not isinstance(results.get(partition), tuple)]
-            results.update(await self._ask_about_producers(remaining, broker, deadline))
+            results.update(await self._describe_producers_once(remaining, broker, deadline))
             for result in results.values():
                 if isinstance(result, KafkaError) and result.code in TRANSIENT:
                     raise result
@@ -212,10 +211,10 @@ class TransactionAdmin(AdminCalls):
         min_duration_ms: int = HANGING_MS,
         timeout_ms: int | None = None,
     ) -> list[HangingTransaction]:
-        """Transactions that hold up readers for ever, in `topics` or in all, by partition.
+        """Return the hanging transactions in `topics` (default: all), sorted by partition.
 
-        Looks at those only whose producer has been silent for `min_duration_ms`: younger ones may be about to end.
-        Raises the KafkaError of any partition.
+        Only producers that have not written for `min_duration_ms` are considered, because a more recent transaction may
+        be about to end. Raises KafkaError if any partition fails.
         """
         deadline = self._cluster.deadline(timeout_ms)
         response = await self._cluster.describe_topics(topics, deadline)
@@ -224,31 +223,31 @@ class TransactionAdmin(AdminCalls):
             if topic.error_code != ErrorCode.NONE:
                 raise failure(topic.error_code, topic.name or "")
             partitions += [TopicPartition(topic.name or "", number) for number in topic_metadata(topic).partitions]
-        silent_since = self._cluster.clock.wall_ms() - min_duration_ms
-        open_ones = []
+        idle_since = self._cluster.clock.wall_ms() - min_duration_ms
+        candidates = []
         for partition, producers in (
             await self.describe_producers(partitions, timeout_ms=deadline.remaining_ms())
         ).items():
             if isinstance(producers, KafkaError):
                 raise producers
-            open_ones += [
+            candidates += [
                 HangingTransaction(partition=partition, producer=producer)
                 for producer in producers
-                if producer.transaction_start is not None and producer.last_timestamp <= silent_since
+                if producer.transaction_start is not None and producer.last_timestamp <= idle_since
             ]
-        if not open_ones:
+        if not candidates:
             return []
-        expected = await self._expected_ends({each.producer.producer_id for each in open_ones}, deadline)
-        hanging = [each for each in open_ones if (each.producer.producer_id, each.partition) not in expected]
+        expected = await self._pending_markers({each.producer.producer_id for each in candidates}, deadline)
+        hanging = [each for each in candidates if (each.producer.producer_id, each.partition) not in expected]
         return sorted(hanging, key=lambda each: (each.partition, each.producer.transaction_start or 0))
 
     async def abort_transaction(
         self, partition: TopicPartition, start_offset: int, *, timeout_ms: int | None = None
     ) -> None:
-        """Abort the transaction that is open in one partition since `start_offset`, past its coordinator.
+        """Abort the transaction that starts at `start_offset` in one partition, bypassing the coordinator.
 
-        For transactions that hang: of one that is alive it would undo a part. `fence_producers` ends those. Raises
-        KafkaError, INVALID_TXN_STATE when no open transaction begins there.
+        Use this only for hanging transactions: it would abort just part of a live one. Use `fence_producers` to end a
+        live transaction. Raises KafkaError, with INVALID_TXN_STATE if no open transaction starts at that offset.
         """
         deadline = self._cluster.deadline(timeout_ms)
         subject = f"{partition.topic}/{partition.partition}"
@@ -261,14 +260,14 @@ class TransactionAdmin(AdminCalls):
                 ErrorCode.INVALID_TXN_STATE,
                 f"no open transaction begins at offset {start_offset}",
                 subject=subject,
-                advice="look for those that hang",
+                advice="list the hanging transactions to find the offset",
             )
         marker = WritableTxnMarker(
             producer_id=producer.producer_id,
             producer_epoch=producer.producer_epoch,
             transaction_result=False,
             topics=[WritableTxnMarkerTopic(name=partition.topic, partition_indexes=[partition.partition])],
-            # Before its first transaction ended no coordinator is known here; any may follow on the lowest epoch.
+            # The epoch is -1 until the producer's first marker. Use 0, which fences no real coordinator.
             coordinator_epoch=max(0, producer.coordinator_epoch),
         )
 
@@ -277,16 +276,14 @@ class TransactionAdmin(AdminCalls):
             response = await connection.call(
                 WriteTxnMarkersRequest(markers=[marker]), timeout_ms=self._request_timeout_ms(deadline)
             )
-            codes = [
-                answer.error_code for each in response.markers for topic in each.topics for answer in topic.partitions
-            ]
+            codes = [item.error_code for each in response.markers for topic in each.topics for item in topic.partitions]
             for code in codes or [ErrorCode.UNKNOWN_SERVER_ERROR]:
                 if code != ErrorCode.NONE:
                     raise failure(code, subject)
 
         await self._cluster.retrying(attempt, deadline)
 
-    # Questions.
+    # Requests.
 
     def _transaction_coordinator(self, transactional_id: str) -> CoordinatorAddress:
         return CoordinatorAddress(self._cluster, transactional_id, TRANSACTION_KEY)
@@ -296,7 +293,7 @@ class TransactionAdmin(AdminCalls):
 
         async def attempt() -> TransactionDescription:
             request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
-            response = await self._ask_coordinator(coordinator, request, deadline)
+            response = await self._call_coordinator(coordinator, request, deadline)
             for each in response.transaction_states:
                 self._check(each.error_code, transactional_id, coordinator)
                 return TransactionDescription(
@@ -315,8 +312,8 @@ class TransactionAdmin(AdminCalls):
 
         return await self._retrying(attempt, deadline)
 
-    async def _expected_ends(self, producer_ids: set[int], deadline: Deadline) -> set[tuple[int, TopicPartition]]:
-        """The partitions in which a coordinator is still going to end the transaction of a producer."""
+    async def _pending_markers(self, producer_ids: set[int], deadline: Deadline) -> set[tuple[int, TopicPartition]]:
+        """Return the (producer id, partition) pairs for which a coordinator will still write a marker."""
         listed = await self.list_transactions(producer_ids=producer_ids, timeout_ms=deadline.remaining_ms())
         described = await self.describe_transactions(
             [each.transactional_id for each in listed], timeout_ms=deadline.remaining_ms()
@@ -329,10 +326,10 @@ class TransactionAdmin(AdminCalls):
                 raise each
         return expected
 
-    async def _ask_about_producers(
+    async def _describe_producers_once(
         self, partitions: Iterable[TopicPartition], broker: int | None, deadline: Deadline
     ) -> dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError]:
-        """One round of questions."""
+        """Send DescribeProducers for the partitions once, without retries."""
         results: dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError] = {}
         by_node: dict[int, list[TopicPartition]] = {}
         for partition in partitions:
@@ -342,24 +339,24 @@ class TransactionAdmin(AdminCalls):
                 by_node.setdefault(node_id if broker is None else broker, []).append(partition)
             except KafkaError as error:
                 results[partition] = error
-        for node_id, asked in by_node.items():
-            for start in range(0, len(asked), _PARTITIONS_AT_ONCE):
-                some = asked[start : start + _PARTITIONS_AT_ONCE]
+        for node_id, node_partitions in by_node.items():
+            for start in range(0, len(node_partitions), _PARTITIONS_PER_REQUEST):
+                chunk = node_partitions[start : start + _PARTITIONS_PER_REQUEST]
                 request = DescribeProducersRequest(
-                    topics=[DescribeProducersTopic(name=name, partition_indexes=each) for name, each in by_topic(some)]
+                    topics=[DescribeProducersTopic(name=name, partition_indexes=each) for name, each in by_topic(chunk)]
                 )
                 try:
-                    response = await self._ask(node_id, request, deadline)
+                    response = await self._call(node_id, request, deadline)
                 except KafkaError as error:
-                    results |= dict.fromkeys(some, error)
+                    results |= dict.fromkeys(chunk, error)
                     continue
-                for told in response.topics:
-                    for answer in told.partitions:
-                        subject = f"{told.name}/{answer.partition_index}"
-                        results[TopicPartition(told.name, answer.partition_index)] = (
-                            failure(answer.error_code, subject, answer.error_message)
-                            if answer.error_code != ErrorCode.NONE
-                            else _active(answer.active_producers)
+                for topic_result in response.topics:
+                    for item in topic_result.partitions:
+                        subject = f"{topic_result.name}/{item.partition_index}"
+                        results[TopicPartition(topic_result.name, item.partition_index)] = (
+                            failure(item.error_code, subject, item.error_message)
+                            if item.error_code != ErrorCode.NONE
+                            else _active(item.active_producers)
                         )
         return results
 

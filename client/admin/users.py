@@ -1,7 +1,6 @@
-"""Administration of users and their passwords, as SCRAM keeps them.
+"""The `Admin` calls for SCRAM credentials.
 
-Owns the part of `Admin` that concerns them. A password is hashed here, with a salt of its own: no broker ever gets to
-see it. Source: KIP-554.
+The client salts and hashes each password, so brokers never receive it. Source: KIP-554.
 """
 
 import secrets
@@ -26,50 +25,50 @@ _SALT_BYTES: Final = 24
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewScramCredential:
-    """A password to be set, in place of the one that there may be for the same mechanism."""
+    """A password to set. It replaces the user's existing password for the same mechanism."""
 
     user: str
     password: str = field(repr=False)
     mechanism: ScramMechanism = ScramMechanism.SCRAM_SHA_512
-    #: How often it is hashed: from 4,096 to 16,384 times.
+    #: Number of hash iterations, from 4,096 to 16,384.
     iterations: int = ITERATIONS_MIN
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScramCredentialInfo:
-    """What can be told of a password that is set."""
+    """The public parameters of a stored credential."""
 
     mechanism: ScramMechanism
     iterations: int
 
 
 class UserAdmin(AdminCalls):
-    """The calls of `Admin` about users."""
+    """Describes and changes SCRAM credentials."""
 
     async def describe_user_scram_credentials(
         self, users: Collection[str] | None = None, *, timeout_ms: int | None = None
     ) -> dict[str, tuple[ScramCredentialInfo, ...] | KafkaError]:
-        """By which mechanisms each user can log in; all users that have a password for None."""
+        """Return the SCRAM mechanisms configured for each of `users` (default: all users with a credential)."""
         deadline = self._cluster.deadline(timeout_ms)
         names = None if users is None else [UserName(name=name) for name in dict.fromkeys(users)]
         request = DescribeUserScramCredentialsRequest(users=names)
 
         async def attempt() -> dict[str, tuple[ScramCredentialInfo, ...] | KafkaError]:
-            response = await self._ask(None, request, deadline)
+            response = await self._call(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "users", response.error_message)
             return {
-                answer.user: failure(answer.error_code, answer.user, answer.error_message)
-                if answer.error_code != ErrorCode.NONE
+                item.user: failure(item.error_code, item.user, item.error_message)
+                if item.error_code != ErrorCode.NONE
                 else tuple(
                     ScramCredentialInfo(mechanism=ScramMechanism(info.mechanism), iterations=info.iterations)
-                    for info in sorted(answer.credential_infos, key=lambda info: info.mechanism)
+                    for info in sorted(item.credential_infos, key=lambda info: info.mechanism)
                     if info.mechanism in frozenset(ScramMechanism)
                 )
-                for answer in response.results
+                for item in response.results
             }
 
-        # Nobody is not everybody, as the protocol has it.
+        # The protocol treats an empty list as "all users", so do not send one.
         return await self._cluster.retrying(attempt, deadline) if names != [] else {}
 
     async def alter_user_scram_credentials(
@@ -79,7 +78,10 @@ class UserAdmin(AdminCalls):
         *,
         timeout_ms: int | None = None,
     ) -> dict[str, KafkaError | None]:
-        """Set passwords, and delete those of (user, mechanism). For each user None, or why nothing of it was done."""
+        """Set the `new` passwords and delete the (user, mechanism) pairs in `deleted`.
+
+        Return None for each user that was changed. If a user has an error, none of that user's changes were applied.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         request = AlterUserScramCredentialsRequest(
             deletions=[ScramCredentialDeletion(name=user, mechanism=mechanism) for user, mechanism in deleted],
@@ -87,10 +89,9 @@ class UserAdmin(AdminCalls):
         )
 
         async def attempt() -> dict[str, KafkaError | None]:
-            response = await self._ask_controller(request, deadline)
+            response = await self._call_controller(request, deadline)
             return {
-                answer.user: error_or_none(answer.error_code, answer.user, answer.error_message)
-                for answer in response.results
+                item.user: error_or_none(item.error_code, item.user, item.error_message) for item in response.results
             }
 
         return await self._cluster.retrying(attempt, deadline)

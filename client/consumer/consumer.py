@@ -1,8 +1,8 @@
-"""The consumer: records of the partitions that its user assigns, or that its group assigns to it.
+"""The consumer, which reads manually assigned partitions or those assigned by its group.
 
-Owns what a user of the library sees: positions, polls, commits, callbacks. The tasks behind it read ahead
-(`fetch_loop`) and keep up the membership (`group/session`); whatever calls the user's code happens inside of `poll`,
-so that no record is handed out while partitions change hands.
+This module has the public API: positions, polling, commits and callbacks. Background tasks prefetch records
+(`FetchLoop`) and maintain group membership (`GroupSession`). Rebalance callbacks run inside `poll`, so no record is
+returned while partitions are changing owner.
 
 Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms), KIP-79 (offsets for times), KIP-429, KIP-848.
 """
@@ -41,7 +41,7 @@ from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 
-#: An offset, or one with what the committer wants to remember.
+#: Offsets to commit, each with optional metadata.
 Offsets = Mapping[TopicPartition, int | OffsetAndMetadata]
 CommitCallback = Callable[[Mapping[TopicPartition, OffsetAndMetadata], KafkaError | None], None]
 
@@ -49,10 +49,10 @@ CommitCallback = Callable[[Mapping[TopicPartition, OffsetAndMetadata], KafkaErro
 class Consumer:
     """`Consumer({"bootstrap.servers": "host:9092", "group.id": "billing"})` or `Consumer(bootstrap_servers=...)`.
 
-    Used by one event loop, with `async with`. `subscribe` to share topics with the other members of the group, or
-    `assign` partitions; then `poll`, or iterate: `async for record in consumer`. Records count as consumed when they
-    were handed out and the next ones are asked for: that is what is committed, by itself with enable.auto.commit. The
-    constructor raises ConfigError.
+    Use it from one event loop, with `async with`. Call `subscribe` to share topics with the other group members, or
+    `assign` to choose partitions. Then call `poll`, or iterate with `async for record in consumer`. With
+    enable.auto.commit, a record's offset is committed only after the application has received it and asked for more.
+    The constructor raises ConfigError.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class Consumer:
         self._isolation_level = READ_COMMITTED if self._config.isolation_level == "read_committed" else READ_UNCOMMITTED
         self._fetcher = Fetcher(_fetcher_settings(self._config, self._isolation_level))
         self._arrived = asyncio.Event()
-        # There may be a refusal to be told.
+        # Wake up `poll` so that it can raise an authentication failure.
         self._cluster.subscribe(self._arrived.set)
         self._coordinator = Coordinator(self._cluster, self._config.group_id) if self._config.group_id else None
         committed = self._committed_for_start if self._coordinator is not None else None
@@ -73,8 +73,8 @@ class Consumer:
         )
         self._session: GroupSession | None = None
         self._listener = RebalanceListener()
-        #: Callbacks of the user run one after the other, also where several tasks poll.
-        self._attending = asyncio.Lock()
+        #: Serializes the application's callbacks, even if several tasks poll.
+        self._callback_lock = asyncio.Lock()
         self._committing: set[asyncio.Task[None]] = set()
         self._auto_commit: asyncio.Task[None] | None = None
         self._auto_commit_ms = 0
@@ -91,9 +91,9 @@ class Consumer:
         await self.close()
 
     async def close(self, *, timeout_ms: int = 30_000) -> None:
-        """Commit what was consumed, as far as that happens by itself, tell the listener, leave the group. Idempotent.
+        """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
-        All of it within `timeout_ms`; a failed commit is not raised, as nothing could be done about it any more.
+        A failed commit is not raised, because the caller can no longer retry it. Idempotent.
         """
         if self._closed:
             return
@@ -101,8 +101,8 @@ class Consumer:
         deadline = self._cluster.deadline(timeout_ms)
         try:
             if self._session is not None:
-                await self._depart(self._session, deadline)
-            elif self._commits_by_itself:
+                await self._leave_group(self._session, deadline)
+            elif self._auto_commits:
                 await self._commit_quietly(self._consumed(), deadline)
             if self._committing:
                 await asyncio.wait(self._committing, timeout=deadline.remaining_ms() / 1000)
@@ -113,48 +113,50 @@ class Consumer:
             await self._cluster.close()
 
     def wakeup(self) -> None:
-        """Have the `poll` that waits, or else the next one, return at once."""
+        """Make the current `poll`, or else the next one, return immediately."""
         self._woken = True
         self._arrived.set()
 
-    # What is read.
+    # Assignment and positions.
 
     @property
     def assignment(self) -> frozenset[TopicPartition]:
-        """What is read now."""
+        """The currently assigned partitions."""
         return self._fetcher.assignment
 
     @property
     def group_metadata(self) -> Identity:
-        """Who this consumer is in its group: for transactions that commit its offsets (KIP-447)."""
+        """This consumer's group identity, for committing its offsets in a transaction (KIP-447)."""
         if self._session is not None:
             return self._session.membership.identity
         return Identity(self._config.group_id)
 
     def assign(self, partitions: Iterable[TopicPartition]) -> None:
-        """Read these partitions and no others, whoever else may read them.
+        """Replace the assignment with these partitions, without group coordination.
 
-        From where group.id committed, else from where auto.offset.reset says, unless `seek` says otherwise.
+        Unless `seek` is called, reading starts at the offset committed for group.id, or else at auto.offset.reset.
         """
         assert not self._closed, "the consumer is closed"
-        assert self._session is None, "this consumer subscribes: unsubscribe first"
+        assert self._session is None, "this consumer has a subscription: unsubscribe first"
         self._fetcher.assign(partitions, from_committed=self._coordinator is not None)
         self._iterated.clear()
         self._cluster.track({partition.topic for partition in self._fetcher.assignment})
         self._loop.start()
-        self._moved()
+        self._on_positions_changed()
 
     def subscribe(self, topics: Topics, listener: RebalanceListener | None = None) -> None:
-        """Share these topics with the other members of group.id; takes the place of an earlier subscription.
+        """Share these topics with the other members of group.id. Replaces any earlier subscription.
 
-        `topics` are names, a compiled pattern for whole names, or a `SubscriptionPattern`. The listener hears of
-        partitions inside of `poll`. Raises ConfigError without group.id.
+        `topics` is a list of names, a compiled pattern that must match whole names, or a `SubscriptionPattern`. The
+        listener is called inside `poll`. Raises ConfigError if group.id is not set.
         """
         assert not self._closed, "the consumer is closed"
         if self._coordinator is None:
             raise ConfigError("subscribing needs group.id: the name of the group that shares the topics")
         assert not isinstance(topics, str), "give a list of topics, or a pattern"
-        assert self._session is not None or not self._fetcher.assignment, "this consumer assigns: unassign first"
+        assert self._session is not None or not self._fetcher.assignment, (
+            "this consumer has a manual assignment: unassign first"
+        )
         if isinstance(topics, SubscriptionPattern) and self._config.group_protocol != "consumer":
             raise ConfigError("a SubscriptionPattern needs group.protocol=consumer; a compiled pattern works with both")
         self._listener = listener or RebalanceListener()
@@ -177,54 +179,54 @@ class Consumer:
             self._session.subscribe(topics)
 
     async def unsubscribe(self, *, timeout_ms: int | None = None) -> None:
-        """Leave the group and read nothing; also ends an assignment."""
+        """Leave the group and clear the assignment, including a manual one."""
         session, self._session = self._session, None
         if session is not None:
-            await self._depart(session, self._cluster.deadline(timeout_ms))
+            await self._leave_group(session, self._cluster.deadline(timeout_ms))
         self._fetcher.assign(())
         self._iterated.clear()
-        self._moved()
+        self._on_positions_changed()
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
-        """Go on at `offset` >= 0 of an assigned partition."""
+        """Set the position of an assigned partition to `offset`, which must be at least 0."""
         self._fetcher.seek(partition, offset)
-        self._moved(partition)
+        self._on_positions_changed(partition)
 
     def seek_to_beginning(self, *partitions: TopicPartition) -> None:
-        """Go on at the first record there is; of all assigned partitions if none is named."""
+        """Seek to the first record of the given partitions (default: all assigned)."""
         self._reset(partitions, EARLIEST)
 
     def seek_to_end(self, *partitions: TopicPartition) -> None:
-        """Go on with the next record to be written; of all assigned partitions if none is named."""
+        """Seek to the end of the given partitions (default: all assigned)."""
         self._reset(partitions, LATEST)
 
     def seek_to_committed(self, *partitions: TopicPartition) -> None:
-        """Go on where the group committed last; of all assigned partitions if none is named.
+        """Seek to the committed offset of the given partitions (default: all assigned).
 
-        After an aborted transaction that is where its records are read again.
+        Use this after an aborted transaction to read its input again.
         """
-        self._needed_coordinator()
+        self._require_coordinator()
         moved = partitions or self._fetcher.assignment
         for partition in moved:
             self._fetcher.seek_to_committed(partition)
-        self._moved(*moved)
+        self._on_positions_changed(*moved)
 
     def pause(self, *partitions: TopicPartition) -> None:
-        """Return no records of these partitions until `resume`; the group keeps them assigned."""
+        """Stop returning records from these partitions until `resume`. They stay assigned."""
         for partition in partitions:
             self._fetcher.pause(partition)
 
     def resume(self, *partitions: TopicPartition) -> None:
         for partition in partitions:
             self._fetcher.resume(partition)
-        self._moved()
+        self._on_positions_changed()
 
     @property
     def paused(self) -> frozenset[TopicPartition]:
         return frozenset(partition for partition in self._fetcher.assignment if self._fetcher.is_paused(partition))
 
     async def position(self, partition: TopicPartition, *, timeout_ms: int | None = None) -> int:
-        """The offset of the next record to be handed out, looked up if need be. Raises KafkaError."""
+        """Return the offset of the next record to be returned, looking it up if necessary. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
         ahead = next((record for record in self._iterated if (record.topic, record.partition) == partition), None)
         if ahead is not None:
@@ -237,22 +239,22 @@ class Consumer:
         return offset
 
     def high_watermark(self, partition: TopicPartition) -> int | None:
-        """The end of what can be read, as of the last fetch; None before the first."""
+        """Return the end of the readable log as of the last fetch, or None before the first fetch."""
         return self._fetcher.high_watermark(partition)
 
     def lag(self, partition: TopicPartition) -> int | None:
-        """How many offsets of an assigned partition are still to be read; None before the first fetch."""
+        """Return the number of unread offsets in an assigned partition, or None before the first fetch."""
         end, position = self._fetcher.high_watermark(partition), self._fetcher.position(partition)
         return None if end is None or position is None else max(0, end - position)
 
     # Records.
 
     async def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord]:
-        """Up to max.poll.records records, in order within each partition; empty when there are none in `timeout_ms`.
+        """Return up to max.poll.records records, ordered per partition, or none if `timeout_ms` expires.
 
-        Tells the listener what is due, and keeps the member alive: call it at least every max.poll.interval.ms. Raises
-        KafkaError for a partition that cannot go on, until the partition is sought or unassigned; for a group that does
-        not take this member; and AuthenticationError each time that a broker and this client do not accept each other.
+        Also runs rebalance callbacks. Call it at least every max.poll.interval.ms to stay in the group. Raises
+        KafkaError if the group rejects this member, or if a partition has failed; a partition's error is raised until
+        the application seeks or unassigns it. Raises AuthenticationError for each failed authentication.
         """
         assert not self._closed, "the consumer is closed"
         deadline = self._cluster.deadline(timeout_ms)
@@ -261,9 +263,9 @@ class Consumer:
         try:
             while True:
                 self._arrived.clear()
-                await self._attend()
+                await self._run_pending_work()
                 records = self._fetcher.take(max_records or self._config.max_poll_records)
-                # There may be room now to read ahead.
+                # Taking records may have freed buffer space for prefetching.
                 self._loop.wake()
                 if records or deadline.remaining_ms() == 0 or self._woken:
                     self._woken = False
@@ -276,7 +278,7 @@ class Consumer:
     async def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
-        """`poll`, by partition."""
+        """Like `poll`, but return the records grouped by partition."""
         found: dict[TopicPartition, list[ConsumerRecord]] = {}
         for record in await self.poll(timeout_ms, max_records=max_records):
             found.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
@@ -286,49 +288,49 @@ class Consumer:
         return self
 
     async def __anext__(self) -> ConsumerRecord:
-        """The next record, waited for without end."""
+        """Return the next record, waiting indefinitely."""
         while not self._iterated:
-            # Not in one expression: what is looked up before the wait may be another queue after it.
+            # Two statements, because `poll` may replace `self._iterated`.
             records = await self.poll(self._config.default_api_timeout_ms)
             self._iterated.extend(records)
         return self._iterated.popleft()
 
-    # What the group knows.
+    # Committed offsets.
 
     async def commit(self, offsets: Offsets | None = None, *, timeout_ms: int | None = None) -> None:
-        """Commit these offsets, of the next records to be read; by default everything that was consumed.
+        """Commit the offsets of the next records to read (default: the result of `consumed`).
 
-        Raises KafkaError: the group may have given the partitions to somebody else, who reads them again then.
+        Raises KafkaError, for example if the partitions were reassigned. Their new owner then reads the records again.
         """
         await self._commit(self._to_commit(offsets), self._cluster.deadline(timeout_ms))
 
     def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
-        """What `commit` commits by default: where to go on behind the records that were handed out.
+        """Return the offset after the last returned record of each partition, which `commit` commits by default.
 
-        For `producer.send_offsets`, which commits it with a transaction.
+        Pass the result to `producer.send_offsets` to commit it in a transaction.
         """
         return self._consumed()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:
-        """`commit` in the background, once: `callback` hears what came of it, and nobody else does."""
-        wanted = self._to_commit(offsets)
+        """Run `commit` in the background. The outcome is reported only to `callback`."""
+        requested = self._to_commit(offsets)
 
         async def commit() -> None:
             error: KafkaError | None = None
             try:
-                await self._commit(wanted, self._cluster.deadline())
+                await self._commit(requested, self._cluster.deadline())
             except KafkaError as failed:
                 error = failed
             if callback is not None:
-                callback(wanted, error)
+                callback(requested, error)
 
         self._spawn(commit())
 
     async def committed(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
-        """What group.id committed of each; None where it did not. Raises KafkaError."""
-        coordinator = self._needed_coordinator()
+        """Return each partition's committed offset for group.id, or None if it has none. Raises KafkaError."""
+        coordinator = self._require_coordinator()
         found = await coordinator.committed(
             partitions,
             self._cluster.deadline(timeout_ms),
@@ -339,38 +341,40 @@ class Consumer:
     # Offsets.
 
     async def partitions_for(self, topic: str, *, timeout_ms: int | None = None) -> TopicMetadata:
-        """What is known about a topic, now. Raises KafkaError."""
+        """Return a topic's metadata. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
         return await self._cluster.retrying(lambda: self._cluster.topic(topic, deadline), deadline)
 
     async def beginning_offsets(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
-        """The offset of the first record of each. Raises the KafkaError of any."""
+        """Return the first offset of each partition. Raises KafkaError if any partition fails."""
         found = await self._list_offsets(dict.fromkeys(partitions, EARLIEST), timeout_ms)
         return {partition: offset.offset for partition, offset in found.items()}
 
     async def end_offsets(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
-        """The offset behind the last record that can be read of each. Raises the KafkaError of any."""
+        """Return the offset after each partition's last readable record. Raises KafkaError if any partition fails."""
         found = await self._list_offsets(dict.fromkeys(partitions, LATEST), timeout_ms)
         return {partition: offset.offset for partition, offset in found.items()}
 
     async def offsets_for_times(
         self, times: Mapping[TopicPartition, int], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, OffsetAndTimestamp | None]:
-        """The first record of each whose timestamp is at least that many ms since the epoch; None where there is none.
+        """Return each partition's first offset with a timestamp at or after the given one (ms since the epoch).
 
-        Raises the KafkaError of any.
+        The result is None if there is no such record. Raises KafkaError if any partition fails.
         """
         found = await self._list_offsets(times, timeout_ms)
         return {partition: offset if offset.offset >= 0 else None for partition, offset in found.items()}
 
     async def _list_offsets(
-        self, wanted: Mapping[TopicPartition, int], timeout_ms: int | None
+        self, requested: Mapping[TopicPartition, int], timeout_ms: int | None
     ) -> dict[TopicPartition, OffsetAndTimestamp]:
-        results = await list_offsets(self._cluster, wanted, self._isolation_level, self._cluster.deadline(timeout_ms))
+        results = await list_offsets(
+            self._cluster, requested, self._isolation_level, self._cluster.deadline(timeout_ms)
+        )
         found = {}
         for partition, result in results.items():
             if isinstance(result, KafkaError):
@@ -378,7 +382,7 @@ class Consumer:
             found[partition] = result
         return found
 
-    # The group.
+    # Group membership.
 
     def _membership(self) -> Membership:
         config = self._config
@@ -397,8 +401,8 @@ class Consumer:
             return ReconciledMembership(settings, format_uuid(self._cluster.rng.uuid()))
         return ClassicMembership(settings)
 
-    async def _attend(self) -> None:
-        """Raise what went wrong behind the scenes, tell the user what is due, commit if it is time for that."""
+    async def _run_pending_work(self) -> None:
+        """Raise errors from background tasks, run pending rebalance callbacks, and auto-commit if due."""
         session = self._session
         for crash in (self._loop.crash, session.crash if session is not None else None):
             if crash is not None:
@@ -407,13 +411,13 @@ class Consumer:
         if refusal is not None:
             raise refusal
         if session is not None:
-            async with self._attending:
+            async with self._callback_lock:
                 while (callback := session.membership.next_callback()) is not None:
-                    await self._tell(session, callback)
+                    await self._run_callback(session, callback)
             if session.membership.error is not None:
                 raise session.membership.error
         now_ms = self._clock.now_ms()
-        if self._commits_by_itself and now_ms >= self._auto_commit_ms:
+        if self._auto_commits and now_ms >= self._auto_commit_ms:
             self._auto_commit_ms = now_ms + self._config.auto_commit_interval_ms
             if self._auto_commit is None or self._auto_commit.done():
                 consumed = self._consumed()
@@ -421,15 +425,15 @@ class Consumer:
                     deadline = self._cluster.deadline(self._config.request_timeout_ms)
                     self._auto_commit = self._spawn(self._commit_quietly(consumed, deadline))
 
-    async def _tell(self, session: GroupSession, callback: Callback) -> None:
+    async def _run_callback(self, session: GroupSession, callback: Callback) -> None:
         partitions = sorted(callback.partitions)
         try:
             match callback:
                 case Assigned():
-                    self._read({*self._fetcher.assignment, *partitions})
+                    self._set_assignment({*self._fetcher.assignment, *partitions})
                     await tell(self._listener.on_partitions_assigned(partitions))
                 case Revoked():
-                    if self._commits_by_itself:
+                    if self._auto_commits:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
                         await self._commit_quietly(self._consumed(), deadline)
                     await tell(self._listener.on_partitions_revoked(partitions))
@@ -439,42 +443,42 @@ class Consumer:
                     assert_never(callback)
         finally:
             if not isinstance(callback, Assigned):
-                self._read(self._fetcher.assignment - callback.partitions)
+                self._set_assignment(self._fetcher.assignment - callback.partitions)
             session.on_told(callback)
 
-    def _read(self, partitions: Collection[TopicPartition]) -> None:
+    def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.assign(partitions, from_committed=True)
         self._iterated = deque(
             record for record in self._iterated if TopicPartition(record.topic, record.partition) in partitions
         )
         self._loop.wake()
 
-    async def _depart(self, session: GroupSession, deadline: Deadline) -> None:
-        """Commit, tell the listener, leave."""
+    async def _leave_group(self, session: GroupSession, deadline: Deadline) -> None:
+        """Auto-commit, call the listener and leave the group."""
         try:
-            async with self._attending:
+            async with self._callback_lock:
                 owned = session.membership.owned
                 await session.stop()
-                if self._commits_by_itself:
+                if self._auto_commits:
                     await self._commit_quietly(self._consumed(), deadline)
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
-                    told = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
-                    await tell(told(sorted(owned)))
+                    callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
+                    await tell(callback(sorted(owned)))
         finally:
             await session.leave(deadline)
 
     @property
-    def _commits_by_itself(self) -> bool:
+    def _auto_commits(self) -> bool:
         return self._config.enable_auto_commit and self._coordinator is not None
 
-    def _needed_coordinator(self) -> Coordinator:
+    def _require_coordinator(self) -> Coordinator:
         if self._coordinator is None:
             raise failure(ErrorCode.INVALID_GROUP_ID, "commit", "this consumer has no group.id to commit for")
         return self._coordinator
 
     def _consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
-        """Where each partition goes on behind what was handed out, as far as it is known."""
+        """Return the offset after the last returned record, for each partition whose position is known."""
         consumed = {}
         for partition in self._fetcher.assignment:
             try:
@@ -497,7 +501,7 @@ class Consumer:
         }
 
     async def _commit(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
-        coordinator = self._needed_coordinator()
+        coordinator = self._require_coordinator()
         session = self._session
         if session is None:
             await coordinator.commit(lambda: self.group_metadata, offsets, deadline)
@@ -505,7 +509,7 @@ class Consumer:
             await coordinator.commit(lambda: session.membership.identity, offsets, deadline, session.on_commit_refused)
 
     async def _commit_quietly(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
-        """What cannot be committed is read again by whoever comes next; that is no reason to stop."""
+        """Commit and ignore errors. After a failed commit, the partitions' next owner reads the records again."""
         try:
             await self._commit(offsets, deadline)
         except KafkaError:
@@ -518,14 +522,14 @@ class Consumer:
         identity = None
         if self._session is not None and self._config.group_protocol == "consumer":
             identity = self._session.membership.identity
-        return await self._needed_coordinator().committed(
+        return await self._require_coordinator().committed(
             partitions,
             deadline,
             identity=identity,
             require_stable=self._isolation_level == READ_COMMITTED,
         )
 
-    # The shell.
+    # Helpers.
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         task = asyncio.get_running_loop().create_task(work, name="consumer commit")
@@ -534,7 +538,7 @@ class Consumer:
         return task
 
     async def _wait(self, deadline: Deadline) -> bool:
-        """Until something may have arrived; False when the time was over before."""
+        """Wait until there may be something new to return. Return False if the deadline passes first."""
         try:
             async with asyncio.timeout(deadline.remaining_ms() / 1000):
                 await self._arrived.wait()
@@ -546,10 +550,10 @@ class Consumer:
         moved = partitions or self._fetcher.assignment
         for partition in moved:
             self._fetcher.reset(partition, target)
-        self._moved(*moved)
+        self._on_positions_changed(*moved)
 
-    def _moved(self, *partitions: TopicPartition) -> None:
-        """Something changed for those who wait; of `partitions` no record that was read ahead counts."""
+    def _on_positions_changed(self, *partitions: TopicPartition) -> None:
+        """Wake up the fetch loop and `poll`, and discard the iterator's buffered records of `partitions`."""
         if partitions:
             self._iterated = deque(
                 record for record in self._iterated if (record.topic, record.partition) not in partitions

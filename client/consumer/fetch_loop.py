@@ -1,7 +1,7 @@
-"""The fetcher at work: one fetch under way to each broker, on connections of their own, and positions looked up.
+"""The background task that prefetches records for a consumer.
 
-Owns the task that reads ahead of the user. Decides nothing: `fetcher` does. Sends what it asks for, looks up offsets
-where a position is unknown, and calls back when there is something to take.
+`Fetcher` makes the decisions. This loop sends its requests (one in flight per broker, on a dedicated connection), looks
+up unknown positions, and notifies the consumer when records arrive.
 
 Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (hints at the new leader).
 """
@@ -21,12 +21,12 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.fetch import FetchResponse
 
-#: What a group committed of some partitions; those without a commit are left out.
+#: Looks up the group's committed offsets. Partitions without a committed offset are omitted.
 Committed = Callable[[Collection[TopicPartition]], Awaitable[Mapping[TopicPartition, OffsetAndMetadata]]]
 
 
 class FetchLoop:
-    """Of one consumer. `on_arrival` is called when there may be something to take or to be told."""
+    """One consumer's fetch task. Calls `on_arrival` when records or an error may be available."""
 
     def __init__(
         self,
@@ -45,29 +45,29 @@ class FetchLoop:
         self._committed = committed
         self._on_arrival = on_arrival
         self._busy: set[int] = set()
-        self._preparing: dict[int, asyncio.Task[None]] = {}
+        self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
         self._resolving: set[asyncio.Task[None]] = set()
         self._wake = asyncio.Event()
         self._runner: asyncio.Task[None] | None = None
-        #: A programmer error in a task of ours: for whoever polls.
+        #: An unexpected exception from a background task, which `poll` raises.
         self.crash: BaseException | None = None
         cluster.subscribe(self.wake)
 
     def start(self) -> None:
-        """Idempotent; from here on the loop reads whatever is assigned."""
+        """Start fetching the assigned partitions. Idempotent."""
         if self._runner is None:
             self._cluster.keep_fresh()
             self._runner = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
             self._runner.add_done_callback(self._on_done)
 
     def wake(self) -> None:
-        """Something changed: the assignment, a position, the room to read ahead."""
+        """Wake the loop after the assignment, a position or the free buffer space has changed."""
         self._wake.set()
 
     async def stop(self) -> None:
-        """Idempotent."""
-        tasks: list[asyncio.Task[Any]] = [*self._preparing.values(), *self._resolving]
+        """Cancel all background tasks. Idempotent."""
+        tasks: list[asyncio.Task[Any]] = [*self._connecting.values(), *self._resolving]
         if self._runner is not None:
             tasks.append(self._runner)
         for task in tasks:
@@ -103,13 +103,13 @@ class FetchLoop:
     def _fetch_ready(self, now_ms: int) -> None:
         metadata = self._cluster.metadata
         by_node: dict[int, dict[TopicPartition, tuple[Leader, Uuid]]] = {}
-        for wanted, replica in self._fetcher.fetchable(now_ms):
-            leader = metadata.leader(wanted)
+        for partition, replica in self._fetcher.fetchable(now_ms):
+            leader = metadata.leader(partition)
             if leader is None:
                 self._cluster.request_refresh()
                 continue
             node_id = replica if replica in metadata.brokers and replica is not None else leader.node_id
-            by_node.setdefault(node_id, {})[wanted] = (leader, metadata.topics[wanted.topic].topic_id)
+            by_node.setdefault(node_id, {})[partition] = (leader, metadata.topics[partition.topic].topic_id)
         for node_id, partitions in by_node.items():
             if node_id not in self._busy:
                 self._fetch_from(node_id, partitions, now_ms)
@@ -117,63 +117,63 @@ class FetchLoop:
     def _fetch_from(self, node_id: int, partitions: dict[TopicPartition, tuple[Leader, Uuid]], now_ms: int) -> None:
         connection = self._cluster.ready_connection(node_id, Channel.FETCH)
         if connection is None:
-            self._prepare(node_id, now_ms)
+            self._start_connecting(node_id, now_ms)
             return
         fetch = self._fetcher.fetch(partitions)
         try:
-            answer = connection.start(
+            future = connection.start(
                 fetch.request,
                 timeout_ms=self._config.request_timeout_ms + self._config.fetch_max_wait_ms,
                 version_max=fetch.version_max,
             )
         except KafkaError as error:
-            self._look_up(self._fetcher.on_failure(fetch, error, now_ms), None)
+            self._update_leaders(self._fetcher.on_failure(fetch, error, now_ms), None)
             self._on_arrival()
             return
         self._busy.add(node_id)
-        answer.add_done_callback(partial(self._on_answer, node_id, fetch))
+        future.add_done_callback(partial(self._on_response, node_id, fetch))
 
-    def _on_answer(self, node_id: int, fetch: Fetch, answer: "asyncio.Future[FetchResponse]") -> None:
+    def _on_response(self, node_id: int, fetch: Fetch, future: "asyncio.Future[FetchResponse]") -> None:
         self._busy.discard(node_id)
         self._wake.set()
         self._on_arrival()
-        if answer.cancelled():
+        if future.cancelled():
             return
         now_ms = self._clock.now_ms()
-        error = answer.exception()
+        error = future.exception()
         if error is not None:
             assert isinstance(error, KafkaError), error
-            self._look_up(self._fetcher.on_failure(fetch, error, now_ms), None)
+            self._update_leaders(self._fetcher.on_failure(fetch, error, now_ms), None)
             return
-        response = answer.result()
-        self._look_up(self._fetcher.on_response(fetch, response, now_ms), response)
+        response = future.result()
+        self._update_leaders(self._fetcher.on_response(fetch, response, now_ms), response)
 
-    def _look_up(self, stale: list[StaleLeader], response: FetchResponse | None) -> None:
-        """Believe a hint at the new leader (KIP-951), or ask."""
+    def _update_leaders(self, stale: list[StaleLeader], response: FetchResponse | None) -> None:
+        """Apply the broker's hint about each new leader (KIP-951), or refresh the metadata if there is none."""
         for each in stale:
             hint = each.answer.current_leader if each.answer is not None else None
             endpoints = response.node_endpoints if response is not None else ()
             if not self._cluster.metadata.apply_hint(each.partition, hint, endpoints):
                 self._cluster.request_refresh()
 
-    def _prepare(self, node_id: int, now_ms: int) -> None:
-        if node_id in self._preparing or now_ms < self._not_before_ms.get(node_id, 0):
+    def _start_connecting(self, node_id: int, now_ms: int) -> None:
+        if node_id in self._connecting or now_ms < self._not_before_ms.get(node_id, 0):
             return
         task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"consumer to broker {node_id}")
         task.add_done_callback(self._on_done)
-        self._preparing[node_id] = task
+        self._connecting[node_id] = task
 
     async def _connect(self, node_id: int) -> None:
         try:
             await self._cluster.connection(node_id, Channel.FETCH)
         except KafkaError:
-            # Another broker may lead by now. Until then the user hears nothing, as of any other pause.
+            # The leader may have changed. Refresh and retry without reporting an error to the application.
             self._cluster.request_refresh()
             delay_ms = self._cluster.backoff().next_ms()
             self._not_before_ms[node_id] = self._clock.now_ms() + round(delay_ms)
             self._clock.call_later_ms(delay_ms + 1, self.wake)
         finally:
-            self._preparing.pop(node_id, None)
+            self._connecting.pop(node_id, None)
             self._wake.set()
 
     # Positions.
@@ -202,11 +202,11 @@ class FetchLoop:
     async def _look_up_offsets(self, resets: dict[TopicPartition, int]) -> None:
         deadline = self._cluster.deadline(self._config.request_timeout_ms)
         since_ms = max(0, self._clock.wall_ms() - self._config.reset_ago_ms)
-        wanted = {partition: since_ms if target == BY_DURATION else target for partition, target in resets.items()}
-        found = await list_offsets(self._cluster, wanted, self._isolation_level, deadline)
-        unanswered = failure(ErrorCode.OFFSET_NOT_AVAILABLE)
+        timestamps = {partition: since_ms if target == BY_DURATION else target for partition, target in resets.items()}
+        found = await list_offsets(self._cluster, timestamps, self._isolation_level, deadline)
+        missing = failure(ErrorCode.OFFSET_NOT_AVAILABLE)
         for partition, target in resets.items():
-            result = found.get(partition, unanswered)
+            result = found.get(partition, missing)
             if isinstance(result, KafkaError):
                 self._fetcher.on_offset_failed(partition, target, as_absence(result), self._clock.now_ms())
             else:

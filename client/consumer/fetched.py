@@ -1,7 +1,7 @@
-"""What a fetch brought for one partition: whole batches, turned into records when somebody takes them.
+"""The fetched batches of one partition, decoded into records on demand.
 
-Owns the reading of batches on the consumer's side: checksums, decompression, what a transaction aborted. Batches are
-decoded one at a time, as late as possible, so that what is read ahead stays as small as it was sent. Pure.
+Verifies checksums, decompresses, and skips aborted transactions. Batches are decoded one at a time and as late as
+possible, so prefetched data stays compressed. No I/O.
 
 Source: KIP-98 (aborted transactions, control batches), KIP-320 (leader epochs of records).
 """
@@ -24,15 +24,15 @@ from cluster.records.batch import (
 from cluster.records.record import ControlType, decode_records, parse_end_txn_marker
 from cluster.wire.messages.fetch import AbortedTransaction
 
-#: Of the length in a batch header.
+#: Byte offset of the length field in a batch header.
 _LENGTH_AT: Final = 8
 
 
 class FetchedBatches:
-    """The batches of one answer, to be taken in order.
+    """One partition's batches from a fetch response, read in order.
 
-    `data` is kept as it is until its last batch was taken. Bytes behind the last whole batch are ignored, as brokers
-    may cut an answer anywhere. Raises KafkaError, when constructed, if a header is not one.
+    `data` is referenced, not copied. A trailing partial batch is ignored, because brokers may truncate a response at
+    any byte. The constructor raises KafkaError for an invalid batch header.
     """
 
     def __init__(
@@ -43,30 +43,31 @@ class FetchedBatches:
         *,
         check_crcs: bool,
     ) -> None:
-        """`aborted` is None where records are read whatever becomes of their transaction."""
+        """Pass `aborted=None` for read_uncommitted, which also returns the records of aborted transactions."""
         self._partition = partition
         self._data = data
         self._check_crcs = check_crcs
         self._batches = deque(_whole_batches(data))
         self._aborted = None if aborted is None else deque(sorted(aborted, key=lambda each: each.first_offset))
         self._aborting: set[int] = set()
-        #: Of the batch that is open, and how many of them are taken.
+        #: The records of the current batch, and how many of them have been returned.
         self._records: list[ConsumerRecord] = []
         self._taken = 0
-        #: The offset behind the open batch.
+        #: The offset after the current batch.
         self._open_end = 0
         self._error: KafkaError | None = None
-        #: Bytes that are not taken yet.
+        #: Total size of the batches not yet decoded.
         self.size_bytes = sum(header.size for _, header in self._batches)
         last = self._batches[-1][1] if self._batches else None
-        #: Where to go on behind these batches; -1 when there is not one whole batch.
+        #: The offset after the last batch, or -1 if there is no complete batch.
         self.next_offset = last.next_offset if last is not None else -1
         self.last_epoch = last.leader_epoch if last is not None else NO_LEADER_EPOCH
 
     def take(self, position: int, records_max: int) -> tuple[list[ConsumerRecord], int]:
-        """Up to `records_max` records from offset `position` on, and the position behind them.
+        """Return up to `records_max` records starting at offset `position`, and the new position.
 
-        Returns fewer when nothing is left, or when the next batch cannot be read: the next call raises its KafkaError.
+        Returns fewer if the data runs out or the next batch is unreadable. In the latter case the next call raises
+        KafkaError.
         """
         if self._error is not None:
             raise self._error
@@ -85,18 +86,18 @@ class FetchedBatches:
             position = self._records[end - 1].offset + 1
             self._taken = end
             if end == len(self._records):
-                # Compaction may have taken the last records of a batch: their offsets are behind us all the same.
+                # Compaction may have removed the batch's last records. Skip their offsets too.
                 position = max(position, self._open_end)
                 self._records, self._taken = [], 0
         return taken, max(position, self.next_offset) if self.is_empty else position
 
     @property
     def is_empty(self) -> bool:
-        """Whether everything was taken."""
+        """Whether all records have been returned."""
         return not self._batches and self._taken == len(self._records) and self._error is None
 
     def _open_next(self, position: int) -> bool:
-        """Decode the next batch. False when none of its records is to be seen."""
+        """Decode the next batch. Return False if it has no visible records."""
         start, header = self._batches[0]
         records = self._read(start, header) if header.next_offset > position else []
         self._batches.popleft()
@@ -113,7 +114,7 @@ class FetchedBatches:
                 ErrorCode.CORRUPT_MESSAGE,
                 "the record batch does not match its checksum",
                 subject=subject,
-                advice=f"suspect the disk of the leader; to read on behind it, seek to {header.next_offset}",
+                advice=f"suspect the disk of the leader; to skip the batch, seek to {header.next_offset}",
             )
         try:
             return self._visible(start, header)
@@ -122,7 +123,7 @@ class FetchedBatches:
                 error.code,
                 error.message,
                 subject=subject,
-                advice=f"its producer wrote it so; to read on behind it, seek to {header.next_offset}",
+                advice=f"the producer wrote an invalid batch; to skip the batch, seek to {header.next_offset}",
             ) from error
 
     def _visible(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:

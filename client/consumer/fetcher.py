@@ -1,8 +1,8 @@
-"""Where a consumer stands in each partition, what to fetch next, and what an answer means.
+"""The consumer's fetch state: positions, prefetched data and the handling of fetch responses.
 
-Owns positions, what is read ahead, and the reactions to errors of a fetch: go on elsewhere, later, from another offset,
-or tell the user. A state machine: time is passed in, requests are handed out, nothing is sent here. Each partition has
-a generation that rises with every seek, so that an answer to an older question is dropped.
+After a fetch error, the fetcher switches broker, backs off, resets the offset or reports the error to the application.
+It is a state machine without I/O: the caller passes in the time and sends the requests. Each seek increments the
+partition's generation, so that responses to earlier requests are dropped.
 
 Source: KIP-74 (soft limits), KIP-320 and KIP-595 (truncation), KIP-392 (nearest replica), KIP-516 (topic ids).
 """
@@ -24,7 +24,7 @@ from cluster.records.batch import NO_LEADER_EPOCH
 from cluster.wire.codec import records_view
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 
-#: What auto.offset.reset means.
+#: auto.offset.reset policy -> the offset to look up.
 RESET_TARGETS: Final[Mapping[str, int | None]] = {
     "latest": LATEST,
     "earliest": EARLIEST,
@@ -32,16 +32,16 @@ RESET_TARGETS: Final[Mapping[str, int | None]] = {
     "none": None,
 }
 
-#: The last version of Fetch that names topics.
+#: The last Fetch version that identifies topics by name.
 _VERSION_WITH_NAMES: Final = 12
 _NO_OFFSET: Final = -1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FetcherSettings:
-    """The meanings are those of the consumer's configuration."""
+    """The consumer config values that the fetcher uses."""
 
-    #: LATEST, EARLIEST or BY_DURATION; None where an unknown position is an error.
+    #: LATEST, EARLIEST or BY_DURATION, or None if an unknown position is an error.
     auto_offset_reset: int | None
     isolation_level: int
     fetch_min_bytes: int
@@ -51,28 +51,28 @@ class FetcherSettings:
     check_crcs: bool
     client_rack: str
     retry_backoff_ms: int
-    #: How long a replica that was recommended is believed to be the nearest one.
+    #: How long to keep fetching from a preferred read replica.
     preferred_replica_ms: int
 
 
-class _Asked(NamedTuple):
+class _RequestedPartition(NamedTuple):
     generation: int
     fetch_offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Fetch:
-    """A request to one broker, with what is needed to understand the answer. `version_max` None is no limit."""
+    """A fetch request for one broker, with the context for handling its response. `version_max` may be None."""
 
     request: FetchRequest
     version_max: int | None
-    asked: Mapping[TopicPartition, _Asked]
+    asked: Mapping[TopicPartition, _RequestedPartition]
     names: Mapping[Uuid, str]
 
 
 @dataclass(frozen=True, slots=True)
 class StaleLeader:
-    """Effect of an answer: what was known about the leader of a partition is not so any more."""
+    """Tells the caller that a partition's cached leader is out of date."""
 
     partition: TopicPartition
     answer: PartitionData | None
@@ -99,20 +99,20 @@ class _Partition:
 
     def __init__(self) -> None:
         self.generation = 0
-        #: Of the next record to be taken; None while `reset` says where that is.
+        #: Offset of the next record to return, or None while it is being looked up.
         self.position: int | None = None
-        #: Which offset to look up, in place of a timestamp: LATEST, EARLIEST, a time.
+        #: The pending ListOffsets target: LATEST, EARLIEST, BY_DURATION or a timestamp.
         self.reset: int | None = None
         self.resolving = False
-        #: The position is whatever the group committed.
+        #: True if the position must be looked up from the group's committed offset.
         self.is_new = False
         self.buffer: deque[FetchedBatches] = deque()
-        #: Leader epoch of the record before `position`, -1 where it is not known.
+        #: Leader epoch of the record before `position`, or -1 if unknown.
         self.last_epoch = NO_LEADER_EPOCH
         self.in_flight = False
         self.paused = False
         self.retry_at_ms = 0
-        #: What only the user can cure, by a seek.
+        #: An error that persists until the application seeks.
         self.error: KafkaError | None = None
         self.high_watermark = _NO_OFFSET
         self.last_stable_offset = _NO_OFFSET
@@ -120,7 +120,7 @@ class _Partition:
         self.preferred_until_ms = 0
 
     def move(self, position: int | None, reset: int | None = None) -> None:
-        """Go elsewhere: what was read ahead or asked for no longer counts."""
+        """Change the position, and discard prefetched data and pending responses."""
         self.generation += 1
         self.position, self.reset = position, reset
         self.resolving = self.is_new = False
@@ -145,23 +145,23 @@ class _Partition:
 
 
 class Fetcher:
-    """What is read ahead is bounded by fetch.max.bytes and one more answer of every broker."""
+    """Tracks the assigned partitions. Prefetched data is limited to fetch.max.bytes plus one response per broker."""
 
     def __init__(self, settings: FetcherSettings) -> None:
         self._settings = settings
-        #: Those that got records last stand at the end, so that each has its turn.
+        #: A partition moves to the end when it returns records, so that partitions are served round-robin.
         self._partitions: dict[TopicPartition, _Partition] = {}
 
-    # What the user says.
+    # Calls from the application.
 
     @property
     def assignment(self) -> frozenset[TopicPartition]:
         return frozenset(self._partitions)
 
     def assign(self, partitions: Iterable[TopicPartition], *, from_committed: bool = False) -> None:
-        """Read these and no others. Those that were read before go on where they are.
+        """Replace the assignment. Partitions that stay assigned keep their positions.
 
-        The others begin where auto.offset.reset says, or with `from_committed` where the group stopped.
+        New partitions start at auto.offset.reset, or at the committed offset if `from_committed` is set.
         """
         before = self._partitions
         self._partitions = {}
@@ -176,16 +176,16 @@ class Fetcher:
             self._partitions[partition] = state
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
-        """Go on at `offset`, 0 <= offset. The partition must be assigned."""
+        """Set the position of an assigned partition to `offset`, which must be at least 0."""
         assert offset >= 0, offset
         self._partitions[partition].move(offset)
 
     def reset(self, partition: TopicPartition, target: int) -> None:
-        """Go on at LATEST, EARLIEST or the first record of a time."""
+        """Seek to `target`: LATEST, EARLIEST or a timestamp."""
         self._partitions[partition].move(None, target)
 
     def seek_to_committed(self, partition: TopicPartition) -> None:
-        """Go on where the group stopped."""
+        """Seek to the group's committed offset."""
         state = self._partitions[partition]
         state.move(None)
         state.is_new = True
@@ -194,25 +194,25 @@ class Fetcher:
         return self._partitions[partition].paused
 
     def last_epoch(self, partition: TopicPartition) -> int:
-        """The leader epoch of the record before the position, -1 where it is not known."""
+        """Return the leader epoch of the record before the position, or -1 if unknown."""
         return self._partitions[partition].last_epoch
 
     def pause(self, partition: TopicPartition) -> None:
-        """Neither fetch nor hand out records; what was read ahead is kept."""
+        """Stop fetching and returning the partition's records. Prefetched data is kept."""
         self._partitions[partition].paused = True
 
     def resume(self, partition: TopicPartition) -> None:
         self._partitions[partition].paused = False
 
     def position(self, partition: TopicPartition) -> int | None:
-        """The offset of the next record to be taken; None until it is looked up. Raises the partition's error."""
+        """Return the next offset to read, or None while it is being looked up. Raises the error of a failed lookup."""
         state = self._partitions[partition]
         if state.position is None and state.error is not None:
             raise state.error
         return state.position
 
     def high_watermark(self, partition: TopicPartition) -> int | None:
-        """Where the next record to be visible will be, as of the last answer: for read_committed the stable offset."""
+        """Return the high watermark from the last response, or the last stable offset for read_committed."""
         state = self._partitions[partition]
         committed = self._settings.isolation_level == READ_COMMITTED
         offset = state.last_stable_offset if committed else state.high_watermark
@@ -221,7 +221,10 @@ class Fetcher:
     # Positions.
 
     def starts_due(self, now_ms: int) -> set[TopicPartition]:
-        """Partitions whose committed offset is needed, each handed out once; answer with `on_start` or its failure."""
+        """Return the partitions that need a committed offset lookup and mark them as pending.
+
+        The caller reports each result with `on_start` or `on_start_failed`.
+        """
         due = {
             partition
             for partition, state in self._partitions.items()
@@ -232,7 +235,7 @@ class Fetcher:
         return due
 
     def on_start(self, partition: TopicPartition, committed: OffsetAndMetadata | None) -> None:
-        """What the group committed, None for nothing. Without effect when the user sought meanwhile."""
+        """Set the position to the committed offset (None if there is none), unless the application has seeked since."""
         state = self._partitions.get(partition)
         if state is None or not state.is_new or not state.resolving:
             return
@@ -252,7 +255,10 @@ class Fetcher:
             state.error, state.is_new = error, False
 
     def resets_due(self, now_ms: int) -> dict[TopicPartition, int]:
-        """Offsets to be looked up, each handed out once; answer with `on_offset` or `on_offset_failed`."""
+        """Return the ListOffsets lookups to make and mark them as pending.
+
+        The caller reports each result with `on_offset` or `on_offset_failed`.
+        """
         due = {
             partition: state.reset
             for partition, state in self._partitions.items()
@@ -263,7 +269,7 @@ class Fetcher:
         return due
 
     def on_offset(self, partition: TopicPartition, target: int, offset: int) -> None:
-        """The offset of `target` was found; -1 means that no record is that late."""
+        """Apply the result of looking up `target`. An offset of -1 (no record that recent) seeks to the end."""
         state = self._partitions.get(partition)
         if state is None or not state.resolving or state.reset != target:
             return
@@ -284,7 +290,7 @@ class Fetcher:
     # Fetching.
 
     def fetchable(self, now_ms: int) -> list[tuple[TopicPartition, int | None]]:
-        """(partition, the replica to be asked, None for the leader) of all that want records and may have them."""
+        """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now."""
         if sum(state.buffered_bytes for state in self._partitions.values()) >= self._settings.fetch_max_bytes:
             return []
         found = []
@@ -302,18 +308,18 @@ class Fetcher:
         return found
 
     def next_event_ms(self, now_ms: int) -> int | None:
-        """When to look again though nothing happened."""
+        """Return the time at which the next backoff ends, or None."""
         waits = (state.retry_at_ms for state in self._partitions.values() if state.retry_at_ms > now_ms)
         return min(waits, default=None)
 
     def fetch(self, leaders: Mapping[TopicPartition, tuple[Leader, Uuid]]) -> Fetch:
-        """One request for the given partitions, all of one broker; they are in flight until the answer is passed in."""
-        asked: dict[TopicPartition, _Asked] = {}
+        """Build a request for partitions on one broker. They count as in flight until `on_response` or `on_failure`."""
+        asked: dict[TopicPartition, _RequestedPartition] = {}
         topics: dict[str, FetchTopic] = {}
         for partition, (leader, topic_id) in leaders.items():
             state = self._partitions[partition]
             state.in_flight = True
-            asked[partition] = _Asked(state.generation, state.fetch_offset)
+            asked[partition] = _RequestedPartition(state.generation, state.fetch_offset)
             topic = topics.setdefault(
                 partition.topic, FetchTopic(topic=partition.topic, topic_id=topic_id, partitions=[])
             )
@@ -340,7 +346,7 @@ class Fetcher:
         return Fetch(request, None if has_ids else _VERSION_WITH_NAMES, asked, names)
 
     def on_response(self, fetch: Fetch, response: FetchResponse, now_ms: int) -> list[StaleLeader]:
-        """Take in an answer; the effects are leaders to be looked up again."""
+        """Handle a fetch response. Return the partitions whose leader must be looked up again."""
         if response.error_code != ErrorCode.NONE:
             return self.on_failure(fetch, failure(response.error_code, "fetch"), now_ms)
         effects: list[StaleLeader] = []
@@ -351,7 +357,7 @@ class Fetcher:
                 partition = TopicPartition(name, answer.partition_index)
                 answered.add(partition)
                 state = self._current(fetch, partition)
-                if state is not None and self._on_answer(partition, state, answer, now_ms):
+                if state is not None and self._on_partition_data(partition, state, answer, now_ms):
                     effects.append(StaleLeader(partition, answer))
         for partition in fetch.asked.keys() - answered:
             state = self._current(fetch, partition)
@@ -360,7 +366,7 @@ class Fetcher:
         return effects
 
     def on_failure(self, fetch: Fetch, error: KafkaError, now_ms: int) -> list[StaleLeader]:
-        """There is no answer. The effects are leaders to be looked up again."""
+        """Handle a failed fetch request. Return the partitions whose leader must be looked up again."""
         effects = []
         for partition in fetch.asked:
             state = self._current(fetch, partition)
@@ -373,10 +379,10 @@ class Fetcher:
         return effects
 
     def take(self, records_max: int) -> list[ConsumerRecord]:
-        """Up to `records_max` records, in order within each partition.
+        """Return up to `records_max` records, in order within each partition.
 
-        Raises the KafkaError of a partition as soon as what was read before it is taken, and at every call from then
-        on until the user seeks, pauses or reassigns it; the records of others wait meanwhile.
+        Once a failed partition's buffered records have been returned, every call raises its KafkaError until the
+        application seeks, pauses or unassigns it. No records of other partitions are returned meanwhile.
         """
         taken: list[ConsumerRecord] = []
         for state in self._partitions.values():
@@ -409,7 +415,7 @@ class Fetcher:
         return taken
 
     def _current(self, fetch: Fetch, partition: TopicPartition) -> _Partition | None:
-        """The state of a partition that an answer is for; None when it was moved or dropped since it was asked."""
+        """Clear the in-flight flag and return the partition's state, or None if a seek or unassignment intervened."""
         state = self._partitions.get(partition)
         asked = fetch.asked.get(partition)
         if state is None or asked is None or state.generation != asked.generation:
@@ -417,8 +423,10 @@ class Fetcher:
         state.in_flight = False
         return state
 
-    def _on_answer(self, partition: TopicPartition, state: _Partition, answer: PartitionData, now_ms: int) -> bool:
-        """Whether the leader has to be looked up again."""
+    def _on_partition_data(
+        self, partition: TopicPartition, state: _Partition, answer: PartitionData, now_ms: int
+    ) -> bool:
+        """Handle one partition of a response. Return whether its leader must be looked up again."""
         subject = f"{partition.topic}/{partition.partition}"
         if answer.error_code != ErrorCode.NONE:
             return self._on_error(partition, state, failure(answer.error_code, subject), now_ms)
@@ -459,13 +467,13 @@ class Fetcher:
 
     def _on_error(self, partition: TopicPartition, state: _Partition, error: ClientError, now_ms: int) -> bool:
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
-        asked_follower = state.preferred_replica is not None and now_ms < state.preferred_until_ms
+        from_follower = state.preferred_replica is not None and now_ms < state.preferred_until_ms
         state.preferred_replica, state.preferred_until_ms = None, 0
-        if error.code is ErrorCode.OFFSET_OUT_OF_RANGE and asked_follower:
-            # A follower may lag behind; only the leader knows (KIP-392).
+        if error.code is ErrorCode.OFFSET_OUT_OF_RANGE and from_follower:
+            # A follower may be lagging, so retry on the leader (KIP-392).
             state.retry_at_ms = now_ms
         elif error.code is ErrorCode.OFFSET_OUT_OF_RANGE:
-            # What was read ahead may still be taken; then the same question gets the same answer.
+            # Let the application take the buffered records first. A later fetch gets the same error.
             if not state.buffer:
                 self._lose_position(partition, state, f"offset {state.position} is not in the log")
         elif error.code not in TRANSIENT_OR_ABSENT:
@@ -473,22 +481,22 @@ class Fetcher:
         return error.code in STALE_METADATA
 
     def _on_truncated(self, partition: TopicPartition, state: _Partition, end_offset: int, epoch: int) -> None:
-        """The log was cut off before our position: records that we have read are gone, others have their offsets."""
+        """Handle a diverging epoch: the leader's log was truncated below the fetch offset."""
         position = state.position
         assert position is not None
         if end_offset < 0:
             self._lose_position(partition, state, "the log has nothing in common with what was read")
         elif position <= end_offset:
-            # Only what was read ahead is gone.
+            # Only prefetched records were truncated.
             last_epoch = state.last_epoch
             state.move(position)
             state.last_epoch = last_epoch
         elif self._settings.auto_offset_reset is None:
             state.error = ClientError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,
-                f"the log was cut off at offset {end_offset}; records up to {position} that were read are gone",
+                f"the log was truncated at offset {end_offset}; records up to {position} that were read are gone",
                 subject=f"{partition.topic}/{partition.partition}",
-                advice=f"undo what came of them and seek to {end_offset}, or set auto.offset.reset",
+                advice=f"undo their effects and seek to {end_offset}, or set auto.offset.reset",
             )
         else:
             state.move(end_offset)
@@ -499,7 +507,7 @@ class Fetcher:
         if self._settings.auto_offset_reset is None:
             state.error = ClientError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,
-                f"there is no position to go on from: {reason}, and auto.offset.reset=none",
+                f"there is no position to continue from: {reason}, and auto.offset.reset=none",
                 subject=f"{partition.topic}/{partition.partition}",
                 advice="seek to an offset, the beginning or the end",
             )

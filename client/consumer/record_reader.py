@@ -1,6 +1,6 @@
-"""Records of a batch as a consumer hands them out, decoded in one pass: the hot path of reading.
+"""A fast single-pass decoder from a record batch to `ConsumerRecord`s. This is the consumer's hot path.
 
-Owns nothing but speed. Whatever looks odd is decoded again by `cluster.records`, which refuses it in words. Pure.
+If the data looks malformed, `cluster.records` decodes it again and raises a descriptive error. No I/O.
 """
 
 from typing import Final, NamedTuple
@@ -15,12 +15,12 @@ from cluster.seams import Buffer
 #: The varint of -1, which stands for null.
 _NULL: Final = 1
 _NO_HEADERS: Final[Headers] = ()
-#: Signed numbers by their only byte.
+#: The decoded value of each single-byte zigzag varint.
 _SHORT: Final = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
 
 
 class ConsumerRecord(NamedTuple):
-    """One record as it was read. `key` and `value` are None where the producer sent null."""
+    """A consumed record. `key` and `value` are None if the producer sent null."""
 
     topic: str
     partition: int
@@ -31,14 +31,14 @@ class ConsumerRecord(NamedTuple):
     key: bytes | None
     value: bytes | None
     headers: Headers
-    #: Of the leader that appended it, -1 where it is not told.
+    #: The epoch of the leader that appended the record, or -1 if unknown.
     leader_epoch: int
 
 
 def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader, position: int) -> list[ConsumerRecord]:
-    """The records of the whole batch at `position` of `buffer`, which must have passed its checksum.
+    """Decode the batch at `position` in `buffer`. The caller is responsible for verifying its checksum.
 
-    Raises KafkaError as `decode_records` does.
+    Raises the same KafkaError as `decode_records`.
     """
     payload = bytes(records_payload(buffer, header, position, DECOMPRESSED_SIZE_MAX))
     try:
@@ -51,9 +51,9 @@ def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader,
 
 
 def _read(partition: TopicPartition, payload: bytes, header: BatchHeader) -> list[ConsumerRecord] | None:
-    """None, IndexError or KafkaError where the payload is not exactly the records that it should be.
+    """Decode a payload. If it is malformed, return None or raise IndexError or KafkaError.
 
-    Numbers of one or two bytes, which most are, are decoded in place: a call would cost more than all the rest.
+    Most varints have one or two bytes. These are decoded inline, because a function call would dominate the cost.
     """
     topic, number = partition
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
@@ -63,7 +63,7 @@ def _read(partition: TopicPartition, payload: bytes, header: BatchHeader) -> lis
     records: list[ConsumerRecord] = []
     add = records.append
     for _ in range(header.record_count):
-        # A length below zero ends before it begins, where no record does.
+        # A negative length puts `end` before the record's start, so the check of `end` below fails.
         first = payload[at]
         if first < 0x80:
             at += 1
@@ -75,7 +75,7 @@ def _read(partition: TopicPartition, payload: bytes, header: BatchHeader) -> lis
         else:
             length, at = decode_varint(payload, at)
             end = at + length
-        # Behind the attributes, which mean nothing yet.
+        # Skip the attributes byte, which is unused.
         first = payload[at + 1]
         if first < 0x80:
             timestamp = base_timestamp + _SHORT[first]
@@ -132,7 +132,7 @@ def _field(payload: bytes, at: int) -> tuple[bytes | None, int]:
     if length < 0:
         return None, at
     end = at + length
-    # A slice may be cut short in silence; the end of its record cannot lie so far away then.
+    # A slice past the end is silently truncated. The caller's length checks detect that.
     return payload[at:end], end
 
 
@@ -146,7 +146,7 @@ def _headers(payload: bytes, at: int) -> tuple[Headers, int]:
         if name is None:
             raise IndexError(at)
         value, at = _field(payload, at)
-        # Readers elsewhere replace what is not UTF-8; a record must not become unreadable by its header's name.
+        # Replace invalid UTF-8, as other clients do, so that a header name cannot make a record unreadable.
         headers.append((name.decode("utf-8", "replace"), value))
     return tuple(headers), at
 

@@ -1,4 +1,4 @@
-"""What a consumer subscribes to, and who hears of its partitions."""
+"""Subscription types and the rebalance listener."""
 
 import inspect
 import re
@@ -10,36 +10,39 @@ from cluster.ids import TopicPartition
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionPattern:
-    """A regular expression (RE2) that the coordinator evaluates: for group.protocol=consumer alone (KIP-848)."""
+    """A regular expression (RE2) that the coordinator evaluates. Requires group.protocol=consumer (KIP-848)."""
 
     pattern: str
 
 
-#: Names; a pattern for whole names that this client evaluates; or one for the coordinator.
+#: Topic names, a pattern that the client matches against whole names, or a pattern for the coordinator.
 Topics = Collection[str] | re.Pattern[str] | SubscriptionPattern
 
 
 class RebalanceListener:
-    """Hears of a consumer's partitions, inside of `poll`; override what is of interest, with or without `async`.
+    """Callbacks for assignment changes, run inside `poll`. Override the methods you need, with or without `async`.
 
-    While a method runs nobody else has the partitions that are revoked, and no record is returned. What a method
-    raises is raised by `poll`, after the change took effect.
+    While a method runs, no record is returned and revoked partitions are not yet given to another member. If a method
+    raises, `poll` raises the exception after the change has taken effect.
     """
 
     def on_partitions_assigned(self, partitions: list[TopicPartition]) -> Awaitable[None] | None:
-        """These are read from now on, maybe none; a `seek` here decides from where."""
+        """Called with the newly assigned partitions, possibly none. Call `seek` here to choose where to start."""
         return None
 
     def on_partitions_revoked(self, partitions: list[TopicPartition]) -> Awaitable[None] | None:
-        """These will be read by others; it is the last time to commit what was read of them."""
+        """Called before these partitions move to other members. This is the last chance to commit their offsets."""
         return None
 
     def on_partitions_lost(self, partitions: list[TopicPartition]) -> Awaitable[None] | None:
-        """Others may read these already, so that nothing can be committed; by default like a revocation."""
+        """Called if other members may already own these partitions, so their offsets cannot be committed.
+
+        Calls `on_partitions_revoked` by default.
+        """
         return self.on_partitions_revoked(partitions)
 
 
-async def tell(answer: Awaitable[None] | None) -> None:
-    """Wait for a listener's method, if it is one to be waited for."""
-    if inspect.isawaitable(answer):
-        await answer
+async def tell(result: Awaitable[None] | None) -> None:
+    """Await the result of a listener method if it is awaitable."""
+    if inspect.isawaitable(result):
+        await result

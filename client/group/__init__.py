@@ -1,5 +1,5 @@
-"""Consumer groups on the client's side: who reads what, and how far it got.
+"""The client side of consumer groups: membership, partition assignment and committed offsets.
 
-`classic` and `reconciled` decide what a member says to its coordinator and what its user has to be told; `assignors`
-and `sticky` divide partitions among members; `session` and `coordinator` do the talking.
+`classic` and `reconciled` are the member state machines of the two group protocols. `assignors` and `sticky` compute
+assignments. `session` and `coordinator` send the requests.
 """

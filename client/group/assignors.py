@@ -1,10 +1,10 @@
-"""How the leader of a classic group divides partitions among members: range, round-robin, and by name.
+"""The partition assignors of the classic group protocol, and a table of them by name.
 
-An assignor is a function of subscriptions and partition counts; every partition of every subscribed topic goes to
-exactly one member that subscribes it. Pure, and independent of the order in which members are given.
+An assignor maps subscriptions and partition counts to an assignment in which each partition of a subscribed topic goes
+to exactly one of its subscribers. The result does not depend on the order of the members. No I/O.
 
-Source: KIP-429; the assignors of Kafka's consumer, whose results `range` and `roundrobin` reproduce. They do not look
-at racks (KIP-881).
+Source: KIP-429; the assignors of Kafka's consumer, whose results `range` and `roundrobin` reproduce. Rack-aware
+assignment (KIP-881) is not implemented.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -20,25 +20,25 @@ from client.group.protocol import (
 from client.group.sticky import assign_sticky, hold_back_moved
 from cluster.ids import TopicPartition
 
-#: Member id -> its partitions, sorted; every member is there.
+#: Member id -> sorted partitions. Every member has an entry.
 Assignment = dict[str, list[TopicPartition]]
 Assign = Callable[[Sequence[MemberSubscription], Mapping[str, int]], Assignment]
 
 
 @dataclass(frozen=True, slots=True)
 class Assignor:
-    """An assignor that a group may vote for."""
+    """An assignment strategy that members can propose."""
 
     name: str
     assign: Assign
-    #: Whether members keep what they own while the group rebalances.
+    #: Whether members keep their partitions during a rebalance.
     is_cooperative: bool = False
-    #: What a member adds to its subscription: (its last assignment, the generation of that) -> user data.
+    #: Builds the subscription's user data from the member's last assignment and its generation.
     user_data: Callable[[frozenset[TopicPartition], int], bytes | None] = lambda assigned, generation: None
 
 
 def assign_range(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> Assignment:
-    """Of each topic a run of neighbouring partitions to each member; equally many topics meet in one member."""
+    """Give each member a contiguous range of each topic. Topics with equal partition counts are co-partitioned."""
     assignment: Assignment = {member.member_id: [] for member in members}
     ordered = sorted(members, key=lambda member: member.order)
     for topic in sorted({topic for member in members for topic in member.topics}):
@@ -53,7 +53,7 @@ def assign_range(members: Sequence[MemberSubscription], counts: Mapping[str, int
 
 
 def assign_round_robin(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> Assignment:
-    """All partitions in order, one to each member in turn, over members that do not subscribe the topic."""
+    """Assign all partitions to the members in turn, skipping members that do not subscribe to the topic."""
     assignment: Assignment = {member.member_id: [] for member in members}
     ordered = sorted(members, key=lambda member: member.order)
     turn = 0
@@ -66,7 +66,7 @@ def assign_round_robin(members: Sequence[MemberSubscription], counts: Mapping[st
 
 
 def assign_cooperative_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> Assignment:
-    """Like sticky, but what has to move is given to nobody until its owner has let go of it."""
+    """Assign like `assign_sticky`, but leave a moving partition unassigned until its owner has revoked it."""
     return hold_back_moved(assign_sticky(members, counts), members, counts)
 
 

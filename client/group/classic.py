@@ -1,8 +1,8 @@
-"""A member of a classic group: joins, is assigned partitions by one of the members, and says that it is alive.
+"""The member state machine of the classic group protocol: JoinGroup, SyncGroup and Heartbeat.
 
-Owns the member id, the generation, and the order of things: what the user has to let go of is let go of before the
-member joins again (eager) or right after it was told so (cooperative); nothing is sent twice at a time. A state
-machine, see `membership`.
+It tracks the member id and generation, and orders the steps of a rebalance. Partitions are revoked before rejoining
+(eager assignors) or right after the new assignment arrives (cooperative assignors). `Membership` describes the
+interface.
 
 Source: KIP-62 (heartbeats apart from polls), KIP-345 (static members), KIP-394 (member ids), KIP-429 (cooperative),
 KIP-559, KIP-792, KIP-800 (reasons), KIP-814 (static leaders).
@@ -52,26 +52,26 @@ from cluster.wire.messages.groups import (
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Response
 
-#: The coordinator no longer knows this member, or not in this generation.
-_FORGOTTEN: Final = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION})
+#: Errors that mean the coordinator has removed this member or moved to a newer generation.
+_MEMBERSHIP_LOST: Final = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION})
 _TRY_LATER: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 class _Phase(Enum):
-    #: To join, as soon as no callback is due.
+    #: Not in the group. The member joins once no callback is pending.
     OUT = auto()
-    #: Joined; the assignment is awaited, or to be made by this member.
+    #: Joined, and waiting for the assignment or (as the leader) computing it.
     JOINED = auto()
     STABLE = auto()
 
 
 class ClassicMembership:
-    """See `membership.Membership`."""
+    """Implements `Membership` for the classic protocol."""
 
     def __init__(self, settings: MembershipSettings) -> None:
         self._settings = settings
         self._assignors = [ASSIGNORS[name] for name in settings.assignors]
-        #: Members keep what they own while they rebalance only if every assignor of theirs can live with that.
+        #: The member keeps its partitions during a rebalance only if all its assignors are cooperative.
         self._is_cooperative = all(assignor.is_cooperative for assignor in self._assignors)
         self._topics: frozenset[str] | None = None
         self._joined_topics: frozenset[str] = frozenset()
@@ -79,29 +79,29 @@ class ClassicMembership:
         self._member_id = ""
         self._generation = NO_GENERATION
         self._protocol = ""
-        self._holdings = Holdings()
-        #: The last assignment and its generation, also when it was revoked: what the sticky assignor goes by.
-        self._remembered: tuple[frozenset[TopicPartition], int] = (frozenset(), NO_GENERATION)
-        #: Why to join again; None for no reason to.
+        self._partitions = Holdings()
+        #: The last assignment and its generation, kept after revocation for the sticky assignor.
+        self._last_assignment: tuple[frozenset[TopicPartition], int] = (frozenset(), NO_GENERATION)
+        #: The reason for a pending rejoin, or None if none is pending.
         self._reason: str | None = None
         self._in_flight: GroupRequest | None = None
-        #: The generation that the request under way is of.
-        self._asked_generation = NO_GENERATION
+        #: The generation in which the in-flight request was sent.
+        self._request_generation = NO_GENERATION
         self._not_before_ms = 0
         self._heartbeat_ms = 0
-        self._attendance = Attendance(settings.max_poll_interval_ms)
+        self._poll_timer = Attendance(settings.max_poll_interval_ms)
         self._leader_task: LeaderTask | None = None
-        #: What this member assigns to all as the leader, nothing as a follower; None while it is not decided.
+        #: The assignments to send in SyncGroup: empty for a follower, None until the leader has computed them.
         self._assignments: Mapping[str, Sequence[TopicPartition]] | None = None
-        #: Of the group's topics when this member divided them; None for followers.
-        self._divided: dict[str, int] | None = None
+        #: The partition counts from which this leader computed the assignment. None for a follower.
+        self._assigned_counts: dict[str, int] | None = None
         self._group_topics: frozenset[str] = frozenset()
         self._counts: Mapping[str, int] = {}
         self.error: KafkaError | None = None
 
     @property
     def owned(self) -> frozenset[TopicPartition]:
-        return self._holdings.owned
+        return self._partitions.owned
 
     @property
     def identity(self) -> Identity:
@@ -110,7 +110,7 @@ class ClassicMembership:
 
     @property
     def is_settled(self) -> bool:
-        return self._phase is _Phase.STABLE and self._reason is None and self._holdings.is_quiet
+        return self._phase is _Phase.STABLE and self._reason is None and self._partitions.is_quiet
 
     @property
     def leader_task(self) -> LeaderTask | None:
@@ -124,41 +124,41 @@ class ClassicMembership:
     def unnamed_topics(self) -> frozenset[Uuid]:
         return frozenset()
 
-    # What the user does.
+    # Calls from the application.
 
     def subscribe(self, topics: Collection[str], regex: str | None = None) -> None:
-        """`regex` is not for classic groups: who has a pattern looks up the topics."""
+        """Set the subscribed topics. `regex` must be None: classic members resolve patterns on the client."""
         assert regex is None
-        wanted = frozenset(topics)
-        if self._topics is not None and wanted != self._joined_topics and self._phase is not _Phase.OUT:
+        subscribed = frozenset(topics)
+        if self._topics is not None and subscribed != self._joined_topics and self._phase is not _Phase.OUT:
             self._reason = self._reason or "the subscription changed"
-        self._topics = wanted
+        self._topics = subscribed
         self.error = None
 
     def on_poll_begin(self, now_ms: int) -> None:
-        self._attendance.on_poll_begin(now_ms)
+        self._poll_timer.on_poll_begin(now_ms)
 
     def on_poll_end(self, now_ms: int) -> None:
-        self._attendance.on_poll_end(now_ms)
+        self._poll_timer.on_poll_end(now_ms)
 
     def next_callback(self) -> Callback | None:
-        return self._holdings.next_callback
+        return self._partitions.next_callback
 
     def on_callback_done(self, callback: Callback) -> None:
-        self._holdings.on_told(callback)
+        self._partitions.on_told(callback)
 
-    # What is sent.
+    # Requests.
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
         if self._in_flight is not None or self.error is not None:
             return None
-        if self._generation != NO_GENERATION and self._attendance.is_overdue(now_ms):
+        if self._generation != NO_GENERATION and self._poll_timer.is_overdue(now_ms):
             return self._send(self._leave_overdue())
         if now_ms < self._not_before_ms:
             return None
-        if self._phase is _Phase.STABLE and self._reason is not None and self._holdings.is_quiet:
+        if self._phase is _Phase.STABLE and self._reason is not None and self._partitions.is_quiet:
             self._rejoin()
-        if self._holdings.is_quiet and self._topics is not None and self._attendance.is_present:
+        if self._partitions.is_quiet and self._topics is not None and self._poll_timer.is_present:
             if self._phase is _Phase.OUT:
                 return self._send(self._join())
             if self._phase is _Phase.JOINED and self._assignments is not None:
@@ -171,24 +171,24 @@ class ClassicMembership:
     def wake_ms(self, now_ms: int) -> int | None:
         if self._in_flight is not None or self.error is not None:
             return None
-        moments = []
+        times_ms = []
         if self._generation != NO_GENERATION:
-            moments.append(max(self._heartbeat_ms, self._not_before_ms))
-            if (overdue_ms := self._attendance.overdue_ms) is not None:
-                moments.append(overdue_ms)
+            times_ms.append(max(self._heartbeat_ms, self._not_before_ms))
+            if (overdue_ms := self._poll_timer.overdue_ms) is not None:
+                times_ms.append(overdue_ms)
         elif now_ms < self._not_before_ms:
-            moments.append(self._not_before_ms)
-        return min(moments, default=None)
+            times_ms.append(self._not_before_ms)
+        return min(times_ms, default=None)
 
     def leave(self) -> GroupRequest | None:
-        """A static member just goes: it may be back before its session is over."""
+        """Return the LeaveGroup request. A static member sends none, as it may return before its session expires."""
         if not self._member_id or self._settings.group_instance_id is not None:
             return None
         return self._leave_request("the consumer is being closed")
 
     def _send(self, request: GroupRequest | None) -> GroupRequest | None:
         self._in_flight = request
-        self._asked_generation = self._generation
+        self._request_generation = self._generation
         return request
 
     def _join(self) -> JoinGroupRequest:
@@ -196,16 +196,16 @@ class ClassicMembership:
         assert self._topics is not None
         self._joined_topics = self._topics
         reason, self._reason = self._reason or "the consumer starts", None
-        remembered, generation = self._remembered
+        last_assigned, generation = self._last_assignment
         protocols = [
             JoinGroupRequestProtocol(
                 name=assignor.name,
                 metadata=encode_subscription(
                     self._topics,
-                    self._holdings.owned,
-                    self._generation if self._holdings.owned else generation,
+                    self._partitions.owned,
+                    self._generation if self._partitions.owned else generation,
                     settings.rack,
-                    assignor.user_data(self._holdings.owned or remembered, generation),
+                    assignor.user_data(self._partitions.owned or last_assigned, generation),
                 ),
             )
             for assignor in self._assignors
@@ -257,41 +257,43 @@ class ClassicMembership:
         )
 
     def _leave_overdue(self) -> GroupRequest | None:
-        """The user is busy or stuck: others take over. A static member is silent until its session is over."""
+        """Leave the group because polling stopped. A static member only stops heartbeating and lets its session
+        expire.
+        """
         request = None
         if self._settings.group_instance_id is None:
             request = self._leave_request("max.poll.interval.ms passed without a poll")
-        self._forget(ErrorCode.UNKNOWN_MEMBER_ID, "the consumer did not poll within max.poll.interval.ms")
-        self._attendance.give_up()
+        self._reset_membership(ErrorCode.UNKNOWN_MEMBER_ID, "the consumer did not poll within max.poll.interval.ms")
+        self._poll_timer.give_up()
         return request
 
-    # What comes back.
+    # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        if isinstance(answer, KafkaError):
-            code, is_current = answer.code, True
+        if isinstance(response, KafkaError):
+            code, is_current = response.code, True
         else:
-            assert isinstance(answer, JoinGroupResponse | SyncGroupResponse | HeartbeatResponse | LeaveGroupResponse)
-            code = ErrorCode(answer.error_code)
-            # A commit may have been told meanwhile that the generation is over.
-            is_current = self._asked_generation == self._generation or isinstance(answer, JoinGroupResponse)
-        if isinstance(answer, LeaveGroupResponse) or isinstance(request, LeaveGroupRequest) or not is_current:
+            assert isinstance(response, JoinGroupResponse | SyncGroupResponse | HeartbeatResponse | LeaveGroupResponse)
+            code = ErrorCode(response.error_code)
+            # A failed commit may have ended the generation while this request was in flight.
+            is_current = self._request_generation == self._generation or isinstance(response, JoinGroupResponse)
+        if isinstance(response, LeaveGroupResponse) or isinstance(request, LeaveGroupRequest) or not is_current:
             return code in COORDINATOR_GONE
         if code is not ErrorCode.NONE:
-            return self._on_error(request, answer, code, now_ms)
-        if isinstance(answer, JoinGroupResponse):
-            self._on_joined(answer, now_ms)
-        elif isinstance(answer, SyncGroupResponse):
-            self._on_synced(answer, now_ms)
+            return self._on_error(request, response, code, now_ms)
+        if isinstance(response, JoinGroupResponse):
+            self._on_joined(response, now_ms)
+        elif isinstance(response, SyncGroupResponse):
+            self._on_synced(response, now_ms)
         return False
 
     def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
-        if code in _FORGOTTEN:
-            self._forget(code, f"a commit was refused with {code.name}")
+        if code in _MEMBERSHIP_LOST:
+            self._reset_membership(code, f"a commit was refused with {code.name}")
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
-            self._reason = self._reason or "a commit was told that the group rebalances"
+            self._reason = self._reason or "a commit was refused because the group rebalances"
         elif code is ErrorCode.FENCED_INSTANCE_ID:
             self._fail(failure(code, self._settings.group_id))
 
@@ -303,7 +305,7 @@ class ClassicMembership:
         self._group_topics = self._leader_task.topics
         self._leader_task = None
         self._assignments = assignments
-        self._divided = {topic: counts.get(topic, 0) for topic in self._group_topics}
+        self._assigned_counts = {topic: counts.get(topic, 0) for topic in self._group_topics}
 
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
         self._counts = counts
@@ -311,18 +313,20 @@ class ClassicMembership:
             self._reason = self._reason or "the partitions of the group's topics changed"
 
     def _is_outdated(self) -> bool:
-        """Whether topics of the group have other partitions now than when this member divided them."""
-        if self._divided is None:
+        """Return whether a partition count has changed since this leader computed the assignment."""
+        if self._assigned_counts is None:
             return False
-        return any(topic in self._counts and self._counts[topic] != count for topic, count in self._divided.items())
+        return any(
+            topic in self._counts and self._counts[topic] != count for topic, count in self._assigned_counts.items()
+        )
 
-    def _on_joined(self, answer: JoinGroupResponse, now_ms: int) -> None:
-        self._member_id = answer.member_id
-        self._generation = answer.generation_id
-        self._protocol = answer.protocol_name or ""
+    def _on_joined(self, response: JoinGroupResponse, now_ms: int) -> None:
+        self._member_id = response.member_id
+        self._generation = response.generation_id
+        self._protocol = response.protocol_name or ""
         self._heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
         self._phase = _Phase.JOINED
-        self._divided = None
+        self._assigned_counts = None
         self._group_topics = frozenset()
         self._leader_task = None
         self._assignments = {}
@@ -335,12 +339,12 @@ class ClassicMembership:
                 )
             )
             return
-        if answer.leader != answer.member_id:
+        if response.leader != response.member_id:
             return
         try:
             members = tuple(
                 decode_subscription(member.member_id, member.group_instance_id, bytes(member.metadata), self._protocol)
-                for member in answer.members
+                for member in response.members
             )
         except DecodeError as error:
             self._fail(
@@ -348,22 +352,22 @@ class ClassicMembership:
                     ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
                     f"a member's subscription cannot be read: {error}",
                     subject=self._settings.group_id,
-                    advice="look which clients use this group id",
+                    advice="check which clients use this group id",
                 )
             )
             return
-        if answer.skip_assignment:
-            # A static leader that came back: the assignment that is there stays (KIP-814).
+        if response.skip_assignment:
+            # A static leader rejoined, and the existing assignment stays in place (KIP-814).
             topics = frozenset(topic for member in members for topic in member.topics)
             self._group_topics = topics
-            self._divided = {topic: self._counts[topic] for topic in topics if topic in self._counts}
+            self._assigned_counts = {topic: self._counts[topic] for topic in topics if topic in self._counts}
             return
         self._assignments = None
         self._leader_task = LeaderTask(self._protocol, members)
 
-    def _on_synced(self, answer: SyncGroupResponse, now_ms: int) -> None:
+    def _on_synced(self, response: SyncGroupResponse, now_ms: int) -> None:
         try:
-            assigned = decode_assignment(bytes(answer.assignment))
+            assigned = decode_assignment(bytes(response.assignment))
         except DecodeError as error:
             reason = f"the assignment cannot be read: {error}"
             self._fail(failure(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, self._settings.group_id, reason))
@@ -371,18 +375,18 @@ class ClassicMembership:
         self._phase = _Phase.STABLE
         self._assignments = None
         self._heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
-        self._remembered = (assigned, self._generation)
-        revoked = self._holdings.owned - assigned
+        self._last_assignment = (assigned, self._generation)
+        revoked = self._partitions.owned - assigned
         if revoked:
-            self._holdings.tell(Revoked(revoked))
+            self._partitions.tell(Revoked(revoked))
             self._reason = "it gave up partitions that others wait for"
-        self._holdings.tell(Assigned(assigned - self._holdings.owned))
+        self._partitions.tell(Assigned(assigned - self._partitions.owned))
         if self._topics != self._joined_topics:
             self._reason = self._reason or "the subscription changed"
         elif self._is_outdated():
             self._reason = self._reason or "the partitions of the group's topics changed"
 
-    def _on_error(self, request: GroupRequest, answer: Response | KafkaError, code: ErrorCode, now_ms: int) -> bool:
+    def _on_error(self, request: GroupRequest, response: Response | KafkaError, code: ErrorCode, now_ms: int) -> bool:
         is_heartbeat = isinstance(request, HeartbeatRequest)
         if code in COORDINATOR_GONE or code in _TRY_LATER:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
@@ -391,54 +395,56 @@ class ClassicMembership:
             elif isinstance(request, SyncGroupRequest):
                 self._rejoin("the coordinator changed while it assigned")
             return code in COORDINATOR_GONE
-        if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(answer, JoinGroupResponse):
-            self._member_id = answer.member_id
+        if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(response, JoinGroupResponse):
+            self._member_id = response.member_id
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
             if is_heartbeat:
                 if self._phase is _Phase.STABLE:
                     self._reason = self._reason or "the group rebalances"
             else:
                 self._rejoin("the group rebalances")
-        elif code in _FORGOTTEN:
-            self._forget(code, f"the coordinator answered {code.name}")
+        elif code in _MEMBERSHIP_LOST:
+            self._reset_membership(code, f"the coordinator answered {code.name}")
         else:
             self._fail(
-                answer
-                if isinstance(answer, KafkaError)
+                response
+                if isinstance(response, KafkaError)
                 else failure(code, self._settings.group_id, _ADVICE.get(code, ""))
             )
         return False
 
-    # What follows.
+    # State transitions.
 
     def _rejoin(self, reason: str | None = None) -> None:
-        """Go out, and let go of what cannot be kept meanwhile."""
+        """Prepare to rejoin, revoking the partitions that cannot be kept during the rebalance."""
         self._reason = self._reason or reason
         self._phase = _Phase.OUT
         self._leader_task = self._assignments = None
         if self._is_cooperative:
             assert self._topics is not None
-            given_up = frozenset(partition for partition in self._holdings.owned if partition.topic not in self._topics)
+            revoked = frozenset(
+                partition for partition in self._partitions.owned if partition.topic not in self._topics
+            )
         else:
-            given_up = self._holdings.owned
-        if given_up:
-            self._holdings.tell(Revoked(given_up))
+            revoked = self._partitions.owned
+        if revoked:
+            self._partitions.tell(Revoked(revoked))
 
-    def _forget(self, code: ErrorCode, reason: str) -> None:
-        """The coordinator has no place for this member any more: somebody else may have its partitions."""
+    def _reset_membership(self, code: ErrorCode, reason: str) -> None:
+        """Reset after removal from the group. The partitions are lost, as another member may already own them."""
         if code is ErrorCode.UNKNOWN_MEMBER_ID:
             self._member_id = ""
         self._generation = NO_GENERATION
         self._phase = _Phase.OUT
         self._reason = reason
         self._leader_task = self._assignments = None
-        self._holdings.lose_all()
+        self._partitions.lose_all()
 
     def _fail(self, error: KafkaError) -> None:
         self.error = error
         self._generation = NO_GENERATION
         self._phase = _Phase.OUT
-        self._holdings.lose_all()
+        self._partitions.lose_all()
 
 
 _ADVICE: Final = {

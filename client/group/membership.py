@@ -1,8 +1,8 @@
-"""What both kinds of membership have in common: what they are told, and what they want from those who run them.
+"""The interface and types shared by the member state machines of both group protocols.
 
-A membership is a state machine: `next_request` is what to send to the coordinator now, `on_answer` takes what came of
-it, `next_callback` is what the user has to hear, `on_callback_done` says that the user heard it. Times are passed in;
-nothing is sent here. At most one request is under way.
+`next_request` returns the next request for the coordinator, and `on_answer` handles its response. `next_callback`
+returns the next rebalance callback, and `on_callback_done` reports that it has run. At most one request is in flight.
+No I/O: the caller passes in the time.
 """
 
 from collections import deque
@@ -21,7 +21,7 @@ GroupRequest = (
     JoinGroupRequest | SyncGroupRequest | HeartbeatRequest | LeaveGroupRequest | ConsumerGroupHeartbeatRequest
 )
 
-#: The broker that was asked is not the group's coordinator, or cannot be reached: another one is looked up.
+#: Errors after which the coordinator must be looked up again, because it has moved or is unreachable.
 COORDINATOR_GONE: Final = frozenset(
     {
         ErrorCode.NOT_COORDINATOR,
@@ -34,21 +34,21 @@ COORDINATOR_GONE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Revoked:
-    """Partitions to be given up in order: what was read of them may still be committed."""
+    """Partitions that this member must give up. Their offsets can still be committed."""
 
     partitions: frozenset[TopicPartition]
 
 
 @dataclass(frozen=True, slots=True)
 class Lost:
-    """Partitions that somebody else may read already: nothing can be committed any more."""
+    """Partitions that another member may already own. Their offsets can no longer be committed."""
 
     partitions: frozenset[TopicPartition]
 
 
 @dataclass(frozen=True, slots=True)
 class Assigned:
-    """Partitions that are new; maybe none."""
+    """Newly assigned partitions. The set may be empty."""
 
     partitions: frozenset[TopicPartition]
 
@@ -57,7 +57,7 @@ Callback = Revoked | Lost | Assigned
 
 
 class Holdings:
-    """The partitions that a member has, and what its user has to hear before that changes."""
+    """A member's partitions, and the queue of rebalance callbacks that will change them."""
 
     def __init__(self) -> None:
         self.owned: frozenset[TopicPartition] = frozenset()
@@ -65,7 +65,7 @@ class Holdings:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether there is nothing to be told."""
+        """Whether no callback is pending."""
         return not self._due
 
     @property
@@ -76,13 +76,13 @@ class Holdings:
         self._due.append(callback)
 
     def lose_all(self) -> None:
-        """Of what was to be told nothing counts but that everything is lost."""
+        """Replace all pending callbacks with one that reports every owned partition as lost."""
         self._due.clear()
         if self.owned:
             self._due.append(Lost(self.owned))
 
     def on_told(self, callback: Callback) -> None:
-        """The user heard `callback`, even if it was overtaken meanwhile by the loss of everything."""
+        """Apply a callback that has run. If `lose_all` was called meanwhile, report the resulting set as lost."""
         is_current = bool(self._due) and self._due[0] is callback
         match callback:
             case Revoked(partitions=partitions) | Lost(partitions=partitions):
@@ -99,7 +99,10 @@ class Holdings:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who commits offsets. The generation is that of a classic group or the member epoch; -1 for no member."""
+    """Identifies the committer of offsets.
+
+    `generation` is the classic generation or the member epoch, or -1 if the committer is not a group member.
+    """
 
     group_id: str
     generation: int = -1
@@ -109,7 +112,7 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class LeaderTask:
-    """Divide partitions among members: this member leads a classic group."""
+    """The input for the assignment that this member must compute as the leader of a classic group."""
 
     assignor: str
     members: tuple[MemberSubscription, ...]
@@ -121,16 +124,16 @@ class LeaderTask:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MembershipSettings:
-    """The meanings are those of the consumer's configuration."""
+    """The consumer config values that a membership uses."""
 
     group_id: str
     group_instance_id: str | None
     session_timeout_ms: int
     heartbeat_interval_ms: int
     max_poll_interval_ms: int
-    #: For classic groups, in the order of preference.
+    #: Assignors for the classic protocol, in order of preference.
     assignors: tuple[str, ...]
-    #: For groups whose coordinator assigns; None leaves the choice to it.
+    #: The server-side assignor for the consumer protocol. None lets the coordinator choose.
     remote_assignor: str | None
     rack: str
     retry_backoff_ms: int
@@ -139,12 +142,12 @@ class MembershipSettings:
 class Membership(Protocol):
     """One member's view of its group."""
 
-    #: What ends the membership until the user subscribes again.
+    #: A fatal error, which ends the membership until the application subscribes again.
     error: KafkaError | None
 
     @property
     def owned(self) -> frozenset[TopicPartition]:
-        """What this member may read."""
+        """The partitions that this member may read."""
         ...
 
     @property
@@ -152,70 +155,70 @@ class Membership(Protocol):
 
     @property
     def is_settled(self) -> bool:
-        """Whether it is a member, knows its partitions, and nothing is about to change as far as it knows."""
+        """Whether the member has joined, has its assignment and knows of no pending change."""
         ...
 
     def subscribe(self, topics: Collection[str], regex: str | None = None) -> None:
-        """Want these topics, or those that the coordinator finds to match `regex`."""
+        """Subscribe to `topics`, or to the topics that match `regex` on the coordinator."""
         ...
 
     def on_poll_begin(self, now_ms: int) -> None:
-        """The user asks for records: it is alive, and ready for callbacks."""
+        """Record that the application has entered `poll` and can run callbacks."""
         ...
 
     def on_poll_end(self, now_ms: int) -> None:
-        """The user works on what it got, for max.poll.interval.ms at most."""
+        """Record that `poll` has returned, which starts the max.poll.interval.ms timer."""
         ...
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
-        """What to send now; under way from then on, until `on_answer`."""
+        """Return the request to send now, if any. It counts as in flight until `on_answer`."""
         ...
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
-        """Take in what came of the request. Whether the coordinator has to be looked up again."""
+    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
+        """Handle the request's response or error. Return whether the coordinator must be looked up again."""
         ...
 
     def wake_ms(self, now_ms: int) -> int | None:
-        """When to ask `next_request` again though nothing happened."""
+        """Return the time at which to call `next_request` again if no event occurs first."""
         ...
 
     def next_callback(self) -> Callback | None:
-        """What the user has to be told next."""
+        """Return the next rebalance callback to run, if any."""
         ...
 
     def on_callback_done(self, callback: Callback) -> None:
-        """The user was told `callback`, which `next_callback` had returned."""
+        """Record that the callback returned by `next_callback` has run."""
         ...
 
     def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
-        """The coordinator did not accept a commit of this member."""
+        """Handle the coordinator's rejection of an offset commit."""
         ...
 
     def leave(self) -> GroupRequest | None:
-        """What to send on the way out; None when there is nothing to leave."""
+        """Return the request that leaves the group, or None if no request is needed."""
         ...
 
     @property
     def leader_task(self) -> LeaderTask | None:
-        """Partitions to be divided; answer with `on_divided`."""
+        """The assignment to compute, if any. Report the result with `on_divided`."""
         ...
 
     def on_divided(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
-        """What the leader decided, from the partition counts of the group's topics."""
+        """Accept the leader's assignment and the partition counts from which it was computed."""
         ...
 
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
-        """Partition counts and names of topics, as far as they are known now."""
+        """Update the known partition counts and topic names."""
         ...
 
     @property
     def group_topics(self) -> frozenset[str]:
-        """Topics that metadata has to be known of besides the subscribed ones."""
+        """Topics whose metadata is needed in addition to the subscribed topics."""
         ...
 
     @property
     def unnamed_topics(self) -> frozenset[Uuid]:
-        """Topics of the assignment of which only the id is known."""
+        """Ids of assigned topics whose names are not known yet."""
         ...

@@ -1,41 +1,41 @@
-"""Whether the user of a member keeps asking for records, as it must to stay one: max.poll.interval.ms (KIP-62).
+"""Enforces max.poll.interval.ms (KIP-62): a member stays in its group only while the application keeps polling.
 
-Pure: times are passed in.
+No I/O: the caller passes in the time.
 """
 
 
 class Attendance:
-    """`interval_ms` is how long the user may work on what it got."""
+    """Tracks the time between polls. `interval_ms` is the longest time allowed."""
 
     def __init__(self, interval_ms: int) -> None:
         self._interval_ms = interval_ms
         self._is_polling = False
-        #: When the user last asked for records; None before the first time.
+        #: Time of the last poll, or None before the first.
         self._polled_ms: int | None = None
-        #: The user did not come back in time: the member stays out until it does.
-        self._is_absent = False
+        #: True if the interval was exceeded. The member stays out of the group until the next poll.
+        self._is_expired = False
 
     def on_poll_begin(self, now_ms: int) -> None:
         self._is_polling = True
         self._polled_ms = now_ms
-        self._is_absent = False
+        self._is_expired = False
 
     def on_poll_end(self, now_ms: int) -> None:
         self._is_polling = False
         self._polled_ms = now_ms
 
     def give_up(self) -> None:
-        """The member leaves for want of its user."""
-        self._is_absent = True
+        """Record that the member is leaving because the application stopped polling."""
+        self._is_expired = True
 
     @property
     def is_present(self) -> bool:
-        """Whether the user has asked, and was not given up since."""
-        return self._polled_ms is not None and not self._is_absent
+        """Whether the application has polled and the timer has not expired since."""
+        return self._polled_ms is not None and not self._is_expired
 
     @property
     def overdue_ms(self) -> int | None:
-        """From when on `is_overdue`, unless the user asks before; None while it cannot be."""
+        """The time at which the timer expires, or None during a poll and before the first poll."""
         if self._is_polling or self._polled_ms is None:
             return None
         return self._polled_ms + self._interval_ms + 1

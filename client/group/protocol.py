@@ -1,7 +1,6 @@
-"""What members of a classic group tell each other: subscriptions and assignments, as values and as bytes.
+"""Encodes and decodes the subscriptions and assignments that members of a classic group exchange.
 
-Brokers pass these bytes on without a look inside. Written in the newest version, whose older readers ignore what they
-do not know. Pure.
+Brokers treat these bytes as opaque. The newest version is written; older readers ignore the fields they do not know.
 
 Source: KIP-429 (owned partitions), KIP-792 (generations), KIP-881 (racks); the user data of Kafka's sticky assignors.
 """
@@ -22,7 +21,7 @@ from cluster.wire.messages.consumer_protocol import (
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Array, Data, Struct, field, int32
 
-#: What JoinGroup calls the protocol of consumers.
+#: The protocol type of consumers in JoinGroup.
 PROTOCOL_TYPE: Final = "consumer"
 NO_GENERATION: Final = -1
 
@@ -31,7 +30,7 @@ _STICKY_VERSION: Final = 1
 
 
 class StickyUserData(Data, versions="0-1"):
-    """What the sticky assignor of an eager group remembers, as revoked partitions are not owned any more."""
+    """The eager sticky assignor's previous assignment. Eager members own no partitions when they rejoin."""
 
     previous_assignment: Array[StickyTopic] = field("0+")
     generation: int32 = field("1+", default=-1)
@@ -48,7 +47,7 @@ class CooperativeUserData(Data, versions="0"):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberSubscription:
-    """What one member wants and has. `owned` are of `generation`, -1 where the member does not say."""
+    """A member's subscription and owned partitions. `generation` is when it received them, or -1 if unknown."""
 
     member_id: str
     topics: frozenset[str]
@@ -59,7 +58,7 @@ class MemberSubscription:
 
     @property
     def order(self) -> tuple[bool, str]:
-        """How members are ordered: static ones first, so that a restarted one keeps its place."""
+        """The sort key for members. Static members come first, by instance id, so a restart keeps their position."""
         if self.group_instance_id is not None:
             return False, self.group_instance_id
         return True, self.member_id
@@ -72,7 +71,7 @@ def encode_subscription(
     rack: str,
     user_data: bytes | None,
 ) -> bytes:
-    """The metadata of one protocol in JoinGroup. `rack` may be empty."""
+    """Encode the metadata of one JoinGroup protocol. `rack` may be empty."""
     subscription = ConsumerProtocolSubscription(
         topics=sorted(topics),
         user_data=user_data,
@@ -86,25 +85,25 @@ def encode_subscription(
 def decode_subscription(
     member_id: str, group_instance_id: str | None, metadata: bytes, protocol: str
 ) -> MemberSubscription:
-    """What another member wrote. Raises DecodeError.
+    """Decode a member's subscription. Raises DecodeError.
 
-    With the assignor `sticky` the previous assignment stands in the user data, and counts where nothing is owned.
+    With the `sticky` assignor, the previous assignment in the user data is used if the member owns no partitions.
     """
-    told = decode_versioned(ConsumerProtocolSubscription, metadata, newer=True)
-    owned = _partitions((topic.topic, topic.partitions) for topic in told.owned_partitions)
-    generation = told.generation_id
-    user_data = bytes(told.user_data or b"")
+    decoded = decode_versioned(ConsumerProtocolSubscription, metadata, newer=True)
+    owned = _partitions((topic.topic, topic.partitions) for topic in decoded.owned_partitions)
+    generation = decoded.generation_id
+    user_data = bytes(decoded.user_data or b"")
     if protocol == "sticky" and user_data and not owned:
         owned, generation = decode_sticky_user_data(user_data)
     elif protocol == "cooperative-sticky" and user_data and generation == NO_GENERATION:
         generation = _cooperative_generation(user_data)
     return MemberSubscription(
         member_id=member_id,
-        topics=frozenset(told.topics),
+        topics=frozenset(decoded.topics),
         owned=owned,
         generation=generation,
         group_instance_id=group_instance_id,
-        rack=told.rack_id,
+        rack=decoded.rack_id,
     )
 
 
@@ -114,11 +113,11 @@ def encode_assignment(partitions: Iterable[TopicPartition]) -> bytes:
 
 
 def decode_assignment(data: bytes) -> frozenset[TopicPartition]:
-    """What the leader assigned; no bytes at all are no partitions. Raises DecodeError."""
+    """Decode an assignment. Empty input means no partitions. Raises DecodeError."""
     if not data:
         return frozenset()
-    told = decode_versioned(ConsumerProtocolAssignment, data, newer=True)
-    return _partitions((topic.topic, topic.partitions) for topic in told.assigned_partitions)
+    decoded = decode_versioned(ConsumerProtocolAssignment, data, newer=True)
+    return _partitions((topic.topic, topic.partitions) for topic in decoded.assigned_partitions)
 
 
 def encode_sticky_user_data(partitions: Iterable[TopicPartition], generation: int) -> bytes:
@@ -127,13 +126,13 @@ def encode_sticky_user_data(partitions: Iterable[TopicPartition], generation: in
 
 
 def decode_sticky_user_data(data: bytes) -> tuple[frozenset[TopicPartition], int]:
-    """(previous assignment, its generation). Bytes that are neither version are no memory."""
+    """Return (previous assignment, its generation). Undecodable data counts as no previous assignment."""
     for version in (_STICKY_VERSION, 0):
         try:
-            told = decode_message(StickyUserData, version, data)
+            decoded = decode_message(StickyUserData, version, data)
         except DecodeError:
             continue
-        return _partitions((topic.topic, topic.partitions) for topic in told.previous_assignment), told.generation
+        return _partitions((topic.topic, topic.partitions) for topic in decoded.previous_assignment), decoded.generation
     return frozenset(), NO_GENERATION
 
 
@@ -142,7 +141,7 @@ def encode_cooperative_user_data(generation: int) -> bytes:
 
 
 def by_topic(partitions: Iterable[TopicPartition]) -> list[tuple[str, list[int]]]:
-    """(topic, its partitions) in order of both."""
+    """Group partitions into (topic, partition numbers), both sorted."""
     topics: dict[str, list[int]] = {}
     for partition in sorted(partitions):
         topics.setdefault(partition.topic, []).append(partition.partition)
@@ -150,7 +149,7 @@ def by_topic(partitions: Iterable[TopicPartition]) -> list[tuple[str, list[int]]
 
 
 def partitions_of(counts: Mapping[str, int], topics: Iterable[str]) -> list[TopicPartition]:
-    """All partitions of `topics` that exist, in order."""
+    """Return all existing partitions of `topics`, sorted."""
     return [TopicPartition(topic, number) for topic in sorted(topics) for number in range(counts.get(topic, 0))]
 
 

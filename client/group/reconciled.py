@@ -1,8 +1,8 @@
-"""A member of a group whose coordinator assigns: tells what it wants and has, and moves towards what it is told.
+"""The member state machine of the consumer group protocol, in which the coordinator computes assignments.
 
-Owns the member epoch and the order of a change: partitions that go are revoked first, then those that come are taken,
-then the coordinator hears of it. There is one request, the heartbeat, which says only what changed since the last one;
-after any trouble it says everything again. A state machine, see `membership`.
+The member reconciles with its target assignment in three steps: revoke the removed partitions, take the new ones, then
+acknowledge. The only request is the heartbeat, which carries just the fields that changed, or all fields after an
+error. `Membership` describes the interface.
 
 Source: KIP-848, KIP-1082 (member ids made by clients).
 """
@@ -36,16 +36,16 @@ from cluster.wire.schema import Response
 _JOIN_EPOCH: Final = 0
 _LEAVE_EPOCH: Final = -1
 _LEAVE_STATIC_EPOCH: Final = -2
-#: Before the coordinator says how often it wants to hear from members.
+#: The heartbeat interval until the coordinator sends one.
 _INTERVAL_MS: Final = 5000
 
-#: The coordinator has no place for this member in its epoch.
+#: Errors that mean the coordinator has removed this member or rejects its epoch.
 _FENCED: Final = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID})
 _TRY_LATER: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 class ReconciledMembership:
-    """See `membership.Membership`. `member_id` is this member's for good, unique among all."""
+    """Implements `Membership` for the consumer protocol. `member_id` must be unique and lasts for the member's life."""
 
     def __init__(self, settings: MembershipSettings, member_id: str) -> None:
         self._settings = settings
@@ -53,24 +53,24 @@ class ReconciledMembership:
         self._epoch = _JOIN_EPOCH
         self._topics: frozenset[str] | None = None
         self._regex: str | None = None
-        self._holdings = Holdings()
-        #: What the coordinator wants this member to have; None while it has said nothing.
+        self._partitions = Holdings()
+        #: The target assignment, or None until the coordinator has sent one.
         self._target: dict[Uuid, frozenset[int]] | None = None
         self._ids: dict[str, Uuid] = {}
         self._names: Mapping[Uuid, str] = {}
         self._in_flight: ConsumerGroupHeartbeatRequest | None = None
-        #: What the coordinator has been told; None when everything must be said.
-        self._told: tuple[frozenset[str], str | None, frozenset[TopicPartition]] | None = None
+        #: (topics, regex, owned partitions) as last sent, or None if the next heartbeat must carry all fields.
+        self._last_sent: tuple[frozenset[str], str | None, frozenset[TopicPartition]] | None = None
         self._is_ack_due = False
         self._interval_ms = _INTERVAL_MS
         self._heartbeat_ms = 0
         self._not_before_ms = 0
-        self._attendance = Attendance(settings.max_poll_interval_ms)
+        self._poll_timer = Attendance(settings.max_poll_interval_ms)
         self.error: KafkaError | None = None
 
     @property
     def owned(self) -> frozenset[TopicPartition]:
-        return self._holdings.owned
+        return self._partitions.owned
 
     @property
     def identity(self) -> Identity:
@@ -84,9 +84,9 @@ class ReconciledMembership:
         return (
             self._epoch > _JOIN_EPOCH
             and self._target is not None
-            and self._holdings.is_quiet
+            and self._partitions.is_quiet
             and not self.unnamed_topics
-            and self._holdings.owned == self._wanted()
+            and self._partitions.owned == self._target_partitions()
         )
 
     @property
@@ -95,50 +95,50 @@ class ReconciledMembership:
 
     @property
     def group_topics(self) -> frozenset[str]:
-        return frozenset(partition.topic for partition in self._holdings.owned)
+        return frozenset(partition.topic for partition in self._partitions.owned)
 
     @property
     def unnamed_topics(self) -> frozenset[Uuid]:
         return frozenset(self._target or ()) - self._names.keys()
 
-    # What the user does.
+    # Calls from the application.
 
     def subscribe(self, topics: Collection[str], regex: str | None = None) -> None:
         self._topics, self._regex = frozenset(topics), regex
         self.error = None
 
     def on_poll_begin(self, now_ms: int) -> None:
-        self._attendance.on_poll_begin(now_ms)
+        self._poll_timer.on_poll_begin(now_ms)
 
     def on_poll_end(self, now_ms: int) -> None:
-        self._attendance.on_poll_end(now_ms)
+        self._poll_timer.on_poll_end(now_ms)
 
     def next_callback(self) -> Callback | None:
-        return self._holdings.next_callback
+        return self._partitions.next_callback
 
     def on_callback_done(self, callback: Callback) -> None:
-        self._holdings.on_told(callback)
-        if self._holdings.is_quiet:
+        self._partitions.on_told(callback)
+        if self._partitions.is_quiet:
             self._is_ack_due = self._epoch > _JOIN_EPOCH
             self._reconcile()
 
-    # What is sent.
+    # Requests.
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
         if self._in_flight is not None or self.error is not None:
             return None
-        if self._epoch > _JOIN_EPOCH and self._attendance.is_overdue(now_ms):
+        if self._epoch > _JOIN_EPOCH and self._poll_timer.is_overdue(now_ms):
             request = self._leave_request()
-            self._forget()
-            self._attendance.give_up()
+            self._reset_membership()
+            self._poll_timer.give_up()
             self._in_flight = request
             return request
-        if now_ms < self._not_before_ms or self._topics is None or not self._attendance.is_present:
+        if now_ms < self._not_before_ms or self._topics is None or not self._poll_timer.is_present:
             return None
-        if self._epoch == _JOIN_EPOCH and not self._holdings.is_quiet:
-            # What was lost is let go of before this member joins again.
+        if self._epoch == _JOIN_EPOCH and not self._partitions.is_quiet:
+            # The callback for lost partitions must run before the member rejoins.
             return None
-        is_changed = self._told is None or self._told[:2] != (self._topics, self._regex)
+        is_changed = self._last_sent is None or self._last_sent[:2] != (self._topics, self._regex)
         if not is_changed and not self._is_ack_due and now_ms < self._heartbeat_ms:
             return None
         self._heartbeat_ms = now_ms + self._interval_ms
@@ -148,44 +148,44 @@ class ReconciledMembership:
     def wake_ms(self, now_ms: int) -> int | None:
         if self._in_flight is not None or self.error is not None or self._topics is None:
             return None
-        if not self._attendance.is_present or (self._epoch == _JOIN_EPOCH and not self._holdings.is_quiet):
-            # It is the user's turn.
+        if not self._poll_timer.is_present or (self._epoch == _JOIN_EPOCH and not self._partitions.is_quiet):
+            # Nothing can happen until the application polls.
             return None
-        moments = [max(self._heartbeat_ms, self._not_before_ms)]
-        if self._epoch > _JOIN_EPOCH and (overdue_ms := self._attendance.overdue_ms) is not None:
-            moments.append(overdue_ms)
-        return min(moments)
+        times_ms = [max(self._heartbeat_ms, self._not_before_ms)]
+        if self._epoch > _JOIN_EPOCH and (overdue_ms := self._poll_timer.overdue_ms) is not None:
+            times_ms.append(overdue_ms)
+        return min(times_ms)
 
     def leave(self) -> GroupRequest | None:
-        """A static member says that it will be back."""
+        """Return the heartbeat that leaves the group. A static member marks its leave as temporary."""
         return self._leave_request() if self._epoch > _JOIN_EPOCH or self._in_flight is not None else None
 
     def _heartbeat(self) -> ConsumerGroupHeartbeatRequest:
-        """Everything after a join or any trouble, else what changed."""
+        """Build a heartbeat: all fields after a join or an error, otherwise only the changed fields."""
         settings = self._settings
         assert self._topics is not None
         request = ConsumerGroupHeartbeatRequest(
             group_id=settings.group_id, member_id=self._member_id, member_epoch=self._epoch
         )
         request.instance_id = settings.group_instance_id
-        told = self._told
-        if told is None:
+        sent = self._last_sent
+        if sent is None:
             request.rack_id = settings.rack or None
             request.rebalance_timeout_ms = settings.max_poll_interval_ms
             request.server_assignor = settings.remote_assignor
-        if told is None or told[0] != self._topics:
+        if sent is None or sent[0] != self._topics:
             request.subscribed_topic_names = sorted(self._topics)
-        if self._regex is not None and (told is None or told[1] != self._regex):
+        if self._regex is not None and (sent is None or sent[1] != self._regex):
             request.subscribed_topic_regex = self._regex
-        elif told is not None and told[1] is not None and self._regex is None:
+        elif sent is not None and sent[1] is not None and self._regex is None:
             request.subscribed_topic_regex = ""
-        if told is None or self._is_ack_due or told[2] != self._holdings.owned:
-            owned = self._holdings.owned if self._epoch > _JOIN_EPOCH else frozenset()
+        if sent is None or self._is_ack_due or sent[2] != self._partitions.owned:
+            owned = self._partitions.owned if self._epoch > _JOIN_EPOCH else frozenset()
             request.topic_partitions = [
                 TopicPartitions(topic_id=self._ids[topic], partitions=numbers) for topic, numbers in by_topic(owned)
             ]
         self._is_ack_due = False
-        self._told = (self._topics, self._regex, self._holdings.owned)
+        self._last_sent = (self._topics, self._regex, self._partitions.owned)
         return request
 
     def _leave_request(self) -> ConsumerGroupHeartbeatRequest:
@@ -197,69 +197,71 @@ class ReconciledMembership:
             instance_id=self._settings.group_instance_id,
         )
 
-    # What comes back.
+    # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        if isinstance(answer, KafkaError):
-            code, detail = answer.code, answer.message
+        if isinstance(response, KafkaError):
+            code, detail = response.code, response.message
         else:
-            assert isinstance(answer, ConsumerGroupHeartbeatResponse)
-            code, detail = error_code(answer.error_code), answer.error_message or ""
+            assert isinstance(response, ConsumerGroupHeartbeatResponse)
+            code, detail = error_code(response.error_code), response.error_message or ""
         if request.member_epoch < _JOIN_EPOCH:
             return code in COORDINATOR_GONE
         if code is ErrorCode.NONE:
-            assert isinstance(answer, ConsumerGroupHeartbeatResponse)
-            self._on_accepted(answer, now_ms)
+            assert isinstance(response, ConsumerGroupHeartbeatResponse)
+            self._on_accepted(response, now_ms)
             return False
-        # Whether the coordinator heard what changed is not known.
-        self._told = None
+        # The coordinator may not have applied the changes, so send all fields next time.
+        self._last_sent = None
         if code in COORDINATOR_GONE or code in _TRY_LATER:
             self._not_before_ms = self._heartbeat_ms = now_ms + self._settings.retry_backoff_ms
             return code in COORDINATOR_GONE
         if code in _FENCED:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
-            self._forget()
+            self._reset_membership()
             return False
-        self.error = answer if isinstance(answer, KafkaError) else failure(code, self._settings.group_id, detail)
-        self._forget()
+        self.error = response if isinstance(response, KafkaError) else failure(code, self._settings.group_id, detail)
+        self._reset_membership()
         return False
 
     def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
         if code in _FENCED:
-            self._forget()
+            self._reset_membership()
         elif code is ErrorCode.STALE_MEMBER_EPOCH:
-            # The next heartbeat brings the new epoch.
+            # The next heartbeat response carries the new epoch.
             self._heartbeat_ms = now_ms
 
     def on_divided(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
-        raise AssertionError("the coordinator divides the partitions")
+        raise AssertionError("the coordinator assigns the partitions")
 
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
-        # A broker that lags behind may not know a topic for a moment: that is no reason to let go of it.
+        # Keep the names of assigned topics: a lagging broker may briefly omit one, which must not revoke it.
         known = {topic_id: name for topic_id, name in self._names.items() if topic_id in (self._target or ())}
         self._names = {**known, **names}
-        if self._holdings.is_quiet:
+        if self._partitions.is_quiet:
             self._reconcile()
 
-    def _on_accepted(self, answer: ConsumerGroupHeartbeatResponse, now_ms: int) -> None:
-        self._member_id = answer.member_id or self._member_id
-        self._epoch = answer.member_epoch
-        self._interval_ms = answer.heartbeat_interval_ms or self._interval_ms
+    def _on_accepted(self, response: ConsumerGroupHeartbeatResponse, now_ms: int) -> None:
+        self._member_id = response.member_id or self._member_id
+        self._epoch = response.member_epoch
+        self._interval_ms = response.heartbeat_interval_ms or self._interval_ms
         self._heartbeat_ms = now_ms + self._interval_ms
-        if answer.assignment is not None:
-            self._target = {topic.topic_id: frozenset(topic.partitions) for topic in answer.assignment.topic_partitions}
-            if self._holdings.is_quiet and not self._reconcile():
-                # Nothing to do for it; the coordinator waits to hear that.
+        if response.assignment is not None:
+            self._target = {
+                topic.topic_id: frozenset(topic.partitions) for topic in response.assignment.topic_partitions
+            }
+            if self._partitions.is_quiet and not self._reconcile():
+                # No partition changes, but the coordinator still expects an acknowledgement.
                 self._is_ack_due = not self.unnamed_topics
 
-    # What follows.
+    # State transitions.
 
-    def _wanted(self) -> frozenset[TopicPartition]:
-        """The target, as far as its topics have names."""
+    def _target_partitions(self) -> frozenset[TopicPartition]:
+        """Return the target partitions whose topic names are known."""
         return frozenset(
             TopicPartition(self._names[topic_id], number)
             for topic_id, numbers in (self._target or {}).items()
@@ -268,25 +270,25 @@ class ReconciledMembership:
         )
 
     def _reconcile(self) -> bool:
-        """Start to move towards the target. Whether there is anything to move."""
+        """Queue the callbacks that lead to the target assignment. Return whether there are any."""
         if self._target is None or self._epoch <= _JOIN_EPOCH:
             return False
-        wanted = self._wanted()
+        target = self._target_partitions()
         for topic_id in self._target:
             if topic_id in self._names:
                 self._ids[self._names[topic_id]] = topic_id
-        revoked, added = self._holdings.owned - wanted, wanted - self._holdings.owned
+        revoked, added = self._partitions.owned - target, target - self._partitions.owned
         if revoked:
-            self._holdings.tell(Revoked(revoked))
+            self._partitions.tell(Revoked(revoked))
         if added:
-            self._holdings.tell(Assigned(added))
+            self._partitions.tell(Assigned(added))
         return bool(revoked or added)
 
-    def _forget(self) -> None:
-        """Somebody else may have this member's partitions: start again."""
+    def _reset_membership(self) -> None:
+        """Reset to rejoin from scratch. The partitions are lost, as another member may already own them."""
         self._epoch = _JOIN_EPOCH
         self._heartbeat_ms = 0
         self._target = None
-        self._told = None
+        self._last_sent = None
         self._is_ack_due = False
-        self._holdings.lose_all()
+        self._partitions.lose_all()

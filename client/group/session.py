@@ -1,7 +1,7 @@
-"""A membership at work: its requests sent, its timers kept, its topics known.
+"""The background task that drives a `Membership`: it sends the requests, runs the timers and tracks topic metadata.
 
-Owns the task that talks to the coordinator on a connection of its own, because joining may take minutes. Decides
-nothing: `classic` and `reconciled` do. Callbacks are handed to whoever polls.
+The task has its own connection to the coordinator, because a JoinGroup can block for minutes. The membership makes all
+decisions, and `Consumer.poll` runs the callbacks.
 """
 
 import asyncio
@@ -19,12 +19,12 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Request, Response
 
-#: A coordinator gets this much longer than the members that it waits for.
-_ANSWER_TRAVELS_MS: Final = 5000
+#: Added to the rebalance timeout to get the request timeout of JoinGroup and SyncGroup.
+_RESPONSE_MARGIN_MS: Final = 5000
 
 
 class GroupSession:
-    """Of one consumer, for as long as it lives. `notify` is called when a callback is due or the membership failed."""
+    """One consumer's group session. Calls `notify` when a callback is pending or the membership has failed."""
 
     def __init__(
         self,
@@ -47,30 +47,30 @@ class GroupSession:
         self._pattern: re.Pattern[str] | None = None
         self._wake = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
-        self._looking = False
+        self._is_recheck_scheduled = False
         self._naming_not_before_ms = 0
-        #: A programmer error in a task of ours: for whoever polls.
+        #: An unexpected exception from a background task, which `poll` raises.
         self.crash: BaseException | None = None
         self._closed = False
         cluster.subscribe(self._on_metadata)
 
-    # What the user does.
+    # Calls from the application.
 
     def subscribe(self, topics: Collection[str]) -> None:
-        """Want these topics from now on."""
+        """Subscribe to these topics."""
         self._pattern = None
-        self._want(frozenset(topics))
+        self._set_topics(frozenset(topics))
         self._start()
 
     def subscribe_pattern(self, pattern: re.Pattern[str]) -> None:
-        """Want every topic whose whole name matches, also those that come to be."""
+        """Subscribe to all current and future topics whose whole name matches `pattern`."""
         self._pattern = pattern
         self._start()
         if len(self._tasks) < 2:
             self._spawn(self._watch_topics(), "consumer topics")
 
     def subscribe_regex(self, regex: str) -> None:
-        """Want every topic that the coordinator finds to match."""
+        """Subscribe to the topics that match `regex`, which the coordinator evaluates."""
         self._pattern = None
         self._topics = frozenset()
         self.membership.subscribe((), regex)
@@ -86,7 +86,7 @@ class GroupSession:
         self.membership.on_poll_end(self._clock.now_ms())
 
     def on_told(self, callback: Callback) -> None:
-        """The user heard `callback`."""
+        """Record that `callback` has run."""
         self.membership.on_callback_done(callback)
         self._track()
         self.wake()
@@ -100,7 +100,7 @@ class GroupSession:
         self._wake.set()
 
     async def stop(self) -> None:
-        """End the talking, without a word to the coordinator. Idempotent."""
+        """Stop the background tasks without notifying the coordinator. Idempotent."""
         self._closed = True
         for task in self._tasks:
             task.cancel()
@@ -108,19 +108,19 @@ class GroupSession:
         self._tasks.clear()
 
     async def leave(self, deadline: Deadline) -> None:
-        """Tell the coordinator that this member goes, if it can be told in time. After `stop`."""
+        """Try to leave the group before the deadline. Call this after `stop`."""
         request: Request[Any] | None = self.membership.leave()
         if request is None or self._coordinator.node_id is None:
             return
         try:
-            # The connection for membership may be waiting for an answer still.
+            # Use the main connection, as the group connection may still be blocked by a request.
             connection = await self._coordinator.connection(deadline)
             await connection.call(request, timeout_ms=deadline.cap(self._cluster.config.request_timeout_ms))
         except KafkaError:
-            # Then the session ends by itself.
+            # The coordinator removes the member when its session expires.
             pass
 
-    # The talking.
+    # The request loop.
 
     def _start(self) -> None:
         if not self._tasks:
@@ -142,10 +142,10 @@ class GroupSession:
         while True:
             self._wake.clear()
             if membership.unnamed_topics:
-                await self._name_topics()
+                await self._resolve_topic_names()
             task = membership.leader_task
             if task is not None:
-                await self._divide(task)
+                await self._compute_assignment(task)
             now_ms = self._clock.now_ms()
             request = membership.next_request(now_ms)
             if membership.next_callback() is not None or membership.error is not None:
@@ -161,47 +161,47 @@ class GroupSession:
                 pass
 
     async def _send(self, request: GroupRequest) -> None:
-        question: Request[Any] = request
+        any_request: Request[Any] = request
         config = self._cluster.config
         timeout_ms = config.request_timeout_ms
         if isinstance(request, JoinGroupRequest | SyncGroupRequest):
-            timeout_ms = max(timeout_ms, self._rebalance_timeout_ms + _ANSWER_TRAVELS_MS)
-        answer: Response | KafkaError
+            timeout_ms = max(timeout_ms, self._rebalance_timeout_ms + _RESPONSE_MARGIN_MS)
+        response: Response | KafkaError
         try:
             connection = await self._coordinator.connection(
                 self._cluster.deadline(config.request_timeout_ms), Channel.GROUP
             )
-            answer = await connection.call(question, timeout_ms=timeout_ms)
+            response = await connection.call(any_request, timeout_ms=timeout_ms)
         except KafkaError as error:
-            answer = error = as_absence(error)
-            # Whatever kept the coordinator from being found is told by the search for it, until it is over.
+            response = error = as_absence(error)
+            # Treat a retriable failure of the coordinator lookup as "no coordinator yet".
             if error.code not in COORDINATOR_GONE and error.code.retriable:
-                answer = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
-        if self.membership.on_answer(answer, self._clock.now_ms()):
+                response = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
+        if self.membership.on_answer(response, self._clock.now_ms()):
             self._coordinator.forget()
         self._track()
         if self.membership.next_callback() is not None or self.membership.error is not None:
             self._notify()
 
-    async def _divide(self, task: LeaderTask) -> None:
-        """This member leads: it needs to know the partitions of everybody's topics, and as they are now."""
+    async def _compute_assignment(self, task: LeaderTask) -> None:
+        """Compute the group's assignment as the leader, from fresh metadata of all members' topics."""
         self._track(task.topics)
         try:
             await self._cluster.refresh(self._cluster.deadline(self._cluster.config.request_timeout_ms))
         except KafkaError:
-            # What is known decides; when there is more, the group rebalances.
+            # Use the cached metadata. If a later refresh finds more partitions, the group rebalances.
             self._cluster.request_refresh()
         counts = self._counts()
         assignments = ASSIGNORS[task.assignor].assign(task.members, counts)
         self.membership.on_divided(assignments, counts, self._clock.now_ms())
         self._track()
 
-    async def _name_topics(self) -> None:
-        """Topics of the assignment that the coordinator found by a pattern, or that are new."""
+    async def _resolve_topic_names(self) -> None:
+        """Look up the names of assigned topics that are known only by id."""
         now_ms = self._clock.now_ms()
         if now_ms < self._naming_not_before_ms:
             return
-        # One that was deleted meanwhile has no name, however often brokers are asked.
+        # Limit the lookup rate, because the id of a deleted topic never resolves.
         pause_ms = self._cluster.config.retry_backoff_max_ms
         self._naming_not_before_ms = now_ms + pause_ms
         self._clock.call_later_ms(pause_ms + 1, self.wake)
@@ -214,7 +214,7 @@ class GroupSession:
     # Topics.
 
     async def _watch_topics(self) -> None:
-        """Look what matches the pattern, again and again."""
+        """Periodically update the subscription with the topics that match the pattern."""
         backoff = self._cluster.backoff()
         while True:
             if self._pattern is None:
@@ -227,7 +227,7 @@ class GroupSession:
             backoff.reset()
             pattern = self._pattern
             if pattern is not None:
-                self._want(
+                self._set_topics(
                     frozenset(
                         topic.name
                         for topic in response.topics
@@ -239,7 +239,7 @@ class GroupSession:
                 )
             await self._clock.sleep_ms(self._cluster.config.metadata_max_age_ms)
 
-    def _want(self, topics: frozenset[str]) -> None:
+    def _set_topics(self, topics: frozenset[str]) -> None:
         self._topics = topics
         self.membership.subscribe(topics)
         self._track()
@@ -248,7 +248,7 @@ class GroupSession:
         self.wake()
 
     def _track(self, more: Collection[str] = ()) -> None:
-        """Keep metadata of everything that this member reads, wants, or has divided among members."""
+        """Track the metadata of all topics that this member owns, subscribes to or has assigned as the leader."""
         owned = {partition.topic for partition in self.membership.owned}
         callback = self.membership.next_callback()
         coming = {partition.topic for partition in callback.partitions} if callback is not None else set()
@@ -259,13 +259,13 @@ class GroupSession:
             return
         self.membership.on_metadata(self._counts(), self._cluster.metadata.names, self._clock.now_ms())
         self.wake()
-        if self._topics - self._cluster.metadata.topics.keys() and not self._looking:
-            # A topic that is wanted may be about to be made.
-            self._looking = True
-            self._clock.call_later_ms(self._cluster.config.retry_backoff_max_ms, self._look_again)
+        if self._topics - self._cluster.metadata.topics.keys() and not self._is_recheck_scheduled:
+            # A subscribed topic does not exist yet. Keep checking, as it may be created soon.
+            self._is_recheck_scheduled = True
+            self._clock.call_later_ms(self._cluster.config.retry_backoff_max_ms, self._recheck_topics)
 
-    def _look_again(self) -> None:
-        self._looking = False
+    def _recheck_topics(self) -> None:
+        self._is_recheck_scheduled = False
         if not self._closed:
             self._cluster.request_refresh()
 

@@ -1,8 +1,7 @@
-"""Assignments that are as even as can be, and move as little as they must.
+"""The sticky assignor: balanced assignments that move as few partitions as possible.
 
-Everything here is a function of subscriptions and partition counts. Whoever owned a partition in the latest generation
-keeps it, unless that leaves somebody short. Even means: no member has two partitions fewer than another one that owns
-a partition of a topic which it subscribes as well. Pure.
+A partition stays with its owner from the latest generation unless balance requires a move. An assignment is balanced if
+no partition could move to another subscriber that has at least two fewer partitions than its owner. No I/O.
 
 Source: KIP-54 (sticky), KIP-341 (generations), KIP-429 (cooperative).
 """
@@ -15,12 +14,12 @@ from cluster.ids import TopicPartition
 
 
 def assign_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> dict[str, list[TopicPartition]]:
-    """Member id -> its partitions, sorted."""
+    """Return each member's partitions, sorted."""
     owners = owners_of(members, counts)
     if len({member.topics for member in members}) <= 1:
-        held = _divide_evenly(members, counts, owners)
+        held = _assign_uniform(members, counts, owners)
     else:
-        held = _divide_by_subscription(members, counts, owners)
+        held = _assign_general(members, counts, owners)
     return {member_id: sorted(partitions) for member_id, partitions in held.items()}
 
 
@@ -29,9 +28,10 @@ def hold_back_moved(
     members: Sequence[MemberSubscription],
     counts: Mapping[str, int],
 ) -> dict[str, list[TopicPartition]]:
-    """`assignment` without what has to move: partitions that another member than the assigned one says it owns.
+    """Remove from `assignment` the partitions that another member still claims.
 
-    Claims of old generations count too, as whoever makes one may still be reading; but not against the owner.
+    Claims from old generations count too, because that member may still be reading. They never take a partition from
+    its current owner.
     """
     owners = owners_of(members, counts)
     claims: dict[TopicPartition, set[str]] = {}
@@ -49,7 +49,7 @@ def hold_back_moved(
 
 
 def owners_of(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> dict[TopicPartition, str]:
-    """Who owns a partition by the latest generation; where two say so of the same generation, nobody does."""
+    """Return each partition's owner: the claimant with the latest generation. A tie leaves the partition unowned."""
     claims: dict[TopicPartition, list[tuple[int, str]]] = {}
     for member in members:
         for partition in member.owned:
@@ -64,14 +64,14 @@ def owners_of(members: Sequence[MemberSubscription], counts: Mapping[str, int]) 
     return owners
 
 
-def _divide_evenly(
+def _assign_uniform(
     members: Sequence[MemberSubscription], counts: Mapping[str, int], owners: Mapping[TopicPartition, str]
 ) -> dict[str, list[TopicPartition]]:
-    """Everybody subscribes the same: shares differ by one at most."""
+    """Assign partitions among members with identical subscriptions. Their counts differ by at most one."""
     partitions = partitions_of(counts, members[0].topics if members else ())
     kept = _kept(members, owners)
     share, larger_shares = divmod(len(partitions), len(members)) if members else (0, 0)
-    # Who owns most keeps most: so the larger shares go to them.
+    # Give the larger shares to the members that own the most, to minimize moves.
     for member_id in sorted(kept, key=lambda each: (-len(kept[each]), each)):
         limit = share
         if larger_shares and len(kept[member_id]) > share:
@@ -81,15 +81,15 @@ def _divide_evenly(
     return _fill(kept, partitions, {topic: sorted(kept) for topic in counts})
 
 
-def _divide_by_subscription(
+def _assign_general(
     members: Sequence[MemberSubscription], counts: Mapping[str, int], owners: Mapping[TopicPartition, str]
 ) -> dict[str, list[TopicPartition]]:
     topics = {topic for member in members for topic in member.topics if topic in counts}
-    readers = {topic: sorted(member.member_id for member in members if topic in member.topics) for topic in topics}
-    # Partitions with few readers first: the others find room elsewhere.
-    partitions = sorted(partitions_of(counts, topics), key=lambda each: (len(readers[each.topic]), each))
-    held = _fill(_kept(members, owners), partitions, readers)
-    _even_out(held, readers)
+    subscribers = {topic: sorted(member.member_id for member in members if topic in member.topics) for topic in topics}
+    # Assign partitions with few subscribers first, because the others have more options.
+    partitions = sorted(partitions_of(counts, topics), key=lambda each: (len(subscribers[each.topic]), each))
+    held = _fill(_kept(members, owners), partitions, subscribers)
+    _even_out(held, subscribers)
     return held
 
 
@@ -103,14 +103,16 @@ def _kept(
 
 
 def _fill(
-    held: dict[str, list[TopicPartition]], partitions: Sequence[TopicPartition], readers: Mapping[str, Sequence[str]]
+    held: dict[str, list[TopicPartition]],
+    partitions: Sequence[TopicPartition],
+    subscribers: Mapping[str, Sequence[str]],
 ) -> dict[str, list[TopicPartition]]:
-    """Give what nobody holds to whichever of its readers holds least."""
+    """Assign each unassigned partition to its subscriber with the fewest partitions."""
     taken = {partition for mine in held.values() for partition in mine}
     loads: dict[str, list[tuple[int, str]]] = {}
     shared: dict[tuple[str, ...], list[tuple[int, str]]] = {}
-    for topic, ids in readers.items():
-        # Topics with the same readers share a heap; a load in it that is out of date is only ever too low.
+    for topic, ids in subscribers.items():
+        # Topics with the same subscribers share a heap. A stale load in a heap can only be too low.
         loads[topic] = shared.setdefault(tuple(ids), [(len(held[member_id]), member_id) for member_id in ids])
     for heap in shared.values():
         heapq.heapify(heap)
@@ -126,17 +128,17 @@ def _fill(
     return held
 
 
-def _even_out(held: dict[str, list[TopicPartition]], readers: Mapping[str, Sequence[str]]) -> None:
-    """Move partitions to readers that hold two fewer, until there are none.
+def _even_out(held: dict[str, list[TopicPartition]], subscribers: Mapping[str, Sequence[str]]) -> None:
+    """Move partitions to subscribers that have at least two fewer, until no such move is left.
 
-    Ends: every move brings two loads closer together, so the sum of their squares falls.
+    This terminates because each move reduces the sum of the squared loads.
     """
     moved = True
     while moved:
         moved = False
         for giver in sorted(held, key=lambda member_id: (-len(held[member_id]), member_id)):
             for topic in sorted({partition.topic for partition in held[giver]}):
-                taker = min(readers[topic], key=lambda member_id: (len(held[member_id]), member_id))
+                taker = min(subscribers[topic], key=lambda member_id: (len(held[member_id]), member_id))
                 while len(held[giver]) - len(held[taker]) > 1:
                     partition = next((each for each in reversed(held[giver]) if each.topic == topic), None)
                     if partition is None:
@@ -144,4 +146,4 @@ def _even_out(held: dict[str, list[TopicPartition]], readers: Mapping[str, Seque
                     held[giver].remove(partition)
                     held[taker].append(partition)
                     moved = True
-                    taker = min(readers[topic], key=lambda member_id: (len(held[member_id]), member_id))
+                    taker = min(subscribers[topic], key=lambda member_id: (len(held[member_id]), member_id))

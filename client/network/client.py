@@ -1,8 +1,7 @@
-"""A client's way into a cluster: connections by broker, metadata kept fresh, and calls that find their broker.
+"""A client's connection pool, metadata refresh and request routing.
 
-Owns the pool of connections and the metadata cache of one client. Everything that has to reach "any broker", "the
-controller" or "the leader of orders/0" passes here; what is asked, and what an error inside an answer means, is the
-caller's. Attempts have a deadline for all of them together and pauses between them.
+Every request to any broker, the controller or a partition leader gets its connection here. The caller builds the
+request and interprets the errors in the response. Retries share one deadline and use backoff.
 
 Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), KIP-580 (back-off), KIP-951.
 """
@@ -32,26 +31,29 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: How long one address may stay silent before the next one is tried beside it.
+#: Maximum wait for a connection attempt before the next address is tried in parallel.
 _NEXT_ADDRESS_MS_MAX: Final = 250
 _FIRST_VERSION_WITH_FENCED: Final = 2
 _FENCED: Final = "it does not respond, and the cluster has fenced it"
 
 
 class Channel(Enum):
-    """What a connection is for. A broker works on one request of a connection at a time, and a fetch may wait."""
+    """The purpose of a connection.
+
+    A broker handles a connection's requests one at a time, so requests that can block get their own connection.
+    """
 
     MAIN = auto()
     FETCH = auto()
-    #: Membership of groups: joining may take minutes.
+    #: Group membership requests. A JoinGroup can block for minutes.
     GROUP = auto()
 
 
 class Cluster:
-    """Used by one event loop. Close it to close its connections.
+    """One client's connections and cached metadata. Use it from one event loop, and close it when done.
 
-    With `auto_create`, asking for the metadata of a tracked topic may create it, where brokers allow that. Raises
-    ConfigError for certificates and credentials that cannot be used.
+    With `auto_create`, a metadata request for a tracked topic creates the topic if the brokers allow that. Raises
+    ConfigError for unusable certificates or credentials.
     """
 
     def __init__(
@@ -67,8 +69,8 @@ class Cluster:
         self.clock: Clock = clock or SystemClock()
         self.rng: Rng = rng or _system_rng()
         self.metadata = MetadataCache()
-        #: Who was asked for metadata last.
-        self._told_by: Endpoint | None = None
+        #: The broker that received the last metadata request.
+        self._last_metadata_endpoint: Endpoint | None = None
         self._settings = ConnectionSettings(
             client_id=config.client_id,
             connect_timeout_ms=config.socket_connection_setup_timeout_ms,
@@ -79,23 +81,23 @@ class Cluster:
         )
         self._connections: dict[tuple[Endpoint, Channel], Connection] = {}
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
-        #: For each connection that is being opened, the means to give up early.
+        #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
         self._open_timeouts: dict[tuple[Endpoint, Channel], asyncio.Timeout] = {}
-        self._stalls = StallWatch(self.clock, self._waits, self._leave_fenced)
+        self._stalls = StallWatch(self.clock, self._waits, self._disconnect_fenced)
         self._topics: set[str] = set()
         self._stale = True
         self._refreshed_ms = 0
-        self._refresh_wanted = asyncio.Event()
+        self._refresh_requested = asyncio.Event()
         self._refresher: asyncio.Task[None] | None = None
         self._listeners: list[Callable[[], None]] = []
         self._features: Mapping[str, int] = {}
         self._features_epoch = -1
-        #: Why a broker did not accept this client, or the other way round; until somebody was told.
-        self._refusal: AuthenticationError | None = None
+        #: The latest authentication failure, kept until `take_refusal` returns it.
+        self._auth_error: AuthenticationError | None = None
         self._closed = False
 
     async def close(self) -> None:
-        """Idempotent. Requests under way fail."""
+        """Close all connections and fail the requests in flight. Idempotent."""
         self._closed = True
         await self._stalls.stop()
         tasks: list[asyncio.Task[Any]] = [*self._opening.values()]
@@ -108,10 +110,10 @@ class Cluster:
             connection.abort()
         self._connections.clear()
 
-    # Attempts.
+    # Retries.
 
     def deadline(self, timeout_ms: int | None = None) -> Deadline:
-        """By default default.api.timeout.ms from now."""
+        """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms)."""
         return Deadline(self.clock, self.config.default_api_timeout_ms if timeout_ms is None else timeout_ms)
 
     def backoff(self) -> Backoff:
@@ -123,9 +125,9 @@ class Cluster:
         deadline: Deadline,
         retry_on: Collection[ErrorCode] = TRANSIENT,
     ) -> T:
-        """What `attempt` returns, after as many attempts as it takes while it raises an error of `retry_on`.
+        """Return the result of `attempt`, retrying while it raises an error in `retry_on`.
 
-        Raises the error of the last attempt that the deadline did not cut short.
+        At the deadline, raises the error of the last attempt that the deadline did not interrupt.
         """
         backoff = self.backoff()
         retried: KafkaError | None = None
@@ -138,34 +140,31 @@ class Cluster:
                 delay_ms = backoff.next_ms()
                 is_over = deadline.remaining_ms() <= delay_ms
                 if is_over and retried is not None and error.code is ErrorCode.REQUEST_TIMED_OUT:
-                    raise _given_up(retried, deadline) from error
+                    raise _deadline_error(retried, deadline) from error
                 if error.code not in retry_on:
                     raise
                 if is_over:
-                    raise _given_up(error, deadline) from error
+                    raise _deadline_error(error, deadline) from error
                 retried = error
             await self.clock.sleep_ms(delay_ms)
 
     def take_refusal(self) -> AuthenticationError | None:
-        """What kept a connection from being opened that another attempt will hardly cure; each is told once.
+        """Return and clear the latest authentication failure, if any.
 
-        For whoever works in the background, and would go on trying without a word.
+        Background tasks retry silently, so the producer and consumer use this to report the failure to the application.
         """
-        refusal, self._refusal = self._refusal, None
+        refusal, self._auth_error = self._auth_error, None
         return refusal
 
     # Connections.
 
     async def open(self, timeout_ms: int) -> None:
-        """One round over the bootstrap servers: for callers that want to hear at once that nobody is there.
-
-        Raises ClientError.
-        """
+        """Try each bootstrap server once, so that an unreachable cluster is reported quickly. Raises ClientError."""
         deadline = self.deadline(timeout_ms)
-        await self._ask_metadata([], deadline, allow_auto_topic_creation=False)
+        await self._request_metadata([], deadline, allow_auto_topic_creation=False)
 
     async def connection(self, node_id: int, channel: Channel = Channel.MAIN) -> Connection:
-        """The connection to a broker, opened when there is none. Raises ClientError."""
+        """Return the connection to a broker, opening it if necessary. Raises ClientError."""
         broker = self.metadata.brokers.get(node_id)
         if broker is None:
             self._stale = True
@@ -175,11 +174,11 @@ class Cluster:
         return await self._connection_to(broker.endpoint, channel)
 
     def feature(self, name: str) -> int:
-        """The version of a feature that the cluster uses, as the latest connections were told; 0 for none."""
+        """Return a feature's finalized level from the newest ApiVersions response, or 0 if it is disabled."""
         return self._features.get(name, 0)
 
     def ready_connection(self, node_id: int, channel: Channel = Channel.MAIN) -> Connection | None:
-        """The connection to a broker if it is open."""
+        """Return the connection to a broker if it is open, else None."""
         broker = self.metadata.brokers.get(node_id)
         if broker is None:
             return None
@@ -187,9 +186,9 @@ class Cluster:
         return connection if connection is not None and connection.is_open else None
 
     async def any_connection(self) -> Connection:
-        """A connection to whichever broker answers first: one that is open, a known one, a bootstrap server.
+        """Return the least loaded open connection, or else connect to a known broker or a bootstrap server.
 
-        Raises ClientError when none can be reached.
+        Raises ClientError if no broker is reachable.
         """
         ready = [
             connection
@@ -203,29 +202,31 @@ class Cluster:
         return await self._first_of(endpoints)
 
     async def _metadata_connection(self) -> Connection:
-        """To another broker than last time, if one responds: a broker that is cut off reports outdated leaders.
+        """Return a connection for a metadata request, to a different broker than last time if possible.
 
-        Raises ClientError.
+        Brokers are rotated because an isolated broker reports stale leaders. Raises ClientError.
         """
-        last = self._told_by
+        last = self._last_metadata_endpoint
         known = [broker.endpoint for broker in self.metadata.brokers.values() if broker.endpoint != last]
         if last is not None and known:
             fallbacks = (last, *self._shuffled(self.config.bootstrap_servers))
             connection = await self._first_of(list(dict.fromkeys((*self._shuffled(known), *fallbacks))))
         else:
             connection = await self.any_connection()
-        self._told_by = connection.endpoint
+        self._last_metadata_endpoint = connection.endpoint
         return connection
 
     async def controller_connection(self, deadline: Deadline) -> Connection:
-        """The connection to the broker that takes administrative requests. Raises ClientError."""
+        """Return the connection to the broker that handles admin requests. Raises ClientError."""
         await self.refresh_if_stale(deadline)
         if self.metadata.controller_id not in self.metadata.brokers:
             return await self.any_connection()
         return await self.connection(self.metadata.controller_id)
 
     async def leader_connection(self, partition: TopicPartition, deadline: Deadline) -> tuple[Connection, int]:
-        """(connection to the leader, its epoch). Raises ClientError, also where the topic or its leader is unknown."""
+        """Return (connection to the leader, leader epoch). Raises ClientError, also if the topic or leader is
+        unknown.
+        """
         topic = await self.topic(partition.topic, deadline)
         if partition.partition not in topic.partitions:
             self._stale = True
@@ -235,7 +236,7 @@ class Cluster:
         )
 
     def leader_of(self, topic: TopicMetadata, number: int) -> int:
-        """The id of a partition's leader. Raises ClientError; metadata counts as stale where there is none."""
+        """Return the id of a partition's leader. If there is none, mark the metadata stale and raise ClientError."""
         subject = f"{topic.name}/{number}"
         partition = topic.partitions.get(number)
         if partition is None:
@@ -248,41 +249,41 @@ class Cluster:
     # Metadata.
 
     def subscribe(self, listener: Callable[[], None]) -> None:
-        """Call `listener` whenever metadata changed or could not be had."""
+        """Call `listener` whenever the metadata is refreshed or a refresh fails."""
         self._listeners.append(listener)
 
     def track(self, topics: Iterable[str]) -> None:
-        """Include these topics in every refresh from now on, and no others."""
+        """Replace the set of topics that metadata refreshes include."""
         self._topics = set(topics)
         self.metadata.forget_topics(self._topics)
 
     def request_refresh(self) -> None:
-        """Ask for metadata soon, in the background; requests that come together are answered together."""
+        """Schedule a background metadata refresh. Calls made close together share one refresh."""
         self._stale = True
-        self._refresh_wanted.set()
+        self._refresh_requested.set()
         self.keep_fresh()
 
     def keep_fresh(self) -> None:
-        """Ask for metadata in the background from now on, whenever it is old or `request_refresh` was called."""
+        """Start the background task that refreshes metadata when it expires or `request_refresh` is called."""
         if self._refresher is None and not self._closed:
             self._refresher = asyncio.get_running_loop().create_task(self._refresh_forever(), name="metadata refresher")
 
     async def refresh(self, deadline: Deadline) -> None:
-        """Ask for brokers and all tracked topics now, once. Raises ClientError."""
+        """Refresh the brokers and all tracked topics now, without retries. Raises ClientError."""
         names = sorted(self._topics)
-        response = await self._ask_metadata(names, deadline, allow_auto_topic_creation=self._auto_create)
+        response = await self._request_metadata(names, deadline, allow_auto_topic_creation=self._auto_create)
         self.metadata.apply(response)
         self._stale = False
         self._refreshed_ms = self.clock.now_ms()
         self._notify()
 
     async def refresh_if_stale(self, deadline: Deadline) -> None:
-        """Raises ClientError."""
+        """Refresh the metadata if it is stale or expired. Raises ClientError."""
         if self._stale or self.clock.now_ms() - self._refreshed_ms >= self.config.metadata_max_age_ms:
             await self.refresh(deadline)
 
     async def topic(self, name: str, deadline: Deadline) -> TopicMetadata:
-        """A tracked topic, asked for when it is unknown. Raises ClientError with the code that brokers answer."""
+        """Track a topic and return its metadata, fetching it if needed. Raises ClientError with the broker's code."""
         self._topics.add(name)
         if name not in self.metadata.topics:
             self._stale = True
@@ -293,7 +294,7 @@ class Cluster:
         return topic
 
     async def find_topics(self, ids: Collection[Uuid], deadline: Deadline) -> None:
-        """Track topics of which only the id is known, as far as they exist. Raises ClientError."""
+        """Look up topics by id and track those that exist. Raises ClientError."""
         connection = await self.any_connection()
         response = await connection.call(
             MetadataRequest(
@@ -307,23 +308,26 @@ class Cluster:
         self._notify()
 
     async def wait_for_topic(self, name: str, deadline: Deadline) -> TopicMetadata:
-        """A topic that may be about to come into being: asked for until it is there. Raises ClientError."""
+        """Return a topic's metadata, retrying until the topic exists. Raises ClientError."""
         return await self.retrying(lambda: self.topic(name, deadline), deadline, TRANSIENT_OR_ABSENT)
 
     async def describe_topics(self, names: Collection[str] | None, deadline: Deadline) -> MetadataResponse:
-        """Metadata of `names`, or of all topics for None, past the cache. Never creates. Raises ClientError."""
+        """Fetch the metadata of `names` (None for all topics), bypassing the cache.
+
+        Never creates a topic. Raises ClientError.
+        """
         response = await self.retrying(
-            lambda: self._ask_metadata(names, deadline, allow_auto_topic_creation=False), deadline
+            lambda: self._request_metadata(names, deadline, allow_auto_topic_creation=False), deadline
         )
         self.metadata.cluster_id = response.cluster_id
         return response
 
     async def describe(self, deadline: Deadline) -> ClusterDescription:
-        """The brokers that are in service and those that are fenced; one attempt. Raises ClientError."""
+        """Return the active and the fenced brokers, without retries. Raises ClientError."""
         return await self._describe_at(await self._metadata_connection(), deadline)
 
     async def _describe_at(self, connection: Connection, deadline: Deadline) -> ClusterDescription:
-        """Metadata may still list a fenced broker, so DescribeCluster is used where the broker has it."""
+        """Describe the cluster through one connection. Prefers DescribeCluster, as Metadata may list fenced brokers."""
         timeout_ms = deadline.cap(self.config.request_timeout_ms)
         try:
             version = connection.version_for(DescribeClusterRequest.api)
@@ -348,7 +352,7 @@ class Cluster:
             fenced=tuple(brokers[True]),
         )
 
-    async def _ask_metadata(
+    async def _request_metadata(
         self, names: Collection[str] | None, deadline: Deadline, *, allow_auto_topic_creation: bool
     ) -> MetadataResponse:
         connection = await self._metadata_connection()
@@ -370,26 +374,26 @@ class Cluster:
             age_left_ms = self._refreshed_ms + self.config.metadata_max_age_ms - self.clock.now_ms()
             try:
                 async with asyncio.timeout(max(0.0, age_left_ms / 1000)):
-                    await self._refresh_wanted.wait()
+                    await self._refresh_requested.wait()
             except TimeoutError:
                 pass
-            self._refresh_wanted.clear()
+            self._refresh_requested.clear()
             try:
                 await self.refresh(self.deadline(self.config.request_timeout_ms))
-                self._refresh_wanted.clear()
+                self._refresh_requested.clear()
                 backoff.reset()
             except KafkaError:
-                # Whoever needs the metadata has a deadline of its own; until then it is asked for again.
-                self._refresh_wanted.set()
+                # Keep retrying. Callers that wait for the metadata have their own deadlines.
+                self._refresh_requested.set()
                 self._notify()
-            # Between two answers there is a pause, so that a partition without a leader is not a reason for a storm.
+            # Pause between refreshes so that a leaderless partition does not cause a request storm.
             await self.clock.sleep_ms(backoff.next_ms())
 
     def _notify(self) -> None:
         for listener in self._listeners:
             listener()
 
-    # The pool.
+    # The connection pool.
 
     async def _connection_to(self, endpoint: Endpoint, channel: Channel) -> Connection:
         key = (endpoint, channel)
@@ -404,7 +408,7 @@ class Cluster:
             self._opening[key] = task
             task.add_done_callback(lambda done: self._on_opened(key, done))
             self._stalls.start()
-        # Several callers may wait for the same connection: one that gives up must not take it from the others.
+        # Several callers may wait for this connection. Cancelling one must not cancel the attempt.
         return await await_shared(task)
 
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
@@ -414,12 +418,12 @@ class Cluster:
         except TimeoutError:
             raise disconnected(f"broker {key[0]}", _FENCED) from None
         except AuthenticationError as error:
-            self._refusal = error
+            self._auth_error = error
             self._notify()
             raise
         finally:
             del self._open_timeouts[key]
-        self._refusal = None
+        self._auth_error = None
         self._connections[key] = connection
         if connection.features_epoch >= self._features_epoch:
             self._features, self._features_epoch = connection.features, connection.features_epoch
@@ -428,11 +432,11 @@ class Cluster:
     def _on_opened(self, key: tuple[Endpoint, Channel], task: "asyncio.Task[Connection]") -> None:
         self._opening.pop(key, None)
         if not task.cancelled():
-            # Its failure was told to those who waited; there may be none left.
+            # Mark the exception as retrieved, because all waiters may have been cancelled.
             task.exception()
 
     def _waits(self) -> dict[Hashable, Endpoint] | None:
-        """See `StallWatch`."""
+        """Return the pending connection attempts and requests for `StallWatch`, or None if nothing is open."""
         connections = [connection for connection in self._connections.values() if connection.is_open]
         if not connections and not self._opening:
             return None
@@ -442,8 +446,8 @@ class Cluster:
                 waits[connection, connection.oldest_in_flight] = connection.endpoint
         return waits
 
-    async def _leave_fenced(self, stalled: set[Endpoint]) -> None:
-        """Ask another broker, and end the connections to those of `stalled` that are fenced. Raises ClientError."""
+    async def _disconnect_fenced(self, stalled: set[Endpoint]) -> None:
+        """Close the connections to `stalled` brokers that another broker reports as fenced. Raises ClientError."""
         known = [broker.endpoint for broker in self.metadata.brokers.values()]
         others = [each for each in known or self.config.bootstrap_servers if each not in stalled]
         if not others:
@@ -462,19 +466,19 @@ class Cluster:
                 timeout.reschedule(0)
 
     async def _first_of(self, endpoints: list[Endpoint]) -> Connection:
-        """The first connection that opens. Addresses are tried one after the other, a silent one beside the next."""
+        """Return the first connection that opens. Addresses are tried in order; a slow attempt overlaps the next."""
         waiting = list(endpoints)
         pending: set[asyncio.Task[Connection]] = set()
         failures: list[BaseException] = []
         loop = asyncio.get_running_loop()
-        patience_ms = min(_NEXT_ADDRESS_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
+        stagger_ms = min(_NEXT_ADDRESS_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
         try:
             while waiting or pending:
                 if waiting:
                     pending.add(loop.create_task(self._connection_to(waiting.pop(0), Channel.MAIN)))
                 done, pending = await asyncio.wait(
                     pending,
-                    timeout=patience_ms / 1000 if waiting else None,
+                    timeout=stagger_ms / 1000 if waiting else None,
                     return_when=asyncio.FIRST_COMPLETED,
                 )
                 for task in done:
@@ -482,13 +486,13 @@ class Cluster:
                     if error is None:
                         return task.result()
                     if isinstance(error, AuthenticationError) and error.code is ErrorCode.SASL_AUTHENTICATION_FAILED:
-                        # All brokers have the same users. To ask them all is to be taken for somebody who guesses.
+                        # All brokers share the same users, and trying each would look like password guessing.
                         raise error
                     failures.append(error)
         finally:
             for task in pending:
                 task.cancel()
-        raise _nobody_there(endpoints, failures)
+        raise _unreachable_error(endpoints, failures)
 
     def _shuffled(self, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
         rest = list(endpoints)
@@ -496,19 +500,19 @@ class Cluster:
 
 
 def brokers_of(response: MetadataResponse) -> tuple[Broker, ...]:
-    """The brokers of a response, by id."""
+    """Return the brokers in a Metadata response, sorted by id."""
     brokers = (Broker(broker.node_id, Endpoint(broker.host, broker.port), broker.rack) for broker in response.brokers)
     return tuple(sorted(brokers, key=lambda broker: broker.node_id))
 
 
 def _system_rng() -> Rng:
-    from cluster.host.rng import SystemRng  # imports more than the rest of a short command needs
+    from cluster.host.rng import SystemRng  # imported late because it slows down short commands
 
     return SystemRng()
 
 
 def _tls_of(config: ClientConfig) -> "ClientTls | None":
-    """Raises ConfigError."""
+    """Return the TLS settings, or None for plaintext. Raises ConfigError."""
     if not config.uses_tls:
         return None
     from client.security.tls import ClientTls
@@ -517,7 +521,7 @@ def _tls_of(config: ClientConfig) -> "ClientTls | None":
 
 
 def _credentials_of(config: ClientConfig, clock: Clock) -> "Credentials | None":
-    """Raises ConfigError."""
+    """Return the SASL credentials, or None without SASL. Raises ConfigError."""
     if not config.uses_sasl:
         return None
     from client.security.login import credentials_of
@@ -525,15 +529,15 @@ def _credentials_of(config: ClientConfig, clock: Clock) -> "Credentials | None":
     return credentials_of(config, config.socket_connection_setup_timeout_ms, clock)
 
 
-def _given_up(error: KafkaError, deadline: Deadline) -> ClientError:
-    told = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
-    return told.with_message(f"{told.message}; given up after {deadline.timeout_ms} ms")
+def _deadline_error(error: KafkaError, deadline: Deadline) -> ClientError:
+    cause = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
+    return cause.with_message(f"{cause.message}; given up after {deadline.timeout_ms} ms")
 
 
-def _nobody_there(endpoints: list[Endpoint], failures: list[BaseException]) -> ClientError:
+def _unreachable_error(endpoints: list[Endpoint], failures: list[BaseException]) -> ClientError:
     for error in failures:
         if not isinstance(error, ClientError) or isinstance(error, AuthenticationError) or not error.subject:
-            # It is about no broker, but about this program, or whoever should have given it a token.
+            # Not a connectivity problem: a bug, an authentication failure or a failing token provider.
             raise error
     known = [error for error in failures if isinstance(error, ClientError)]
     reasons = dict.fromkeys(error.message for error in known)

@@ -1,13 +1,11 @@
-"""One connection to one broker: requests out, responses in, matched and in order.
+"""A pipelined connection to one broker.
 
-Owns a TCP connection, with TLS and a login where they are asked for, the versions that its broker speaks, and every
-request that waits for an answer on it. Requests are pipelined: any number may be under way up to a limit, and they
-reach the broker in the order of `start`. A connection fails as a whole: when it is lost, when an answer is late, too
-large or not an answer, everything under way fails and the connection is closed for good. Never retries and never knows
-a topic.
+A connection handles TCP, optional TLS and SASL, API version negotiation and the requests in flight. Requests reach the
+broker in the order of the `start` calls. Any failure (a disconnect, a timeout, an oversized or malformed response)
+fails all requests in flight and closes the connection permanently. Retries and routing are left to the caller.
 
-A login that ends is renewed before: what is sent meanwhile waits until everything before it is answered and the broker
-knows us again. Nothing happens while nothing is sent.
+A SASL session is renewed before it expires. During re-authentication, new requests are held back until all earlier
+responses have arrived and the broker has accepted the login. An idle connection does not re-authenticate.
 
 Source: the protocol guide; KIP-35 and KIP-511 (ApiVersions), KIP-368 (renewed logins).
 """
@@ -32,29 +30,29 @@ from cluster.wire.messages.sasl import SASL_HANDSHAKE
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Api, Request, Response
 
-if TYPE_CHECKING:  # what most connections do without is imported by those that need it
+if TYPE_CHECKING:  # the security modules are imported only by connections that use them
     from client.security.login import Credentials
     from client.security.mechanisms import Exchange
     from client.security.tls import ClientTls
 
 ResponseT = TypeVar("ResponseT", bound=Response)
 
-#: Requests that may wait for an answer on one connection.
+#: Maximum number of requests in flight on one connection.
 IN_FLIGHT_MAX: Final = 1000
-#: Answers up to this size share a buffer and are copied out of it; a larger one is received in its own place.
+#: Responses up to this size are received into a shared buffer and copied out. A larger one gets its own buffer.
 _SHARED_BUFFER_SIZE: Final = 64 * 1024
-#: Bytes that may wait for the network before `is_writable` turns false.
+#: Unsent bytes above which `is_writable` becomes false.
 _WRITE_BUFFER_SIZE: Final = 1024 * 1024
 _ERROR_CODE_AT: Final = 4
 _CORRELATION_ID_MASK: Final = 0x7FFFFFFF
-#: How a server of TLS answers what is none.
+#: The first bytes of the alert with which a TLS server responds to plaintext.
 _TLS_ALERT: Final = b"\x15\x03"
-#: The parts of a login's time after which it is renewed, as in Kafka: from here, and up to so much later by chance.
+#: As in Kafka, a session is renewed after this fraction of its lifetime, plus a random jitter.
 _RENEWED_AFTER: Final = 0.85
 _RENEWED_JITTER: Final = 0.1
-#: So long before its end nothing more is sent: what arrives too late ends the connection.
-_TRAVELS_MS: Final = 250
-#: Kafka refuses a login that is renewed again within a second.
+#: No request is sent this close to the session's expiry, because a late request makes the broker disconnect.
+_EXPIRY_MARGIN_MS: Final = 250
+#: Kafka rejects a re-authentication within one second of the previous one.
 _LOGIN_INTERVAL_MS: Final = 1_050
 
 
@@ -66,16 +64,16 @@ class ConnectionSettings:
     connect_timeout_ms: int
     request_timeout_ms: int
     frame_size_max: int
-    #: None for a connection in the clear.
+    #: None for plaintext.
     tls: "ClientTls | None" = None
-    #: None where nobody logs in.
+    #: None without SASL.
     credentials: "Credentials | None" = None
 
 
 @dataclass(slots=True, kw_only=True)
 class _InFlight:
     correlation_id: int
-    #: For people: "Fetch v16".
+    #: API name and version for error messages, such as "Fetch v16".
     label: str
     decode: Callable[[memoryview], Response]
     future: "asyncio.Future[Any]"
@@ -83,22 +81,22 @@ class _InFlight:
 
 
 class _Held(NamedTuple):
-    """A request that waits for a login to be renewed."""
+    """A request that is held back during re-authentication."""
 
     buffers: list[Buffer]
-    #: None where no answer comes.
+    #: None if the request has no response (acks=0).
     waiting: _InFlight | None
 
 
 class _FrameReceiver(asyncio.BufferedProtocol):
-    """Cuts what arrives into frames, each in memory of its own, so that records can be views of it."""
+    """Splits incoming bytes into frames. Each frame gets its own memory, so that records can be views into it."""
 
     def __init__(
         self,
         frame_size_max: int,
         on_connected: Callable[[asyncio.Transport], None],
         on_frame: Callable[[memoryview], None],
-        on_stranger: Callable[[FrameError, bytes], None],
+        on_bad_frame: Callable[[FrameError, bytes], None],
         on_closed: Callable[[Exception | None], None],
         on_writable: Callable[[bool], None],
     ) -> None:
@@ -106,15 +104,15 @@ class _FrameReceiver(asyncio.BufferedProtocol):
         self._on_writable = on_writable
         self._on_connected = on_connected
         self._on_frame = on_frame
-        self._on_stranger = on_stranger
+        self._on_bad_frame = on_bad_frame
         self._on_closed = on_closed
         self._shared = bytearray(_SHARED_BUFFER_SIZE)
-        #: Where the next bytes go: the shared buffer, or one made for a single large frame. Filled up to `_end`.
+        #: The current receive buffer, filled up to `_end`: the shared buffer, or a dedicated one for a large frame.
         self._buffer = self._shared
         self._end = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # Other event loops have transports of their own, which only behave like asyncio's.
+        # The transports of other event loops have asyncio's interface but do not inherit from its classes.
         self._on_connected(cast(asyncio.Transport, transport))
 
     def get_buffer(self, sizehint: int) -> memoryview:
@@ -123,9 +121,9 @@ class _FrameReceiver(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         self._end += nbytes
         try:
-            self._cut()
+            self._split_frames()
         except FrameError as error:
-            self._on_stranger(error, bytes(self._buffer[: len(_TLS_ALERT)]))
+            self._on_bad_frame(error, bytes(self._buffer[: len(_TLS_ALERT)]))
 
     def pause_writing(self) -> None:
         self._on_writable(False)
@@ -136,7 +134,7 @@ class _FrameReceiver(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._on_closed(exc)
 
-    def _cut(self) -> None:
+    def _split_frames(self) -> None:
         buffer, start, end = self._buffer, 0, self._end
         while True:
             found = find_frame(buffer, start, end, self._frame_size_max)
@@ -149,14 +147,14 @@ class _FrameReceiver(asyncio.BufferedProtocol):
             start = found.end
         if start == 0 and found.size_bytes <= len(buffer):
             return
-        # The rest moves to the front of the buffer that the next frame fits into.
+        # Move the remaining bytes to the start of a buffer that is large enough for the next frame.
         self._buffer = bytearray(found.size_bytes) if found.size_bytes > len(self._shared) else self._shared
         self._buffer[: end - start] = memoryview(buffer)[start:end]
         self._end = end - start
 
 
 class Connection:
-    """Made by `open`; used by one event loop. `endpoint` is the address that was dialled."""
+    """A connection to the broker at `endpoint`. Create it with `open` and use it from one event loop."""
 
     def __init__(self, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock) -> None:
         self.endpoint = endpoint
@@ -164,7 +162,7 @@ class Connection:
         self._settings = settings
         self._clock = clock
         self._versions: dict[int, range] = {}
-        #: What the cluster agreed on, by feature, as its broker knew it when it was asked; newer by a higher epoch.
+        #: Finalized feature levels from this broker's ApiVersions response. A higher epoch means newer levels.
         self.features: Mapping[str, int] = {}
         self.features_epoch = -1
         self._in_flight: deque[_InFlight] = deque()
@@ -174,24 +172,24 @@ class Connection:
         self._writable = asyncio.Event()
         self._writable.set()
         self._is_congested = False
-        #: The request that follows when the two sides know each other.
+        #: Correlation id of the first request after version negotiation and authentication.
         self._first_id = 0
-        #: None while the login does not end. On the monotonic clock.
+        #: Monotonic time at which to re-authenticate, or None if the session does not expire.
         self._renew_at_ms: int | None = None
-        self._trusted_until_ms = 0
+        self._send_until_ms = 0
         self._logged_in_ms = 0
         self._renewal: asyncio.Task[None] | None = None
-        #: What waits for the renewal; None while nothing has to.
+        #: Requests held back during re-authentication, or None while requests are sent directly.
         self._held: deque[_Held] | None = None
-        self._answered: asyncio.Future[None] | None = None
+        self._all_responses_received: asyncio.Future[None] | None = None
 
     @classmethod
     async def open(cls, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock) -> "Connection":
-        """Connect, learn the versions that the broker speaks, and log in.
+        """Connect, negotiate API versions and authenticate.
 
-        Raises ClientError(NETWORK_EXCEPTION) when the broker cannot be reached, is none, or is silent: whatever was to
-        be asked was not, so that it may be asked elsewhere. Raises AuthenticationError when the two sides do not accept
-        each other.
+        Raises ClientError(NETWORK_EXCEPTION) if the peer is unreachable, unresponsive or not a broker. The caller's
+        request has not been sent then, so it can go to another broker. Raises AuthenticationError if TLS or SASL
+        authentication fails.
         """
         connection = cls(endpoint, settings, clock)
         try:
@@ -203,10 +201,10 @@ class Connection:
                 connection._first_id = connection._next_correlation_id
         except TimeoutError:
             connection.abort("it took too long to connect")
-            reason = f"it did not connect and introduce itself within {settings.connect_timeout_ms} ms"
+            reason = f"the connection was not set up within {settings.connect_timeout_ms} ms"
             raise disconnected(connection._subject, reason) from None
         except BaseException:
-            connection.abort("it never came to be")
+            connection.abort("the connection could not be set up")
             raise
         return connection
 
@@ -216,7 +214,7 @@ class Connection:
 
     @property
     def is_writable(self) -> bool:
-        """Whether what was sent has left, but for a megabyte at most."""
+        """Whether new requests can be sent: at most 1 MiB is unsent and requests are not being held back."""
         return self._writable.is_set()
 
     async def drained(self) -> None:
@@ -225,7 +223,7 @@ class Connection:
 
     @property
     def in_flight(self) -> int:
-        """Requests that wait for an answer."""
+        """The number of requests that are waiting for a response."""
         return len(self._in_flight) + (len(self._held) if self._held else 0)
 
     @property
@@ -234,9 +232,9 @@ class Connection:
         return self._in_flight[0].correlation_id if self._in_flight else None
 
     def version_for(self, api: Api, version_max: int | None = None) -> int:
-        """The highest version that both sides know, `version_max` at most.
+        """Return the highest version, up to `version_max`, that both the client and the broker support.
 
-        Raises ClientError(UNSUPPORTED_VERSION) when there is none.
+        Raises ClientError(UNSUPPORTED_VERSION) if there is none.
         """
         offered = self._versions.get(api.key, range(0))
         high = min(api.versions.stop, offered.stop) - 1
@@ -255,11 +253,11 @@ class Connection:
     def start(
         self, request: Request[ResponseT], *, timeout_ms: int | None = None, version_max: int | None = None
     ) -> "asyncio.Future[ResponseT]":
-        """Send `request` now and return its answer to come; requests arrive in the order of the calls.
+        """Send `request` and return a future for its response. Requests are sent in call order.
 
-        The answer fails with ClientError: NETWORK_EXCEPTION, REQUEST_TIMED_OUT after `timeout_ms` (by default
-        request.timeout.ms), or CORRUPT_MESSAGE. Raises ClientError at once when the connection is closed or the broker
-        does not know the API. Cancelling the answer leaves the connection intact.
+        The future fails with ClientError: NETWORK_EXCEPTION, REQUEST_TIMED_OUT after `timeout_ms` (default:
+        request.timeout.ms), or CORRUPT_MESSAGE. Raises ClientError immediately if the connection is closed or the
+        broker does not support the API. Cancelling the future leaves the connection usable.
         """
         version = self.version_for(request.api, version_max)
         response_type: type[ResponseT] = request.api.response  # type: ignore[assignment]
@@ -268,17 +266,17 @@ class Connection:
     async def call(
         self, request: Request[ResponseT], *, timeout_ms: int | None = None, version_max: int | None = None
     ) -> ResponseT:
-        """`start`, and wait for the answer. Raises ClientError."""
+        """Send `request` and wait for its response. Raises ClientError."""
         return await self.start(request, timeout_ms=timeout_ms, version_max=version_max)
 
     def tell(self, request: Request[Any], *, version_max: int | None = None) -> None:
-        """Send a request that brokers do not answer (acks=0). Raises ClientError when the connection is closed."""
+        """Send a request that has no response (acks=0). Raises ClientError if the connection is closed."""
         version = self.version_for(request.api, version_max)
         _, buffers = self._encode(request, version)
         self._send(buffers, None)
 
     def abort(self, reason: str = "this client closed the connection") -> None:
-        """Close; what is under way fails with `reason`. Idempotent."""
+        """Close the connection and fail the requests in flight with `reason`. Idempotent."""
         self._fail(reason)
 
     def _start(
@@ -291,7 +289,7 @@ class Connection:
         is_login: bool = False,
     ) -> "asyncio.Future[Any]":
         if self.in_flight >= IN_FLIGHT_MAX:
-            raise disconnected(self._subject, f"{IN_FLIGHT_MAX} requests wait for an answer already")
+            raise disconnected(self._subject, f"{IN_FLIGHT_MAX} requests are already in flight")
         correlation_id, buffers = self._encode(request, version)
         wait_ms = self._settings.request_timeout_ms if timeout_ms is None else timeout_ms
         label = f"{request.api.name} v{version}"
@@ -310,7 +308,7 @@ class Connection:
         return future
 
     def _encode(self, request: Request[Any], version: int) -> tuple[int, list[Buffer]]:
-        """(correlation id, the request as it goes on the wire). Raises ClientError when the connection is closed."""
+        """Return (correlation id, encoded request). Raises ClientError if the connection is closed."""
         if self._failure is not None:
             raise self._failure
         correlation_id = self._next_correlation_id
@@ -319,9 +317,9 @@ class Connection:
         return correlation_id, buffers
 
     def _send(self, buffers: list[Buffer], waiting: _InFlight | None) -> None:
-        """Write it, or have it wait for the login to be renewed."""
+        """Write a request, or hold it back until re-authentication finishes."""
         if self._renew_at_ms is not None:
-            self._see_to_login(self._clock.now_ms())
+            self._check_session_expiry(self._clock.now_ms())
             if self._held is not None:
                 self._held.append(_Held(buffers, waiting))
                 return
@@ -344,20 +342,21 @@ class Connection:
                 await self._explain_tls(tls, error)
             raise disconnected(self._subject, f"it cannot be reached: {_os_reason(error)}") from error
         except UnicodeError as error:
-            raise disconnected(self._subject, "it cannot be reached: that is no valid host name") from error
+            raise disconnected(self._subject, "it cannot be reached: the host name is not valid") from error
 
     async def _explain_tls(self, tls: "ClientTls", error: OSError) -> None:
-        """Raises ClientError when it was TLS that did not come about, and not the connection."""
+        """Raise a specific ClientError if the TLS handshake failed. Return if the TCP connection failed."""
         from client.security.tls import speaks_plainly
 
-        refused = tls.refusal(error, self.endpoint)
-        if refused is not None:
-            raise refused from error
+        auth_error = tls.refusal(error, self.endpoint)
+        if auth_error is not None:
+            raise auth_error from error
         if isinstance(error, ssl.SSLError):
             raise disconnected(self._subject, f"TLS failed: {error.reason or error}") from error
         if not isinstance(error, ConnectionResetError | ConnectionAbortedError):
             return
-        # It went away at the first words: as a broker does that ends, or one that takes them for a huge request.
+        # The peer disconnected at the ClientHello. It may be shutting down, or it may be a plaintext listener that read
+        # the hello as an oversized request. Probe with plaintext to find out.
         plain = replace(self._settings, tls=None, credentials=None)
         try:
             (await Connection.open(self.endpoint, plain, self._clock)).abort()
@@ -370,7 +369,7 @@ class Connection:
             self._settings.frame_size_max,
             self._on_connected,
             self._on_frame,
-            self._on_stranger,
+            self._on_bad_frame,
             self._on_closed,
             self._on_writable,
         )
@@ -383,43 +382,43 @@ class Connection:
 
     def _on_writable(self, is_writable: bool) -> None:
         self._is_congested = not is_writable
-        self._tell_writable()
+        self._update_writable()
 
-    def _tell_writable(self) -> None:
+    def _update_writable(self) -> None:
         if self._failure is not None or (self._held is None and not self._is_congested):
             self._writable.set()
         else:
             self._writable.clear()
 
     async def _negotiate(self) -> None:
-        """Ask for the broker's versions. One that does not know our version of the question says so in version 0."""
+        """Negotiate API versions. A broker that does not support our ApiVersions version responds in version 0."""
         version = API_VERSIONS.versions.stop - 1
         while True:
-            response = await self._ask_versions(version)
+            response = await self._request_versions(version)
             if response.error_code == ErrorCode.NONE:
                 break
             offered = [key.max_version for key in response.api_keys if key.api_key == API_VERSIONS.key]
             lower = min(offered[0] if offered else 0, version - 1)
             if response.error_code != ErrorCode.UNSUPPORTED_VERSION or lower < 0:
-                raise disconnected(self._subject, f"it refused to tell its versions (error {response.error_code})")
+                raise disconnected(self._subject, f"it rejected the ApiVersions request (error {response.error_code})")
             version = lower
         self._versions = {key.api_key: range(key.min_version, key.max_version + 1) for key in response.api_keys}
         self.features = {feature.name: feature.max_version_level for feature in response.finalized_features}
         self.features_epoch = response.finalized_features_epoch
 
-    async def _ask_versions(self, version: int) -> ApiVersionsResponse:
+    async def _request_versions(self, version: int) -> ApiVersionsResponse:
         def decode(frame: memoryview) -> ApiVersionsResponse:
             error = int.from_bytes(frame[_ERROR_CODE_AT : _ERROR_CODE_AT + 2], "big", signed=True)
             return decode_response(ApiVersionsResponse, 0 if error == ErrorCode.UNSUPPORTED_VERSION else version, frame)
 
         request = ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
-        answer: ApiVersionsResponse = await self._start(request, version, None, decode)
-        return answer
+        response: ApiVersionsResponse = await self._start(request, version, None, decode)
+        return response
 
-    # Logins.
+    # Authentication.
 
     async def _log_in(self, exchange: "Exchange") -> None:
-        """Raises ClientError; AuthenticationError when the broker does not take us."""
+        """Run the SASL exchange. Raises ClientError, or AuthenticationError if the broker rejects the login."""
         from client.security.login import log_in, nobody_logs_in
 
         credentials = self._settings.credentials
@@ -427,56 +426,56 @@ class Connection:
         if SASL_HANDSHAKE.key not in self._versions:
             raise nobody_logs_in(self._subject)
         began_ms = self._clock.now_ms()
-        lifetime_ms = await log_in(self._ask_for_login, credentials.mechanism, exchange, self._subject)
+        lifetime_ms = await log_in(self._call_sasl, credentials.mechanism, exchange, self._subject)
         self._logged_in_ms = began_ms
         self._renew_at_ms = None
         if lifetime_ms > 0:
             import random
 
             part = _RENEWED_AFTER + _RENEWED_JITTER * random.random()
-            self._trusted_until_ms = began_ms + lifetime_ms - _TRAVELS_MS
-            # Whoever is held back waits for a renewal, which must have begun.
-            self._renew_at_ms = min(began_ms + int(lifetime_ms * part), self._trusted_until_ms)
+            self._send_until_ms = began_ms + lifetime_ms - _EXPIRY_MARGIN_MS
+            # Renewal must start no later than requests are held back, or they would never be released.
+            self._renew_at_ms = min(began_ms + int(lifetime_ms * part), self._send_until_ms)
 
-    async def _ask_for_login(self, request: Request[ResponseT]) -> ResponseT:
-        """Past everything that waits for the login."""
+    async def _call_sasl(self, request: Request[ResponseT]) -> ResponseT:
+        """Send a SASL request, bypassing the held requests."""
         version = self.version_for(request.api)
         response_type: type[ResponseT] = request.api.response  # type: ignore[assignment]
-        answer: ResponseT = await self._start(
+        response: ResponseT = await self._start(
             request, version, None, lambda frame: decode_response(response_type, version, frame), is_login=True
         )
-        return answer
+        return response
 
-    def _see_to_login(self, now_ms: int) -> None:
-        """Before something is sent: renew the login if it is time, and hold back what would come too late."""
+    def _check_session_expiry(self, now_ms: int) -> None:
+        """Start re-authentication if it is due, and hold back requests if the session is about to expire."""
         assert self._renew_at_ms is not None
         if now_ms >= self._renew_at_ms and self._renewal is None:
             self._renewal = asyncio.get_running_loop().create_task(self._renew(), name=f"login at {self.endpoint}")
-        if now_ms >= self._trusted_until_ms:
+        if now_ms >= self._send_until_ms:
             self._hold()
 
     def _hold(self) -> None:
         if self._held is None:
             self._held = deque()
-            self._tell_writable()
+            self._update_writable()
 
     async def _renew(self) -> None:
         credentials = self._settings.credentials
         assert credentials is not None
         try:
-            # Requests go on while a token is being had.
+            # Requests continue to be sent while a token is being obtained.
             async with asyncio.timeout(self._settings.connect_timeout_ms / 1000):
                 exchange = await credentials.begin()
             await self._clock.sleep_ms(max(0, self._logged_in_ms + _LOGIN_INTERVAL_MS - self._clock.now_ms()))
             self._hold()
             if self._in_flight:
-                self._answered = asyncio.get_running_loop().create_future()
-                await self._answered
+                self._all_responses_received = asyncio.get_running_loop().create_future()
+                await self._all_responses_received
             await self._log_in(exchange)
         except (ClientError, TimeoutError) as error:
             self._on_not_renewed(error)
         except Exception as error:
-            # A fault of ours, or of the program's. Nobody may wait for what never comes.
+            # A bug in this library or the application. Fail the held requests so that they do not hang.
             self._fail(f"the login could not be renewed: {error!r}")
             raise
         else:
@@ -487,45 +486,45 @@ class Connection:
     def _on_not_renewed(self, error: ClientError | TimeoutError) -> None:
         now_ms = self._clock.now_ms()
         if self._held is None and not isinstance(error, AuthenticationError):
-            # There was no token to be had. There is time left to ask again.
+            # No token could be obtained, but the session is still valid. Retry later.
             self._renew_at_ms = now_ms + _LOGIN_INTERVAL_MS
             return
         reason = error.message if isinstance(error, ClientError) else "it took too long"
-        told = f"the login could not be renewed: {reason}"
-        self._fail(told, error.with_message(told) if isinstance(error, AuthenticationError) else None)
+        message = f"the login could not be renewed: {reason}"
+        self._fail(message, error.with_message(message) if isinstance(error, AuthenticationError) else None)
 
     def _release(self) -> None:
-        """Send what waited, in its order."""
+        """Send the held requests in order."""
         held, self._held = self._held or (), None
-        self._tell_writable()
+        self._update_writable()
         for each in held:
             self._write(*each)
 
-    # Answers.
+    # Responses.
 
-    def _on_stranger(self, error: FrameError, begin: bytes) -> None:
-        refused: AuthenticationError | None = None
+    def _on_bad_frame(self, error: FrameError, begin: bytes) -> None:
+        auth_error: AuthenticationError | None = None
         if begin == _TLS_ALERT and self._settings.tls is None:
             from client.security.tls import wants_tls
 
-            refused = wants_tls(self.endpoint)
-        self._fail(f"what arrived is not an answer: {error}", refused)
+            auth_error = wants_tls(self.endpoint)
+        self._fail(f"the data received is not a Kafka response: {error}", auth_error)
 
     def _on_closed(self, error: Exception | None) -> None:
         tls = self._settings.tls
-        # With TLS 1.3 a broker says only now what it thinks of a client's certificate.
-        refused = None if tls is None else tls.refusal(error, self.endpoint)
+        # With TLS 1.3, a broker rejects the client certificate only after the handshake has completed.
+        auth_error = None if tls is None else tls.refusal(error, self.endpoint)
         reason = f"the connection was lost: {error}" if error else "the broker closed the connection"
-        self._fail(reason, refused, *self._suspicion())
+        self._fail(reason, auth_error, *self._diagnose_close())
 
-    def _suspicion(self) -> tuple[str, str]:
-        """Why a broker may have closed the connection that was only just opened, and what to do then."""
+    def _diagnose_close(self) -> tuple[str, str]:
+        """Return (likely cause, advice) for a broker closing a newly opened connection."""
         if not self._versions and self._settings.tls is None:
             return "; perhaps it speaks TLS on this port", "set security.protocol=SSL, or SASL_SSL to log in as well"
         if not self._versions:
             return (
-                "; perhaps it does not believe this client's certificate, or wants one",
-                "name one that it believes: ssl.keystore.location",
+                "; perhaps it requires a client certificate or does not trust this one",
+                "set ssl.keystore.location to a certificate that it trusts",
             )
         is_first = bool(self._in_flight) and self._in_flight[0].correlation_id == self._first_id
         if is_first and self._settings.credentials is None:
@@ -540,17 +539,17 @@ class Connection:
         if self._failure is not None:
             return
         if not self._in_flight:
-            self._fail("it answered a question that nobody asked")
+            self._fail("it sent a response without a request")
             return
         waiting = self._in_flight.popleft()
         waiting.timer.cancel()
-        if self._answered is not None and not self._in_flight and not self._answered.done():
-            self._answered.set_result(None)
+        if self._all_responses_received is not None and not self._in_flight and not self._all_responses_received.done():
+            self._all_responses_received.set_result(None)
         try:
             correlation_id = decode_correlation_id(frame)
             if correlation_id != waiting.correlation_id:
                 raise DecodeError(
-                    waiting.label, "correlation_id", 0, f"is {correlation_id}, due is {waiting.correlation_id}"
+                    waiting.label, "correlation_id", 0, f"is {correlation_id}, expected {waiting.correlation_id}"
                 )
             if waiting.future.done():
                 return
@@ -558,22 +557,24 @@ class Connection:
         except DecodeError as error:
             _set_exception(
                 waiting.future,
-                ClientError(ErrorCode.CORRUPT_MESSAGE, f"its answer cannot be read: {error}", subject=self._subject),
+                ClientError(
+                    ErrorCode.CORRUPT_MESSAGE, f"its response cannot be decoded: {error}", subject=self._subject
+                ),
             )
-            self._fail(f"an answer could not be read: {error}")
+            self._fail(f"a response could not be decoded: {error}")
 
     def _on_timeout(self, future: "asyncio.Future[Any]", label: str, timeout_ms: int) -> None:
-        # Answers come in order, so that what was sent behind this request is late as well.
-        _set_exception(future, timed_out(self._subject, f"no answer to {label} within {timeout_ms} ms"))
-        self._fail(f"an earlier request on the same connection, {label}, got no answer within {timeout_ms} ms")
+        # Responses arrive in order, so all later requests are blocked too.
+        _set_exception(future, timed_out(self._subject, f"no response to {label} within {timeout_ms} ms"))
+        self._fail(f"an earlier request on the same connection, {label}, got no response within {timeout_ms} ms")
 
     def _fail(
-        self, reason: str, refused: AuthenticationError | None = None, perhaps: str = "", advice: str = BROKER_GONE
+        self, reason: str, auth_error: AuthenticationError | None = None, hint: str = "", advice: str = BROKER_GONE
     ) -> None:
-        """`refused` when another connection would fare no better."""
+        """Close the connection and fail all requests. Pass `auth_error` if authentication was the cause."""
         if self._failure is not None:
             return
-        self._failure = refused or disconnected(self._subject, reason + perhaps, advice)
+        self._failure = auth_error or disconnected(self._subject, reason + hint, advice)
         self._writable.set()
         if self._transport is not None:
             self._transport.abort()
@@ -584,17 +585,17 @@ class Connection:
         self._held = None
         for waiting in lost:
             waiting.timer.cancel()
-            error = disconnected(self._subject, f"{reason}; {waiting.label} has no answer{perhaps}", advice)
-            _set_exception(waiting.future, error if refused is None else refused.with_message(refused.message))
+            error = disconnected(self._subject, f"{reason}; {waiting.label} has no response{hint}", advice)
+            _set_exception(waiting.future, error if auth_error is None else auth_error.with_message(auth_error.message))
 
 
 def _set_exception(future: "asyncio.Future[Any]", error: ClientError) -> None:
     if not future.done():
         future.set_exception(error)
-        # Whoever started a request may have been cancelled meanwhile; then nobody is left to hear of its failure.
+        # Mark the exception as retrieved, because the caller may have been cancelled.
         future.exception()
 
 
 def _os_reason(error: OSError) -> str:
-    """The operating system's words, without the address, which is said already."""
+    """Return the OS error text without the address, which the caller's message already contains."""
     return os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror or str(error)

@@ -1,8 +1,9 @@
-"""What a client believes about a cluster: brokers, topics, leaders. A cache that answers fold into.
+"""The client's metadata cache of brokers, topics and leaders. No I/O: the caller passes in the responses.
 
-Pure: receives decoded responses, never asks for one. A partition's leader epoch never goes back while the topic's id
-stays, so that the late answer of a broker that lags behind cannot undo what is known. Source: KIP-320 (leader epochs),
-KIP-516 (topic ids), KIP-951 (hints at the new leader).
+For a given topic id, a partition's leader epoch never decreases, so a late response from a lagging broker cannot
+overwrite newer data.
+
+Source: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (hints at the new leader).
 """
 
 from collections.abc import Iterable, Mapping
@@ -18,7 +19,7 @@ NO_LEADER = -1
 
 @dataclass(frozen=True, slots=True)
 class Broker:
-    """A broker as clients reach it."""
+    """A broker and its advertised address."""
 
     node_id: int
     endpoint: Endpoint
@@ -27,20 +28,20 @@ class Broker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterDescription:
-    """The brokers of a cluster, by id."""
+    """A cluster and its brokers, sorted by id."""
 
     cluster_id: str | None
     #: The broker that takes administrative requests. It need not be a controller; see `Admin.describe_quorum`.
     controller_id: int
-    #: In service.
+    #: The brokers in service.
     brokers: tuple[Broker, ...]
-    #: Registered, but down or still starting. Apache Kafka reports them from 4.0 on.
+    #: Brokers that are registered but down or still starting. Apache Kafka reports these since 4.0.
     fenced: tuple[Broker, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionMetadata:
-    """One partition. `leader_id` is -1 while there is none, `leader_epoch` -1 where the broker does not tell."""
+    """One partition. `leader_id` is -1 if there is no leader; `leader_epoch` is -1 if the broker does not report it."""
 
     partition: int
     leader_id: int
@@ -53,32 +54,32 @@ class PartitionMetadata:
 
 @dataclass(frozen=True, slots=True)
 class TopicMetadata:
-    """One incarnation of a topic. `topic_id` is the zero uuid where the broker does not tell."""
+    """A topic's metadata. `topic_id` is the zero UUID if the broker does not report it."""
 
     name: str
     topic_id: Uuid
     is_internal: bool
-    #: By number, ascending.
+    #: Keyed by partition number, in ascending order.
     partitions: Mapping[int, PartitionMetadata]
 
 
 @dataclass(frozen=True, slots=True)
 class Leader:
-    """Where a partition's requests go."""
+    """A partition's leader and leader epoch."""
 
     node_id: int
     leader_epoch: int
 
 
 class LeaderHint(Protocol):
-    """Who leads now, as an answer with an error may tell."""
+    """The current leader, as reported in an error response."""
 
     leader_id: int
     leader_epoch: int
 
 
 class NodeEndpoint(Protocol):
-    """Where a node of a hint listens."""
+    """The address of a broker named in a leader hint."""
 
     node_id: int
     host: str
@@ -87,50 +88,50 @@ class NodeEndpoint(Protocol):
 
 
 class MetadataCache:
-    """Mutable; bounded by the number of topics that the client asks for."""
+    """The cached metadata. Its size is bounded by the number of topics that the client requests."""
 
     def __init__(self) -> None:
         self.cluster_id: str | None = None
         self.controller_id = -1
         self.brokers: dict[int, Broker] = {}
         self.topics: dict[str, TopicMetadata] = {}
-        #: Topics that the last answer about them had an error for, with its code.
+        #: Topic name -> error code, for topics whose latest response was an error.
         self.errors: dict[str, int] = {}
         self._names: dict[Uuid, str] = {}
 
     def apply(self, response: MetadataResponse) -> None:
-        """Fold in an answer: its brokers replace the known ones, its topics replace those of the same name."""
+        """Apply a response: replace all brokers, and update the topics that it contains."""
         self.cluster_id = response.cluster_id
         self.controller_id = response.controller_id
         self.brokers = {
             broker.node_id: Broker(broker.node_id, Endpoint(broker.host, broker.port), broker.rack)
             for broker in response.brokers
         }
-        for answer in response.topics:
-            if answer.name is None:
+        for entry in response.topics:
+            if entry.name is None:
                 continue
-            if answer.error_code != ErrorCode.NONE:
-                self._forget(answer.name)
-                self.errors[answer.name] = answer.error_code
+            if entry.error_code != ErrorCode.NONE:
+                self._forget(entry.name)
+                self.errors[entry.name] = entry.error_code
                 continue
-            self.errors.pop(answer.name, None)
-            self._store(newest(self.topics.get(answer.name), topic_metadata(answer)))
+            self.errors.pop(entry.name, None)
+            self._store(newest(self.topics.get(entry.name), topic_metadata(entry)))
 
     def learn_broker(self, node_id: int, endpoint: Endpoint) -> None:
-        """A broker that another answer than metadata told of."""
+        """Add or update a broker from a response other than Metadata, such as FindCoordinator."""
         known = self.brokers.get(node_id)
         if known is None or known.endpoint != endpoint:
             self.brokers[node_id] = Broker(node_id, endpoint)
 
     def forget_topics(self, keep: Iterable[str]) -> None:
-        """Drop what is known about all topics but those in `keep`."""
+        """Drop all topics except those in `keep`."""
         kept = set(keep)
         for name in [name for name in self.topics if name not in kept]:
             self._forget(name)
         self.errors = {name: code for name, code in self.errors.items() if name in kept}
 
     def leader(self, partition: TopicPartition) -> Leader | None:
-        """None while the topic, the partition, its leader or the leader's address is unknown."""
+        """Return a partition's leader, or None if the topic, partition, leader or leader's address is unknown."""
         known = self._partition(partition)
         if known is None or known.leader_id not in self.brokers:
             return None
@@ -141,11 +142,11 @@ class MetadataCache:
 
     @property
     def names(self) -> Mapping[Uuid, str]:
-        """The topics that are known, by their ids."""
+        """Topic id -> name, for all cached topics."""
         return self._names
 
     def apply_hint(self, partition: TopicPartition, hint: LeaderHint | None, endpoints: Iterable[NodeEndpoint]) -> bool:
-        """Believe an answer that names a newer leader. Whether it told anything new."""
+        """Apply a leader hint if its epoch is newer than the cached one. Return whether it was applied."""
         for node in endpoints:
             self.brokers[node.node_id] = Broker(node.node_id, Endpoint(node.host, node.port), node.rack)
         known = self._partition(partition)
@@ -174,40 +175,40 @@ class MetadataCache:
             self._names.pop(known.topic_id, None)
 
 
-def topic_metadata(answer: MetadataResponseTopic) -> TopicMetadata:
-    """A topic of a response, which must have a name and no error."""
-    assert answer.name is not None
-    partitions = sorted(map(_partition_metadata, answer.partitions), key=lambda partition: partition.partition)
+def topic_metadata(entry: MetadataResponseTopic) -> TopicMetadata:
+    """Convert a topic from a Metadata response. The topic must have a name and no error."""
+    assert entry.name is not None
+    partitions = sorted(map(_partition_metadata, entry.partitions), key=lambda partition: partition.partition)
     return TopicMetadata(
-        name=answer.name,
-        topic_id=answer.topic_id,
-        is_internal=answer.is_internal,
+        name=entry.name,
+        topic_id=entry.topic_id,
+        is_internal=entry.is_internal,
         partitions={partition.partition: partition for partition in partitions},
     )
 
 
-def _partition_metadata(answer: MetadataResponsePartition) -> PartitionMetadata:
+def _partition_metadata(entry: MetadataResponsePartition) -> PartitionMetadata:
     return PartitionMetadata(
-        partition=answer.partition_index,
-        leader_id=answer.leader_id,
-        leader_epoch=answer.leader_epoch,
-        replicas=tuple(answer.replica_nodes),
-        isr=tuple(answer.isr_nodes),
-        offline_replicas=tuple(answer.offline_replicas),
-        error_code=answer.error_code,
+        partition=entry.partition_index,
+        leader_id=entry.leader_id,
+        leader_epoch=entry.leader_epoch,
+        replicas=tuple(entry.replica_nodes),
+        isr=tuple(entry.isr_nodes),
+        offline_replicas=tuple(entry.offline_replicas),
+        error_code=entry.error_code,
     )
 
 
-def newest(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
-    """`told`, but for the partitions of the same topic of which more recent things are known.
+def newest(known: TopicMetadata | None, received: TopicMetadata) -> TopicMetadata:
+    """Return `received`, but keep the partitions of `known` that have a newer leader epoch.
 
-    Without ids a topic cannot be told from its successor, whose epochs start again: then what is told counts.
+    Without topic ids, a recreated topic (whose epochs restart) cannot be detected, so `received` always wins.
     """
-    if known is None or known.topic_id != told.topic_id or told.topic_id == ZERO_UUID:
-        return told
-    partitions = dict(told.partitions)
-    for number, partition in told.partitions.items():
+    if known is None or known.topic_id != received.topic_id or received.topic_id == ZERO_UUID:
+        return received
+    partitions = dict(received.partitions)
+    for number, partition in received.partitions.items():
         before = known.partitions.get(number)
         if before is not None and partition.leader_epoch < before.leader_epoch and partition.leader_epoch >= 0:
             partitions[number] = before
-    return replace(told, partitions=partitions)
+    return replace(received, partitions=partitions)

@@ -1,6 +1,5 @@
-"""How long to try, and how long to wait between two attempts.
+"""Deadlines, backoff and the sets of retriable error codes. This module computes delays but never sleeps.
 
-Owns deadlines, back-off and the sets of error codes that another attempt may cure. Never sleeps: it only computes.
 Source: KIP-580 (exponential back-off with jitter).
 """
 
@@ -13,7 +12,7 @@ _GROWTH: Final = 2.0
 _JITTER: Final = 0.2
 _DOUBLINGS_MAX: Final = 30
 
-#: What a client knew about brokers and leaders is out of date.
+#: Errors that mean the cached metadata is out of date.
 STALE_METADATA: Final = frozenset(
     {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -30,8 +29,8 @@ STALE_METADATA: Final = frozenset(
     }
 )
 
-#: A request was not, or not knowingly, carried out, and the same request may succeed elsewhere or later. A topic that
-#: is not there is not among them: who asks about one wants to hear that.
+#: Errors after which the same request may succeed later or on another broker. An unknown topic is not included, because
+#: callers usually want that error immediately.
 TRANSIENT: Final = frozenset(
     {
         ErrorCode.LEADER_NOT_AVAILABLE,
@@ -51,7 +50,7 @@ TRANSIENT: Final = frozenset(
     }
 )
 
-#: The same for requests about topics that are known to have existed a moment ago, or may come to exist.
+#: `TRANSIENT` plus the unknown-topic errors, for topics that existed recently or are about to be created.
 TRANSIENT_OR_ABSENT: Final = TRANSIENT | {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC_ID,
@@ -60,7 +59,7 @@ TRANSIENT_OR_ABSENT: Final = TRANSIENT | {
 
 
 class Deadline:
-    """A moment on the monotonic clock by which a whole operation, with all its attempts, must be over."""
+    """The monotonic time by which an operation, including its retries, must finish."""
 
     __slots__ = ("_at_ms", "_clock", "timeout_ms")
 
@@ -70,25 +69,25 @@ class Deadline:
         self._at_ms = clock.now_ms() + timeout_ms
 
     def remaining_ms(self) -> int:
-        """Milliseconds left, never negative."""
+        """Return the milliseconds left, or 0 after the deadline."""
         return max(0, self._at_ms - self._clock.now_ms())
 
     def cap(self, timeout_ms: int) -> int:
-        """The part of `timeout_ms` that is left, at least 1."""
+        """Limit `timeout_ms` to the time left, but return at least 1."""
         return max(1, min(timeout_ms, self.remaining_ms()))
 
 
-def pause_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> float:
-    """How long to wait after so many failed attempts: doubling, and up to a fifth shorter or longer.
+def pause_ms(attempts: int, initial_ms: int, max_ms: int, jitter: float) -> float:
+    """Return the exponential backoff after `attempts` failures, with up to 20% jitter in either direction.
 
-    `chance` is in [0, 1); it keeps clients from marching in step.
+    `jitter` is a random number in [0, 1). It keeps clients from retrying in lockstep.
     """
     grown_ms = min(initial_ms * _GROWTH ** min(attempts - 1, _DOUBLINGS_MAX), max_ms)
-    return grown_ms * (1 - _JITTER + 2 * _JITTER * chance)
+    return grown_ms * (1 - _JITTER + 2 * _JITTER * jitter)
 
 
 class Backoff:
-    """The pauses between the attempts of one operation."""
+    """The backoff state of one operation."""
 
     __slots__ = ("_attempts", "_initial_ms", "_max_ms", "_rng")
 
@@ -99,10 +98,10 @@ class Backoff:
         self._attempts = 0
 
     def next_ms(self) -> float:
-        """How long to wait now."""
+        """Count a failed attempt and return the delay before the next one."""
         self._attempts += 1
         return pause_ms(self._attempts, self._initial_ms, self._max_ms, self._rng.random())
 
     def reset(self) -> None:
-        """After a success."""
+        """Return to the initial delay after a success."""
         self._attempts = 0

@@ -21,10 +21,10 @@ CHECK_INTERVAL_MS: Final = 600
 
 
 class StallWatch:
-    """Calls `on_stall` with the endpoints of all waits that have lasted from one check to the next.
+    """Calls `on_stall` with the endpoints that made no progress between two checks.
 
-    `waits` returns what the client waits for: for each connection a key that changes with every response, and its
-    endpoint. It returns None when no connection is open, which ends the checks until the next `start`.
+    `waits` returns one entry per busy connection: a key that changes with every response, and the endpoint. It returns
+    None if no connection is open, which stops the checks until the next `start`.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class StallWatch:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Idempotent."""
+        """Start the periodic checks. Idempotent."""
         if self._timer is None:
             self._timer = self._clock.call_later_ms(CHECK_INTERVAL_MS, self._check)
 
@@ -64,6 +64,6 @@ class StallWatch:
         self.start()
 
     async def _report(self, stalled: set[Endpoint]) -> None:
-        # If no other broker can tell, the stalled requests still have their own timeouts.
+        # If no other broker responds, the stalled requests still have their own timeouts.
         with suppress(KafkaError):
             await self._on_stall(stalled)

@@ -1,12 +1,13 @@
-"""Records on their way: batches by partition, what may be sent when, and what an answer changes.
+"""The producer's record accumulator: per-partition batch queues, send readiness and retry decisions.
 
-Owns everything about a producer that must not go wrong: the order of batches, the sequence numbers that make a retry
-idempotent, the memory that records take, and their deadlines. A state machine: time is passed in, a batch that is over
-is handed back, and nothing is sent here. A batch waits in its partition's queue, goes to `unacked` when it is first
-sent, with a sequence number, and stays there, in that order, until it is acknowledged or given up.
+This state machine manages batch order, idempotent sequence numbers, buffer memory and delivery deadlines. It does no
+I/O: the caller passes in the time, sends the batches and completes the finished ones. A batch waits in its partition's
+queue. On the first send it gets a sequence number and moves to `unacked`, where it stays until it is acknowledged or
+dropped.
 
-Order is kept by two rules: while a partition has a batch to be sent again, only its oldest unacknowledged batch is
-sent; and until the leader has acknowledged a first batch of the producer, only one is under way.
+Two rules preserve order. While a partition has a batch to retry, only its oldest unacknowledged batch is sent. Until
+the leader has acknowledged this producer's first batch, only one batch is in flight.
+
 Source: KIP-98 and KIP-360 (sequences, a new epoch after a gap), KIP-91 (delivery timeout).
 """
 
@@ -22,14 +23,14 @@ from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
 from cluster.records.record import BatchBuilder, NewRecord
 
-#: What a record takes besides its key, value and headers, at most.
+#: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32
 _HEADER_OVERHEAD_MAX: Final = 10
 _SEQUENCE_END: Final = 1 << 31
 _EPOCH_MAX: Final = (1 << 15) - 2
 
-#: The broker has not written the batch, because it did not expect its sequence number.
-_NOT_EXPECTED: Final = frozenset(
+#: Errors that mean the broker rejected the batch's sequence number or epoch and wrote nothing.
+_SEQUENCE_ERRORS: Final = frozenset(
     {
         ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
         ErrorCode.UNKNOWN_PRODUCER_ID,
@@ -39,7 +40,7 @@ _NOT_EXPECTED: Final = frozenset(
 
 
 class ProducerId(NamedTuple):
-    """Who numbers the batches. A new epoch starts to count from 0 again."""
+    """A producer id and epoch. Sequence numbers restart at 0 in each new epoch."""
 
     producer_id: int
     epoch: int
@@ -47,7 +48,7 @@ class ProducerId(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AccumulatorSettings:
-    """The meanings are those of the producer's configuration."""
+    """The producer config values that the accumulator uses."""
 
     batch_size: int
     linger_ms: int
@@ -57,12 +58,12 @@ class AccumulatorSettings:
     max_in_flight: int
     compression: CompressionType
     idempotent: bool
-    #: Implies `idempotent`. What goes wrong is left to the next transaction, which begins in a new epoch.
+    #: Implies `idempotent`. Sequence gaps are not repaired: the next transaction starts with a new epoch.
     transactional: bool = False
 
 
 class Batch:
-    """Records of one partition that are sent together. `number` is unique and rises with the age of batches."""
+    """Records of one partition that are sent together. `number` is unique and increases in creation order."""
 
     __slots__ = (
         "_buffer",
@@ -91,16 +92,16 @@ class Batch:
         self.number = number
         self.partition = partition
         self.created_ms = now_ms
-        #: How often it was sent.
+        #: Number of send attempts so far.
         self.attempts = 0
         self.in_flight = False
         self.retry_at_ms = 0
-        #: Why the latest attempt failed.
+        #: The error of the latest failed attempt.
         self.last_error: KafkaError | None = None
-        #: Memory that its records take: an upper bound.
+        #: Upper bound on the memory used by the records.
         self.size_bytes = 0
         self._builder = BatchBuilder(compression=compression, transactional=transactional)
-        #: Of the batch itself, uncompressed, with its header.
+        #: Uncompressed size of the batch, including its header.
         self.builder_size_bytes = self._builder.size_bytes
         self._buffer: bytearray | None = None
         self._stamped: tuple[ProducerId, int] | None = None
@@ -111,13 +112,13 @@ class Batch:
 
     @property
     def encoded(self) -> bytearray:
-        """The batch as it goes on the wire; from the first call on nothing can be appended."""
+        """The batch in wire format. No record can be appended after the first access."""
         if self._buffer is None:
             self._buffer = self._builder.build()
         return self._buffer
 
     def append(self, record: NewRecord, size_bytes: int) -> int:
-        """The place of the record in the batch, from 0."""
+        """Append a record and return its zero-based index in the batch."""
         assert self._buffer is None, "the batch was sent"
         builder = self._builder
         builder.append(record)
@@ -126,7 +127,7 @@ class Batch:
         return builder.record_count - 1
 
     def number_as(self, producer: ProducerId, base_sequence: int) -> None:
-        """Put producer and sequence into the header."""
+        """Write the producer id, epoch and base sequence into the header and update the checksum."""
         if self._stamped == (producer, base_sequence):
             return
         self._stamped = (producer, base_sequence)
@@ -139,39 +140,39 @@ class Batch:
 
 
 class Appended(NamedTuple):
-    """Where a record went. `is_new` when it opened the batch, `is_full` when it filled it."""
+    """The result of an append. `is_new` is true if the record started a batch, `is_full` if a batch is now full."""
 
     batch: Batch
-    #: In the batch, from 0.
+    #: Zero-based index of the record in the batch.
     place: int
     is_new: bool
     is_full: bool
 
 
 class _Partition:
-    """What is known of one partition's stream of batches."""
+    """The batches and sequence state of one partition."""
 
     __slots__ = ("has_gap", "is_known", "must_renumber", "next_sequence", "producer", "queue", "unacked")
 
     def __init__(self) -> None:
-        #: Never sent; the last one is open.
+        #: Batches not yet sent. New records go into the last one.
         self.queue: deque[Batch] = deque()
         #: Sent and not acknowledged, oldest first. Sequence numbers ascend without gaps.
         self.unacked: deque[Batch] = deque()
-        #: Whose numbers the batches in `unacked` have.
+        #: The producer id and epoch stamped on the batches in `unacked`.
         self.producer: ProducerId | None = None
         self.next_sequence = 0
-        #: The leader has acknowledged a batch of the producer. Before that it takes any sequence number for the first
-        #: one: a second batch in flight could be written although the first one was refused, and bar its retry.
+        #: True once the leader has acknowledged a batch from this producer. Until then the leader accepts any starting
+        #: sequence number, so it could write a second batch after rejecting the first, which would block the retry.
         self.is_known = False
-        #: A batch was given up of which the broker may or may not have the sequence number.
+        #: True if a sent batch was dropped, so the sequence number that the broker expects next is unknown.
         self.has_gap = False
-        #: The sequence starts again with a new epoch, as soon as nothing is in flight.
+        #: True if sequence numbers must restart with a new epoch once nothing is in flight.
         self.must_renumber = False
 
 
 class Accumulator:
-    """Bounded by `buffer_memory`: ask `has_room` before `append`."""
+    """Buffers records up to `buffer_memory`. Call `has_room` before `append`."""
 
     def __init__(self, settings: AccumulatorSettings) -> None:
         self._settings = settings
@@ -179,14 +180,14 @@ class Accumulator:
         self._producer: ProducerId | None = None
         self._used_bytes = 0
         self._next_number = 0
-        #: How many wait for everything to be sent: then nothing lingers.
+        #: Number of pending flushes. linger.ms is ignored while there is one.
         self.flushes = 0
-        #: Whether somebody waits for room: then nothing lingers either.
+        #: True while a send is waiting for buffer space. linger.ms is ignored meanwhile.
         self.is_starved = False
 
     @property
     def partitions(self) -> Collection[TopicPartition]:
-        """Those that records were appended for."""
+        """The partitions to which records have been appended."""
         return self._partitions.keys()
 
     @property
@@ -195,22 +196,22 @@ class Accumulator:
 
     @property
     def is_empty(self) -> bool:
-        """Whether every record is acknowledged or given up."""
+        """Whether every record has been acknowledged or dropped."""
         return self._used_bytes == 0
 
     @property
     def needs_producer_id(self) -> bool:
-        """Whether nothing can be sent before `set_producer_id`."""
+        """Whether sending is blocked until `set_producer_id` is called."""
         return self._settings.idempotent and self._producer is None
 
     def has_room(self, size_bytes: int) -> bool:
-        """Whether a record of `record_size` bytes fits. When nothing else is there any record does."""
+        """Return whether a record of `size_bytes` fits. Any record fits into an empty buffer."""
         return self._used_bytes + size_bytes <= self._settings.buffer_memory or self._used_bytes == 0
 
     def append(
         self, partition: TopicPartition, record: NewRecord, now_ms: int, size_bytes: int | None = None
     ) -> Appended:
-        """Put a record behind the others of its partition. `size_bytes` is its `record_size`, if that is known."""
+        """Append a record to its partition's queue. Pass its `record_size` as `size_bytes` if already computed."""
         if size_bytes is None:
             size_bytes = record_size(record)
         state = self._partitions.get(partition)
@@ -232,7 +233,7 @@ class Accumulator:
         return Appended(batch, place, is_new, is_full)
 
     def ready(self, now_ms: int) -> list[TopicPartition]:
-        """Partitions with a batch to be sent now, those whose batch is oldest first."""
+        """Return the partitions that have a batch ready to send, oldest batch first."""
         found = []
         for partition, state in self._partitions.items():
             batch = self._sendable(state, now_ms)
@@ -241,7 +242,7 @@ class Accumulator:
         return [partition for _, partition in sorted(found)]
 
     def next_event_ms(self, now_ms: int) -> int | None:
-        """When something is ready or overdue that is not so at `now_ms`; None when only an event can change that."""
+        """Return the next time after `now_ms` at which a batch becomes ready or expires, or None if there is none."""
         events: list[int] = []
         for state in self._partitions.values():
             if state.queue:
@@ -253,9 +254,9 @@ class Accumulator:
         return min((event for event in events if event > now_ms), default=None)
 
     def drain(self, partitions: Iterable[TopicPartition], size_bytes_max: int, now_ms: int) -> list[Batch]:
-        """Take one batch of each partition to be sent in one request, at most `size_bytes_max` bytes but at least one.
+        """Take one batch per partition for a request, up to `size_bytes_max` in total but at least one batch.
 
-        Each is in flight from now on, until `on_acknowledged` or `on_failed`.
+        The returned batches count as in flight until `on_acknowledged` or `on_failed` is called.
         """
         drained: list[Batch] = []
         size_bytes = 0
@@ -272,16 +273,16 @@ class Accumulator:
         return drained
 
     def on_acknowledged(self, batch: Batch) -> None:
-        """The batch is where it should be."""
+        """Remove a batch that the broker has acknowledged."""
         state = self._partitions.get(batch.partition)
         if state is not None and batch in state.unacked:
             state.is_known = True
         self._remove(batch)
 
     def on_failed(self, batch: Batch, code: ErrorCode, now_ms: int, retry_at_ms: int) -> bool:
-        """The batch was not, or not knowingly, written. Whether it will be sent again, at `retry_at_ms` or later.
+        """Handle a failed attempt, which may or may not have written the batch.
 
-        False means that it is given up and no longer here.
+        Return True if the batch will be retried at `retry_at_ms` or later, False if it has been dropped.
         """
         state = self._partitions.get(batch.partition)
         if state is None or batch not in state.unacked:
@@ -289,24 +290,26 @@ class Accumulator:
         batch.in_flight = False
         batch.retry_at_ms = retry_at_ms
         can_retry = batch.attempts <= self._settings.retries and now_ms < self._deadline_ms(batch)
-        if self._settings.idempotent and code in _NOT_EXPECTED:
+        if self._settings.idempotent and code in _SEQUENCE_ERRORS:
             if state.unacked[0] is not batch:
-                # Its predecessor is not written yet, so this one could not be either.
-                return can_retry or not self._give_up(batch)
+                # An earlier batch is not written yet, which explains the sequence error.
+                return can_retry or not self._drop(batch)
             if self._settings.transactional:
-                return not self._give_up(batch)
+                return not self._drop(batch)
             if not can_retry or (code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and not state.has_gap):
-                # The leader has lost what it acknowledged. That must be heard, not papered over.
-                return not self._give_up(batch)
-            # A gap before it: neither it nor any batch behind it is written, so they may be numbered anew.
+                # Either retries are exhausted or the leader lost acknowledged records. Report the error.
+                return not self._drop(batch)
+            # A gap precedes this batch. Neither it nor any later batch was written, so renumbering is safe.
             self._renumber_later(state)
             return True
         if code.retriable and can_retry:
             return True
-        return not self._give_up(batch)
+        return not self._drop(batch)
 
     def expire(self, now_ms: int) -> list[Batch]:
-        """Give up the batches whose delivery timeout is over, but for those in flight: their answer comes in time."""
+        """Drop and return the batches past their delivery timeout. In-flight batches are left to their request
+        timeout.
+        """
         expired = []
         for state in self._partitions.values():
             for batch in (*state.unacked, *state.queue):
@@ -315,51 +318,51 @@ class Accumulator:
                 if not batch.in_flight:
                     expired.append(batch)
         for batch in expired:
-            self._give_up(batch)
+            self._drop(batch)
         return expired
 
     def give_up_waiting(self, partitions: Collection[TopicPartition]) -> list[Batch]:
-        """Forget the batches of these partitions that are not in flight, oldest first."""
+        """Drop and return the batches of these partitions that are not in flight, oldest first."""
         states = [self._partitions[partition] for partition in partitions if partition in self._partitions]
         waiting = [batch for state in states for batch in (*state.unacked, *state.queue) if not batch.in_flight]
         for batch in waiting:
-            self._give_up(batch)
+            self._drop(batch)
         return sorted(waiting, key=lambda batch: batch.number)
 
     def remaining_ms(self, batch: Batch, now_ms: int) -> int:
-        """What is left of the delivery timeout of a batch, at least 1."""
+        """Return the time left until the batch's delivery timeout, at least 1 ms."""
         return max(1, self._deadline_ms(batch) - now_ms)
 
     def give_up_all(self) -> list[Batch]:
-        """Forget every batch, in flight or not, oldest first."""
+        """Drop and return all batches, including those in flight, oldest first."""
         batches = [batch for state in self._partitions.values() for batch in (*state.unacked, *state.queue)]
         self._partitions.clear()
         self._used_bytes = 0
         return sorted(batches, key=lambda batch: batch.number)
 
     def give_up_unsent(self) -> list[Batch]:
-        """Forget the batches that were never sent, oldest first."""
+        """Drop and return the batches that were never sent, oldest first."""
         batches = [batch for state in self._partitions.values() for batch in state.queue]
         for batch in batches:
-            self._give_up(batch)
+            self._drop(batch)
         return sorted(batches, key=lambda batch: batch.number)
 
     def begin(self, producer: ProducerId) -> None:
-        """A transaction begins, for which nothing was appended yet. A new epoch counts from 0 in every partition."""
-        assert self.is_empty, "records of an earlier transaction are under way"
+        """Start a transaction. The accumulator must be empty. A new epoch restarts all sequence numbers at 0."""
+        assert self.is_empty, "records of an earlier transaction are still pending"
         if producer != self._producer:
             self._partitions.clear()
             self._producer = producer
 
     def set_producer_id(self, producer: ProducerId) -> None:
-        """Number batches as this producer, from 0 in every partition."""
+        """Use this producer id and epoch for new batches, starting at sequence 0 in every partition."""
         self._producer = producer
 
     def _deadline_ms(self, batch: Batch) -> int:
         return batch.created_ms + self._settings.delivery_timeout_ms
 
     def _sendable(self, state: _Partition, now_ms: int) -> Batch | None:
-        """The batch that may go next; None while it has to wait."""
+        """Return the partition's next batch if it may be sent now, else None."""
         if self.needs_producer_id:
             return None
         if state.must_renumber and any(batch.in_flight for batch in state.unacked):
@@ -393,7 +396,7 @@ class Accumulator:
 
     def _number(self, state: _Partition, batch: Batch) -> None:
         if not state.unacked and state.producer != self._producer:
-            # The epoch was raised for another partition: this one follows when that cannot confuse its sequence.
+            # Another partition bumped the epoch. This one can switch safely now that it has no unacked batch.
             state.producer, state.next_sequence, state.is_known = self._producer, 0, False
         assert state.producer is not None
         batch.number_as(state.producer, state.next_sequence)
@@ -403,8 +406,8 @@ class Accumulator:
         state.has_gap = False
         state.must_renumber = True
         if state.producer == self._producer and self._producer is not None:
-            # The broker takes a higher epoch of a producer without a word from the controller. When epochs are used
-            # up, a new producer id is needed.
+            # The producer may bump its own epoch without a request. When the epochs run out, it needs a new producer
+            # id.
             raised = self._producer._replace(epoch=self._producer.epoch + 1)
             self._producer = raised if raised.epoch <= _EPOCH_MAX else None
 
@@ -416,8 +419,8 @@ class Accumulator:
             batch.number_as(self._producer, state.next_sequence)
             state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_END
 
-    def _give_up(self, batch: Batch) -> bool:
-        """Always True: the batch is gone."""
+    def _drop(self, batch: Batch) -> bool:
+        """Drop the batch. Always returns True."""
         state = self._partitions[batch.partition]
         if self._settings.idempotent and batch in state.unacked:
             state.has_gap = True
@@ -438,7 +441,7 @@ class Accumulator:
 
 
 def record_size(record: NewRecord) -> int:
-    """Bytes that a record takes in a batch, at most."""
+    """Return an upper bound on the bytes that a record takes in a batch."""
     size = _RECORD_OVERHEAD_MAX
     if record.key is not None:
         size += len(record.key)

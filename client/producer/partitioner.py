@@ -1,8 +1,8 @@
-"""Which partition a record goes to when its producer does not say.
+"""The default partitioner, used when the application does not choose a record's partition.
 
-A key decides by its murmur2 hash, with the same result as Kafka's Java producer, so that producers in both languages
-put equal keys into the same partition. Records without a key stay with one partition until it got a batch's worth of
-bytes and then move to another, so that batches are full. Pure: chance is passed in.
+A keyed record is partitioned by the key's murmur2 hash, exactly as in Kafka's Java producer, so both put equal keys in
+the same partition. Records without a key stick to one partition for a batch's worth of bytes, which keeps batches full.
+No I/O: the caller passes in the random number generator.
 
 Source: the murmur2 hash of Austin Appleby as Kafka uses it (seed 0x9747b28c); KIP-794 (sticky by bytes).
 """
@@ -22,7 +22,7 @@ _WORD: Final = Struct("<I")
 
 
 def murmur2(data: bytes) -> int:
-    """The 32-bit hash of `data`, 0 <= hash < 2^32."""
+    """Return the unsigned 32-bit murmur2 hash of `data`."""
     length = len(data)
     tail = length & ~3
     result = _SEED ^ length
@@ -38,22 +38,22 @@ def murmur2(data: bytes) -> int:
 
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
-    """0 <= partition < `partition_count`."""
+    """Return the partition for `key`, from 0 to `partition_count` - 1."""
     return (murmur2(key) & _POSITIVE) % partition_count
 
 
 class StickyPartition:
-    """The choice for records without a key, of one topic."""
+    """Chooses partitions for one topic's records that have no key."""
 
     def __init__(self, size_bytes: int, rng: Rng) -> None:
-        """A partition is left after `size_bytes` bytes."""
+        """Switch to another partition after every `size_bytes` bytes."""
         self._size_bytes = size_bytes
         self._rng = rng
         self._current = -1
         self._got_bytes = 0
 
     def choose(self, available: Sequence[int], size_bytes: int) -> int:
-        """The partition of a record of `size_bytes` bytes; `available`, not empty, are those to choose from."""
+        """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`."""
         if self._current < 0 or self._got_bytes >= self._size_bytes or self._current not in available:
             others = [partition for partition in available if partition != self._current] or available
             self._current = others[self._rng.randint(0, len(others) - 1)]

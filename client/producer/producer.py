@@ -1,11 +1,10 @@
-"""The producer: records in, acknowledgements out.
+"""The producer's public API and its sender task.
 
-Owns the shell around the accumulator: waits for room and metadata, sends what is ready to the leaders of its
-partitions, tells the accumulator what came of it, and wakes whoever waits. Which batch is sent when, and under which
-number, is decided there and not here.
+The producer waits for metadata and buffer space, sends ready batches to the partition leaders and completes the
+deliveries. `Accumulator` decides when each batch is sent and with which sequence number.
 
-With a transactional id everything that is sent belongs to a transaction: `transactions` says when its records may
-leave, `transaction_session` talks to its coordinator.
+With a transactional id, every record belongs to a transaction. `Transactions` decides when its records may be sent, and
+`TransactionSession` sends the requests to the coordinator.
 
 Source: KIP-98 (idempotence, transactions), KIP-91 (delivery timeout), KIP-480 and KIP-794 (records without a key),
 KIP-951 (hints).
@@ -46,55 +45,57 @@ from cluster.wire.messages.produce import (
 )
 from cluster.wire.messages.transactions import InitProducerIdRequest
 
-#: The last version of Produce that names topics.
+#: The last Produce version that identifies topics by name.
 _VERSION_WITH_NAMES: Final = 12
 #: The last version of Produce that does not add partitions to transactions (KIP-890).
-_VERSION_WITHOUT_JOINING: Final = 11
-#: How long a producer that is closed in a hurry tries to abort its open transaction, for which readers wait.
-_FAREWELL_MS: Final = 5000
+_VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
+#: Minimum time that `close` allows for aborting an open transaction, which blocks read_committed consumers.
+_CLOSE_ABORT_MS: Final = 5000
 _NO_OFFSET: Final = -1
 
 HeaderPairs = Iterable[tuple[str, bytes | None]]
-#: (topic, key, the numbers of its partitions, those that have a leader) -> a partition.
+#: (topic, key, all partition numbers, partition numbers that have a leader) -> the chosen partition.
 Partitioner = Callable[[str, bytes | None, Sequence[int], Sequence[int]], int]
 
 
 class RecordMetadata(NamedTuple):
-    """Where a record is. `offset` is -1 with acks=0, and after a repeated batch that the broker knew already."""
+    """The location of a written record. `offset` is -1 with acks=0, or if the broker reported a retry as a
+    duplicate.
+    """
 
     topic: str
     partition: int
     offset: int
-    #: Milliseconds since the Unix epoch; the broker's where the topic says so.
+    #: Milliseconds since the Unix epoch. Set by the broker if the topic uses LogAppendTime.
     timestamp: int
 
 
 @dataclass(slots=True)
 class Counters:
-    """Records since the producer was made. Each is pending until it is one of the other two."""
+    """Record counts since the producer was created. A record is pending until it is acknowledged or fails."""
 
     pending: int = 0
     acknowledged: int = 0
     failed: int = 0
-    #: Why the first of the failed ones failed.
+    #: The error of the first failed record.
     first_error: KafkaError | None = None
 
 
-#: Hears what became of a record: where it is, or why it is nowhere.
+#: A delivery callback. It receives either the record's metadata or its error.
 OnDelivery = Callable[[RecordMetadata | None, KafkaError | None], None]
 
 
 class _Written(NamedTuple):
-    """What the leader answered for a batch."""
+    """The leader's acknowledgement of a batch."""
 
     base_offset: int
     log_append_time: int
 
 
 class Delivery:
-    """The acknowledgement of one record, to come: await it for its RecordMetadata.
+    """The pending result of sending one record. Await it to get the RecordMetadata.
 
-    Raises the error that the record met; one that nobody awaits is counted and otherwise forgotten.
+    Awaiting raises the record's error. If the delivery is never awaited, a failure only shows in `Producer.counters`.
     """
 
     __slots__ = ("_outcome", "_partition", "_place", "_timestamp")
@@ -111,14 +112,14 @@ class Delivery:
         return self._outcome.done()
 
     def add_done_callback(self, callback: OnDelivery) -> None:
-        """Call `callback` when it is known what became of the record, soon if it is known already."""
-        self._outcome.add_done_callback(partial(self._tell, callback))
+        """Call `callback` when the record is acknowledged or fails. If it already has, the call is scheduled now."""
+        self._outcome.add_done_callback(partial(self._run_callback, callback))
 
     def __await__(self) -> Generator[Any, None, RecordMetadata]:
-        # Several records share an outcome: a task that is cancelled while it waits must not cancel it for the others.
+        # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
         return self._metadata((yield from await_shared(self._outcome).__await__()))
 
-    def _tell(self, callback: OnDelivery, outcome: "asyncio.Future[_Written]") -> None:
+    def _run_callback(self, callback: OnDelivery, outcome: "asyncio.Future[_Written]") -> None:
         error = outcome.exception()
         if error is None:
             callback(self._metadata(outcome.result()), None)
@@ -137,11 +138,11 @@ class Delivery:
 
 
 class Producer:
-    """`Producer({"bootstrap.servers": "host:9092"})` or `Producer(bootstrap_servers="host:9092")`, with `async with`.
+    """The producer: `Producer({"bootstrap.servers": "host:9092"})` or `Producer(bootstrap_servers="host:9092")`.
 
-    Used by one event loop. Leaving the block flushes, but failures are told by deliveries alone: await them, or look
-    at `counters` afterwards. A `partitioner` of the user's takes the place of the one that Kafka's clients have in
-    common; it decides where `send` is given no partition. The constructor raises ConfigError.
+    Use it from one event loop, with `async with`. Leaving the block flushes but does not raise delivery failures: await
+    the deliveries or check `counters` afterwards. A custom `partitioner` replaces the default one for `send` calls
+    without a partition. The constructor raises ConfigError.
     """
 
     def __init__(
@@ -179,16 +180,16 @@ class Producer:
             )
         self._outcomes: dict[int, asyncio.Future[_Written]] = {}
         self._sticky: dict[str, StickyPartition] = {}
-        self._waiting_for_room: deque[asyncio.Future[None]] = deque()
+        self._buffer_waiters: deque[asyncio.Future[None]] = deque()
         self._in_flight: dict[int, int] = {}
-        self._preparing: dict[int, asyncio.Task[None]] = {}
+        self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
-        self._topics_to_come: dict[str, asyncio.Task[TopicMetadata]] = {}
-        self._identifying: asyncio.Task[None] | None = None
+        self._metadata_lookups: dict[str, asyncio.Task[TopicMetadata]] = {}
+        self._producer_id_task: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
         self._sender: asyncio.Task[None] | None = None
         self._closed = False
-        self._trouble: KafkaError | None = None
+        self._last_error: KafkaError | None = None
         self.counters = Counters()
 
     async def __aenter__(self) -> Self:
@@ -201,8 +202,8 @@ class Producer:
 
     @property
     def trouble(self) -> KafkaError | None:
-        """Why records that were sent are not written yet, as far as that is known; None when nothing is wrong."""
-        return None if self._accumulator.is_empty else self._trouble
+        """The latest error that is delaying pending records, or None if there is none."""
+        return None if self._accumulator.is_empty else self._last_error
 
     async def send(
         self,
@@ -215,13 +216,13 @@ class Producer:
         headers: HeaderPairs = (),
         on_delivery: OnDelivery | None = None,
     ) -> Delivery:
-        """Take a record; await the returned delivery to know that it is written, or `flush` for all of them.
+        """Queue a record. Await the returned delivery, or call `flush`, to wait for the acknowledgement.
 
-        `on_delivery`, if there is one, is called with what became of the record.
+        `on_delivery`, if given, is called with the record's metadata or error.
 
-        Waits up to max.block.ms for metadata and for room in buffer.memory. Raises ClientError: MESSAGE_TOO_LARGE,
-        REQUEST_TIMED_OUT, UNKNOWN_TOPIC_OR_PARTITION and others of the metadata. With transactional.id a transaction
-        must be open, and one that lacks a record, because this raised, can only be aborted.
+        Waits up to max.block.ms for metadata and for space in buffer.memory. Raises ClientError: MESSAGE_TOO_LARGE,
+        REQUEST_TIMED_OUT, or a metadata error such as UNKNOWN_TOPIC_OR_PARTITION. With transactional.id, a transaction
+        must be open, and it can only be aborted after this call has raised.
         """
         assert not self._closed, "the producer is closed"
         transactions = self._transactions
@@ -241,14 +242,14 @@ class Producer:
                 )
             metadata = self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
             target = TopicPartition(topic, self._choose(metadata, key, partition, size_bytes))
-            if self._waiting_for_room or not self._accumulator.has_room(size_bytes):
-                await self._wait_for_room(size_bytes)
+            if self._buffer_waiters or not self._accumulator.has_room(size_bytes):
+                await self._wait_for_buffer(size_bytes)
             if transactions is not None:
-                self._enlist(target, number)
+                self._add_to_transaction(target, number)
         except KafkaError as error:
             if transactions is not None and transactions.number == number and transactions.phase is Phase.OPEN:
                 transactions.on_records_failed(error, were_sent=False)
-                self._needed_session().wake()
+                self._require_session().wake()
             raise
         appended = self._accumulator.append(target, record, self._clock.now_ms(), size_bytes)
         self.counters.pending += 1
@@ -260,7 +261,7 @@ class Producer:
         if appended.is_new or appended.is_full:
             self._start_sender()
             self._wake.set()
-            # A loop of sends that never waits would keep the sender from its work.
+            # Yield, so that a tight loop of sends does not starve the sender task.
             await asyncio.sleep(0)
         return delivery
 
@@ -274,20 +275,20 @@ class Producer:
         timestamp_ms: int | None = None,
         headers: HeaderPairs = (),
     ) -> RecordMetadata:
-        """`send`, and the acknowledgement. Raises what either raises."""
+        """Send a record and wait for its acknowledgement. Raises the errors of `send` and of the delivery."""
         delivery = await self.send(
             topic, value, key=key, partition=partition, timestamp_ms=timestamp_ms, headers=headers
         )
         return await delivery
 
     async def partitions_for(self, topic: str) -> TopicMetadata:
-        """What is known about a topic, waited for up to max.block.ms. Raises ClientError."""
+        """Return a topic's metadata, waiting up to max.block.ms for it. Raises ClientError."""
         return self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
 
     async def flush(self, *, timeout_ms: int | None = None) -> None:
-        """Wait until every record sent before is acknowledged or has failed; failures are told by their deliveries.
+        """Wait until all records sent so far are acknowledged or have failed. Only the deliveries report failures.
 
-        Raises ClientError(REQUEST_TIMED_OUT) after `timeout_ms`; by default delivery.timeout.ms ends the wait.
+        Raises ClientError(REQUEST_TIMED_OUT) after `timeout_ms`. Without it, delivery.timeout.ms limits the wait.
         """
         outcomes = list(self._outcomes.values())
         if not outcomes:
@@ -310,13 +311,13 @@ class Producer:
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
-        """`async with producer.transaction():` sends everything inside of the block, or nothing.
+        """Run a block in a transaction: `async with producer.transaction():`.
 
-        Commits at the end, and aborts when the block or the commit fails, whose error is raised. AbortableError:
-        nothing of it counts, and it may be done again. FatalError: this producer is over. REQUEST_TIMED_OUT: it is not
-        known yet whether it is committed; `commit` will tell.
+        Commits at the end of the block. If the block or the commit fails, aborts and raises the error. After
+        AbortableError nothing was committed and the work can be retried. After FatalError the producer is unusable.
+        After REQUEST_TIMED_OUT the outcome is unknown; call `commit` to learn it.
         """
-        transactions = self._needed_transactions()
+        transactions = self._require_transactions()
         await self.begin()
         try:
             yield
@@ -324,7 +325,7 @@ class Producer:
             await self._abort_quietly()
             raise
         if transactions.phase is Phase.IDLE:
-            # It was ended inside of the block.
+            # The block has already committed or aborted.
             return
         try:
             await self.commit()
@@ -336,12 +337,12 @@ class Producer:
             raise
 
     async def begin(self, *, timeout_ms: int | None = None) -> None:
-        """Begin a transaction: what is sent from now on counts when it is committed, and not before.
+        """Begin a transaction. Records sent from now on take effect only when it is committed.
 
-        The first one also ends whatever a predecessor with the same transactional.id left open, and fences it. Waits up
-        to `timeout_ms`, max.block.ms by default. Raises FatalError, or ClientError.
+        The first call also fences any earlier producer with the same transactional.id and ends its open transaction.
+        Waits up to `timeout_ms` (default: max.block.ms). Raises FatalError or ClientError.
         """
-        transactions, session = self._needed_transactions(), self._needed_session()
+        transactions, session = self._require_transactions(), self._require_session()
         await session.begin(self._deadline(timeout_ms))
         assert transactions.producer is not None
         self._accumulator.begin(transactions.producer)
@@ -353,15 +354,15 @@ class Producer:
         *,
         timeout_ms: int | None = None,
     ) -> None:
-        """Commit offsets of a consumer group with the transaction: what was read counts as read when it is committed.
+        """Add a consumer group's offsets to the transaction, so that they are committed with it.
 
-        `offsets` are those of the next records to be read, as `consumer.consumed()` has them; `group` is
-        `consumer.group_metadata`. The consumer itself must not commit: enable.auto.commit=false. Raises AbortableError,
-        also when the group has given the partitions to another member; FatalError; REQUEST_TIMED_OUT.
+        `offsets` are the next offsets to read, as returned by `consumer.consumed()`. `group` is
+        `consumer.group_metadata`. The consumer must have enable.auto.commit=false. Raises AbortableError (also if the
+        partitions were reassigned to another member), FatalError or REQUEST_TIMED_OUT.
         """
-        transactions, session = self._needed_transactions(), self._needed_session()
+        transactions, session = self._require_transactions(), self._require_session()
         deadline = self._deadline(timeout_ms)
-        wanted = transactions.send_offsets(
+        pending = transactions.send_offsets(
             group,
             {
                 partition: OffsetAndMetadata(offset) if isinstance(offset, int) else offset
@@ -369,59 +370,60 @@ class Producer:
             },
         )
         number = transactions.number
-        while not wanted.is_done:
+        while not pending.is_done:
             await session.change(
                 deadline, "the group's coordinator does not have the offsets yet", "abort, and try again"
             )
-            if not wanted.is_done:
+            if not pending.is_done:
                 _check_same(transactions, number)
 
     async def commit(self, *, timeout_ms: int | None = None) -> None:
-        """Send what is left, and make the transaction count as a whole. Waits up to `timeout_ms`, or max.block.ms.
+        """Flush and commit the transaction. Waits up to `timeout_ms` (default: max.block.ms).
 
-        Raises AbortableError when something of it could not be written: call `abort`. FatalError: this producer is
-        over. REQUEST_TIMED_OUT: it is not known yet what became of it; call `commit` again, which goes on with it.
+        Raises AbortableError if part of the transaction failed; call `abort` then. Raises FatalError if the producer is
+        unusable. After REQUEST_TIMED_OUT the outcome is unknown; call `commit` again to continue the same commit.
         """
-        self._needed_transactions()
+        self._require_transactions()
         self._accumulator.flushes += 1
         self._wake.set()
         try:
-            await self._needed_session().commit(self._deadline(timeout_ms))
+            await self._require_session().commit(self._deadline(timeout_ms))
         finally:
             self._accumulator.flushes -= 1
 
     async def abort(self, *, timeout_ms: int | None = None) -> None:
-        """End the transaction as if it had never been; readers of committed records never see any of it.
+        """Abort the transaction, so that read_committed consumers never see its records.
 
-        Waits up to `timeout_ms`, or max.block.ms. Raises FatalError, or REQUEST_TIMED_OUT: then it goes on by itself.
+        Waits up to `timeout_ms` (default: max.block.ms). Raises FatalError, or REQUEST_TIMED_OUT, in which case the
+        abort continues in the background.
         """
-        self._needed_transactions()
+        self._require_transactions()
         self._wake.set()
-        await self._needed_session().abort(self._deadline(timeout_ms))
+        await self._require_session().abort(self._deadline(timeout_ms))
 
     async def _abort_quietly(self) -> None:
         try:
-            if self._needed_transactions().can_abort:
+            if self._require_transactions().can_abort:
                 await self.abort()
         except KafkaError:
-            # Whoever begins the next transaction hears of it.
+            # The next `begin` reports the problem if it persists.
             pass
 
-    def _enlist(self, partition: TopicPartition, number: int) -> None:
-        """Raises KafkaError when the transaction of a record was ended while it waited."""
-        transactions = self._needed_transactions()
+    def _add_to_transaction(self, partition: TopicPartition, number: int) -> None:
+        """Add a partition to transaction `number`. Raises KafkaError if that transaction has ended meanwhile."""
+        transactions = self._require_transactions()
         _check_same(transactions, number)
         if not transactions.may_send(partition):
             transactions.enlist(partition)
-            self._needed_session().wake()
+            self._require_session().wake()
 
-    def _needed_transactions(self) -> Transactions:
+    def _require_transactions(self) -> Transactions:
         assert not self._closed, "the producer is closed"
         if self._transactions is None:
             raise ConfigError("transactions need transactional.id: a name for this producer that outlives restarts")
         return self._transactions
 
-    def _needed_session(self) -> TransactionSession:
+    def _require_session(self) -> TransactionSession:
         assert self._session is not None
         return self._session
 
@@ -429,24 +431,25 @@ class Producer:
         return self._cluster.deadline(self._config.max_block_ms if timeout_ms is None else timeout_ms)
 
     async def _end_transaction(self, timeout_ms: int | None) -> None:
-        """Before this producer goes: readers of committed records wait for an open transaction."""
+        """End an open transaction before closing, because it blocks read_committed consumers."""
         transactions = self._transactions
         if transactions is None or transactions.phase is Phase.IDLE or transactions.fatal is not None:
             return
-        patience_ms = max(_FAREWELL_MS, timeout_ms or 0) if timeout_ms is not None else None
+        wait_ms = max(_CLOSE_ABORT_MS, timeout_ms or 0) if timeout_ms is not None else None
         try:
             if transactions.can_abort:
-                await self.abort(timeout_ms=patience_ms)
+                await self.abort(timeout_ms=wait_ms)
             else:
-                await self.commit(timeout_ms=patience_ms)
+                await self.commit(timeout_ms=wait_ms)
         except KafkaError:
-            # Then its coordinator aborts it, after transaction.timeout.ms, or goes on with the commit.
+            # The coordinator will finish the commit, or abort after transaction.timeout.ms.
             pass
 
     async def close(self, *, timeout_ms: int | None = None) -> None:
-        """Flush for up to `timeout_ms` (by default as long as deliveries may take), fail what is left, disconnect.
+        """Flush for up to `timeout_ms` (default: until all deliveries finish), fail the remaining records and
+        disconnect.
 
-        An open transaction is aborted, for which it takes up to five seconds in any case. Idempotent.
+        An open transaction is aborted, which may take up to five seconds even if `timeout_ms` is shorter. Idempotent.
         """
         if self._closed:
             return
@@ -454,12 +457,12 @@ class Producer:
             await self._end_transaction(timeout_ms)
             await self.flush(timeout_ms=timeout_ms)
         except ClientError:
-            # What could not be sent fails below, record by record.
+            # The unsent records are failed below.
             pass
         finally:
             self._closed = True
-            tasks: list[asyncio.Task[Any]] = [*self._preparing.values(), *self._topics_to_come.values()]
-            tasks += [task for task in (self._sender, self._identifying) if task is not None]
+            tasks: list[asyncio.Task[Any]] = [*self._connecting.values(), *self._metadata_lookups.values()]
+            tasks += [task for task in (self._sender, self._producer_id_task) if task is not None]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
@@ -468,18 +471,18 @@ class Producer:
             self._fail_all(timed_out("producer", "it was closed before the broker acknowledged the record"))
             await self._cluster.close()
 
-    # On the way in.
+    # Accepting records.
 
     async def _wait_for_topic(self, topic: str) -> TopicMetadata:
-        """All who ask for a topic wait for the same answer, and go on in the order in which they came."""
-        waiting = self._topics_to_come.get(topic)
+        """Wait for a topic's metadata. Concurrent callers share one lookup and resume in arrival order."""
+        waiting = self._metadata_lookups.get(topic)
         if waiting is None:
             deadline = self._cluster.deadline(self._config.max_block_ms)
             waiting = asyncio.get_running_loop().create_task(
                 self._cluster.wait_for_topic(topic, deadline), name=f"metadata of {topic}"
             )
-            self._topics_to_come[topic] = waiting
-            waiting.add_done_callback(lambda _: self._topics_to_come.pop(topic))
+            self._metadata_lookups[topic] = waiting
+            waiting.add_done_callback(lambda _: self._metadata_lookups.pop(topic))
         return await await_shared(waiting)
 
     def _choose(self, topic: TopicMetadata, key: bytes | None, partition: int | None, size_bytes: int) -> int:
@@ -502,36 +505,36 @@ class Producer:
         led = [number for number, partition in topic.partitions.items() if partition.leader_id >= 0]
         return sticky.choose(led or list(topic.partitions), size_bytes)
 
-    async def _wait_for_room(self, size_bytes: int) -> None:
-        """Those who wait are served in the order in which they came."""
+    async def _wait_for_buffer(self, size_bytes: int) -> None:
+        """Wait for buffer space. Waiters are served in arrival order."""
         deadline = self._cluster.deadline(self._config.max_block_ms)
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting_for_room.append(turn)
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._buffer_waiters.append(waiter)
         self._accumulator.is_starved = True
         self._wake.set()
         try:
-            while self._waiting_for_room[0] is not turn or not self._accumulator.has_room(size_bytes):
+            while self._buffer_waiters[0] is not waiter or not self._accumulator.has_room(size_bytes):
                 async with asyncio.timeout(deadline.remaining_ms() / 1000):
-                    await turn
-                index = self._waiting_for_room.index(turn)
-                turn = asyncio.get_running_loop().create_future()
-                self._waiting_for_room[index] = turn
+                    await waiter
+                index = self._buffer_waiters.index(waiter)
+                waiter = asyncio.get_running_loop().create_future()
+                self._buffer_waiters[index] = waiter
         except TimeoutError:
             raise timed_out(
                 "buffer.memory",
                 f"no room for a record of {size_bytes} bytes within {self._config.max_block_ms} ms",
-                "send more slowly, raise buffer.memory, or see why the brokers do not keep up",
+                "send more slowly, raise buffer.memory, or check why the brokers do not keep up",
             ) from None
         finally:
-            self._waiting_for_room.remove(turn)
-            self._accumulator.is_starved = bool(self._waiting_for_room)
-            self._call_next()
+            self._buffer_waiters.remove(waiter)
+            self._accumulator.is_starved = bool(self._buffer_waiters)
+            self._wake_next_waiter()
 
-    def _call_next(self) -> None:
-        if self._waiting_for_room and not self._waiting_for_room[0].done():
-            self._waiting_for_room[0].set_result(None)
+    def _wake_next_waiter(self) -> None:
+        if self._buffer_waiters and not self._buffer_waiters[0].done():
+            self._buffer_waiters[0].set_result(None)
 
-    # On the way out.
+    # Sending batches.
 
     def _start_sender(self) -> None:
         if self._sender is None:
@@ -550,7 +553,7 @@ class Producer:
             for batch in self._accumulator.expire(now_ms):
                 self._give_up(batch, self._expired(batch))
             if self._transactions is not None:
-                self._drop_lost_causes(self._transactions)
+                self._fail_uncommittable(self._transactions)
             self._send_ready(now_ms)
             event_ms = self._accumulator.next_event_ms(now_ms)
             try:
@@ -564,7 +567,7 @@ class Producer:
 
     def _send_ready(self, now_ms: int) -> None:
         if self._accumulator.needs_producer_id:
-            self._identify()
+            self._request_producer_id()
             return
         by_leader: dict[int, list[TopicPartition]] = {}
         for partition in self._accumulator.ready(now_ms):
@@ -572,7 +575,7 @@ class Producer:
                 continue
             leader = self._cluster.metadata.leader(partition)
             if leader is None:
-                self._trouble = self._leaderless(partition)
+                self._last_error = self._leaderless(partition)
                 self._cluster.request_refresh()
             else:
                 by_leader.setdefault(leader.node_id, []).append(partition)
@@ -580,11 +583,11 @@ class Producer:
             self._send_to(node_id, partitions, now_ms)
 
     def _send_to(self, node_id: int, partitions: list[TopicPartition], now_ms: int) -> None:
-        """As many requests as may be in flight and as there are batches for."""
+        """Send ready batches to one broker, up to the limit of requests in flight."""
         while self._in_flight.get(node_id, 0) < self._config.max_in_flight_requests_per_connection:
             connection = self._cluster.ready_connection(node_id)
             if connection is None or not connection.is_writable:
-                self._prepare(node_id, now_ms)
+                self._start_connecting(node_id, now_ms)
                 return
             batches = self._accumulator.drain(partitions, self._config.max_request_size, now_ms)
             if not batches:
@@ -597,21 +600,21 @@ class Producer:
             has_ids = all(data.topic_id != ZERO_UUID for data in request.topic_data)
             version_max = None if has_ids else _VERSION_WITH_NAMES
             if self._transactions is not None and self._transactions.version < IMPLICIT_JOINING:
-                version_max = _VERSION_WITHOUT_JOINING
+                version_max = _VERSION_WITHOUT_IMPLICIT_ADD
             try:
                 if self._config.acks == 0:
                     connection.tell(request, version_max=version_max)
                     for batch in batches:
                         self._acknowledge(batch, _Written(_NO_OFFSET, -1))
                     continue
-                answer = connection.start(request, timeout_ms=timeout_ms, version_max=version_max)
+                future = connection.start(request, timeout_ms=timeout_ms, version_max=version_max)
             except KafkaError as error:
-                self._on_lost(batches, error)
+                self._on_request_failed(batches, error)
                 return
             if self._transactions is not None:
                 self._transactions.on_records_sent()
             self._in_flight[node_id] = self._in_flight.get(node_id, 0) + 1
-            answer.add_done_callback(partial(self._on_answer, node_id, batches))
+            future.add_done_callback(partial(self._on_response, node_id, batches))
 
     def _request(self, batches: list[Batch], timeout_ms: int) -> ProduceRequest:
         topics: dict[str, list[PartitionProduceData]] = {}
@@ -629,39 +632,39 @@ class Producer:
             ],
         )
 
-    def _prepare(self, node_id: int, now_ms: int) -> None:
-        """See to it that there is a connection that takes bytes."""
-        if node_id in self._preparing:
+    def _start_connecting(self, node_id: int, now_ms: int) -> None:
+        """Start a task that opens the broker's connection or waits for it to become writable, unless in backoff."""
+        if node_id in self._connecting:
             return
         not_before_ms = self._not_before_ms.get(node_id, 0)
         if now_ms < not_before_ms:
             return
         task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"producer to broker {node_id}")
-        self._preparing[node_id] = task
+        self._connecting[node_id] = task
 
     async def _connect(self, node_id: int) -> None:
         try:
             connection = await self._cluster.connection(node_id)
             await connection.drained()
         except AuthenticationError as error:
-            self._on_refused_by(node_id, error)
-            self._wait_for(node_id)
+            self._on_auth_failed(node_id, error)
+            self._back_off(node_id)
         except KafkaError:
-            # The leader may have moved away from a broker that cannot be reached; records have their own deadlines.
+            # The broker is unreachable, so the leader may have moved. The delivery timeout limits the retries.
             self._cluster.request_refresh()
-            self._wait_for(node_id)
+            self._back_off(node_id)
         finally:
-            self._preparing.pop(node_id, None)
+            self._connecting.pop(node_id, None)
             self._wake.set()
 
-    def _wait_for(self, node_id: int) -> None:
-        """Leave a broker alone for a moment."""
+    def _back_off(self, node_id: int) -> None:
+        """Delay the next connection attempt to a broker."""
         delay_ms = self._cluster.backoff().next_ms()
         self._not_before_ms[node_id] = self._clock.now_ms() + round(delay_ms)
         self._clock.call_later_ms(delay_ms + 1, self._wake_up)
 
-    def _on_refused_by(self, node_id: int, error: AuthenticationError) -> None:
-        """A leader and this client do not accept each other: its records would wait for nothing."""
+    def _on_auth_failed(self, node_id: int, error: AuthenticationError) -> None:
+        """Fail the waiting batches for a leader with which authentication failed, as retries would not help."""
         metadata = self._cluster.metadata
         led = [
             partition
@@ -671,9 +674,11 @@ class Producer:
         for batch in self._accumulator.give_up_waiting(led):
             self._give_up(batch, error)
 
-    def _identify(self) -> None:
-        if self._identifying is None and not self._accumulator.is_empty:
-            self._identifying = asyncio.get_running_loop().create_task(self._obtain_producer_id(), name="producer id")
+    def _request_producer_id(self) -> None:
+        if self._producer_id_task is None and not self._accumulator.is_empty:
+            self._producer_id_task = asyncio.get_running_loop().create_task(
+                self._obtain_producer_id(), name="producer id"
+            )
 
     async def _obtain_producer_id(self) -> None:
         async def attempt() -> ProducerId:
@@ -694,54 +699,54 @@ class Producer:
         except KafkaError as error:
             self._fail_all(error)
         finally:
-            self._identifying = None
+            self._producer_id_task = None
             self._wake.set()
 
-    # What came of it.
+    # Handling responses.
 
-    def _on_answer(self, node_id: int, batches: list[Batch], answer: "asyncio.Future[ProduceResponse]") -> None:
+    def _on_response(self, node_id: int, batches: list[Batch], future: "asyncio.Future[ProduceResponse]") -> None:
         self._in_flight[node_id] -= 1
         self._wake.set()
-        if answer.cancelled():
+        if future.cancelled():
             return
-        error = answer.exception()
+        error = future.exception()
         if error is not None:
             assert isinstance(error, KafkaError), error
-            self._on_lost(batches, error)
+            self._on_request_failed(batches, error)
             return
-        response = answer.result()
-        answers = {}
+        response = future.result()
+        results = {}
         for topic in response.responses:
             name = topic.name or self._cluster.metadata.topic_name(topic.topic_id)
-            for told in topic.partition_responses:
-                answers[name, told.index] = told
+            for entry in topic.partition_responses:
+                results[name, entry.index] = entry
         for batch in batches:
-            # Of a topic that was made again meanwhile the name is not known by the old id; the batch is sent again.
-            told_for = answers.get((batch.partition.topic, batch.partition.partition))
-            if told_for is None:
-                self._on_refused(batch, failure(ErrorCode.UNKNOWN_TOPIC_ID, _subject(batch)), hinted=False)
-            elif told_for.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
-                self._acknowledge(batch, _Written(told_for.base_offset, told_for.log_append_time_ms))
+            # If the topic was recreated meanwhile, its old id no longer maps to a name. The batch is then retried.
+            result = results.get((batch.partition.topic, batch.partition.partition))
+            if result is None:
+                self._on_batch_failed(batch, failure(ErrorCode.UNKNOWN_TOPIC_ID, _subject(batch)), hinted=False)
+            elif result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+                self._acknowledge(batch, _Written(result.base_offset, result.log_append_time_ms))
             else:
                 hinted = self._cluster.metadata.apply_hint(
-                    batch.partition, told_for.current_leader, response.node_endpoints
+                    batch.partition, result.current_leader, response.node_endpoints
                 )
-                self._on_refused(batch, _refusal(batch, told_for), hinted=hinted)
+                self._on_batch_failed(batch, _batch_error(batch, result), hinted=hinted)
 
-    def _on_lost(self, batches: list[Batch], error: KafkaError) -> None:
-        """No answer: the batches may or may not be written."""
+    def _on_request_failed(self, batches: list[Batch], error: KafkaError) -> None:
+        """Handle a request that got no response. Its batches may or may not have been written."""
         for batch in batches:
-            self._on_refused(batch, error, hinted=False)
+            self._on_batch_failed(batch, error, hinted=False)
 
-    def _on_refused(self, batch: Batch, error: KafkaError, *, hinted: bool) -> None:
-        batch.last_error = self._trouble = error
+    def _on_batch_failed(self, batch: Batch, error: KafkaError, *, hinted: bool) -> None:
+        batch.last_error = self._last_error = error
         if error.code in STALE_METADATA and not hinted:
             self._cluster.request_refresh()
         now_ms = self._clock.now_ms()
         delay_ms = 0.0
         if not hinted:
-            config, chance = self._config, self._cluster.rng.random()
-            delay_ms = pause_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, chance)
+            config, jitter = self._config, self._cluster.rng.random()
+            delay_ms = pause_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, jitter)
         if error.code is ErrorCode.CONCURRENT_TRANSACTIONS:
             delay_ms = min(delay_ms, COMPLETING_MS)
         if not self._accumulator.on_failed(batch, error.code, now_ms, now_ms + round(delay_ms)):
@@ -750,22 +755,22 @@ class Producer:
 
     def _acknowledge(self, batch: Batch, written: _Written) -> None:
         self._accumulator.on_acknowledged(batch)
-        self._trouble = None
+        self._last_error = None
         outcome = self._outcomes.pop(batch.number, None)
         if outcome is not None and not outcome.done():
             outcome.set_result(written)
             self.counters.pending -= batch.record_count
             self.counters.acknowledged += batch.record_count
-        self._call_next()
-        self._tell_session()
+        self._wake_next_waiter()
+        self._wake_session_if_drained()
 
-    def _tell_session(self) -> None:
-        """The end of a transaction may have waited for the last of its records."""
+    def _wake_session_if_drained(self) -> None:
+        """Wake the transaction session once no records are pending, as a commit or abort waits for that."""
         if self._session is not None and self._accumulator.is_empty:
             self._session.wake()
 
-    def _drop_lost_causes(self, transactions: Transactions) -> None:
-        """Records that cannot be committed any more are not sent; those under way are waited for."""
+    def _fail_uncommittable(self, transactions: Transactions) -> None:
+        """Fail the unsent batches of a transaction that cannot commit. After a fatal error, fail all batches."""
         if transactions.fatal is not None:
             self._fail_all(transactions.fatal)
         elif transactions.broken is not None or transactions.phase is Phase.ABORTING:
@@ -778,7 +783,7 @@ class Producer:
                 self._fail(batch, error)
 
     def _give_up(self, batch: Batch, error: KafkaError) -> None:
-        """`_fail`, for a batch whose transaction may not know yet that it lacks records."""
+        """Fail a batch and report the failure to the open transaction, if any."""
         if self._transactions is not None and self._session is not None:
             self._transactions.on_records_failed(error, were_sent=batch.attempts > 0)
             self._session.wake()
@@ -788,13 +793,13 @@ class Producer:
         outcome = self._outcomes.pop(batch.number, None)
         if outcome is not None and not outcome.done():
             outcome.set_exception(error)
-            # Whoever does not await a delivery has chosen not to hear of it.
+            # Mark the exception as retrieved, because awaiting a delivery is optional.
             outcome.exception()
             self.counters.pending -= batch.record_count
             self.counters.failed += batch.record_count
             self.counters.first_error = self.counters.first_error or error
-        self._call_next()
-        self._tell_session()
+        self._wake_next_waiter()
+        self._wake_session_if_drained()
 
     def _fail_all(self, error: KafkaError) -> None:
         for batch in self._accumulator.give_up_all():
@@ -802,24 +807,24 @@ class Producer:
 
     def _expired(self, batch: Batch) -> ClientError:
         tried = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"
-        told = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {tried}"
+        message = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {tried}"
         cause = batch.last_error
         if self._cluster.metadata.leader(batch.partition) is None:
             cause = self._leaderless(batch.partition)
         if not isinstance(cause, ClientError):
-            return timed_out(_subject(batch), told, "look at the health of the partition's leader")
-        error = timed_out(_subject(batch), f"{told}: {cause.code.name}, {cause.message}", cause.advice)
+            return timed_out(_subject(batch), message, "look at the health of the partition's leader")
+        error = timed_out(_subject(batch), f"{message}: {cause.code.name}, {cause.message}", cause.advice)
         error.__cause__ = cause
         return error
 
     def _leaderless(self, partition: TopicPartition) -> ClientError:
-        """Why nobody can be sent the records of a partition."""
+        """Return the error that explains why a partition has no known leader."""
         code = self._cluster.metadata.errors.get(partition.topic, ErrorCode.LEADER_NOT_AVAILABLE)
         return failure(code, f"{partition.topic}/{partition.partition}")
 
 
 def _check_same(transactions: Transactions, number: int) -> None:
-    """Raises KafkaError when transaction `number` is not open any more, or cannot be committed."""
+    """Raise KafkaError if transaction `number` is no longer open or cannot be committed."""
     transactions.check_open()
     if transactions.number != number:
         raise failure(ErrorCode.INVALID_TXN_STATE, detail="the transaction was ended before this was part of it")
@@ -829,11 +834,11 @@ def _subject(batch: Batch) -> str:
     return f"{batch.partition.topic}/{batch.partition.partition}"
 
 
-def _refusal(batch: Batch, told: PartitionProduceResponse) -> ClientError:
-    """What the broker said about the batch, or about the first record of it that is to blame (KIP-467)."""
-    details = [told.error_message, *(record.batch_index_error_message for record in told.record_errors)]
+def _batch_error(batch: Batch, result: PartitionProduceResponse) -> ClientError:
+    """Return the error for a rejected batch, with the message for the batch or its first invalid record (KIP-467)."""
+    details = [result.error_message, *(record.batch_index_error_message for record in result.record_errors)]
     detail = next((detail for detail in details if detail), None)
-    return failure(told.error_code, _subject(batch), detail)
+    return failure(result.error_code, _subject(batch), detail)
 
 
 def _accumulator_settings(config: ProducerConfig) -> AccumulatorSettings:

@@ -1,7 +1,7 @@
-"""A producer's transactions at work: requests sent to coordinators, and callers that wait for what comes of them.
+"""The background task that drives `Transactions`.
 
-Owns the task that asks one question after the other and finds the broker for each. Decides nothing: `transactions`
-does.
+It finds the coordinator for each request, sends the requests one at a time, and wakes the callers that wait for the
+result. `Transactions` makes all decisions.
 """
 
 import asyncio
@@ -17,14 +17,14 @@ from cluster.errors import KafkaError
 from cluster.wire.messages.transactions import TxnOffsetCommitRequest
 from cluster.wire.schema import Request, Response
 
-#: The cluster's feature that says which protocol transactions follow.
+#: The cluster feature that selects the transaction protocol.
 _FEATURE: Final = "transaction.version"
 
 
 class TransactionSession:
-    """Of one producer, for as long as it lives.
+    """One producer's session with its coordinators.
 
-    `is_drained` says whether no record is waiting or under way; `notify` is called whenever something changed.
+    `is_drained` returns whether no record is queued or in flight. `notify` is called after every state change.
     """
 
     def __init__(
@@ -42,23 +42,23 @@ class TransactionSession:
         self._is_drained = is_drained
         self._notify = notify
         self._coordinator = CoordinatorAddress(cluster, transactional_id, TRANSACTION_KEY)
-        #: Of the group whose offsets were committed last.
+        #: The id and coordinator of the group whose offsets were committed last.
         self._group: tuple[str, CoordinatorAddress] | None = None
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        #: What those who wait know of the transaction.
-        self._told = transactions.outlook
-        #: A programmer error in our task: for whoever waits.
+        #: The transaction state at the last notification of waiters.
+        self._notified_state = transactions.outlook
+        #: An unexpected exception from the background task, which is raised to waiters.
         self._crash: BaseException | None = None
 
     async def begin(self, deadline: Deadline) -> None:
-        """Open a transaction, as soon as that is possible. Raises KafkaError."""
+        """Open a transaction, waiting until that is possible. Raises KafkaError."""
         while not self._transactions.begin(self._cluster.feature(_FEATURE)):
             await self.change(deadline, "no transaction could be begun", "try again")
 
     async def commit(self, deadline: Deadline) -> None:
-        """Wait until the transaction is committed. Raises KafkaError."""
+        """Commit the transaction and wait for the result. Raises KafkaError."""
         transactions = self._transactions
         transactions.commit()
         number = transactions.number
@@ -67,11 +67,11 @@ class TransactionSession:
             if error is not None:
                 raise error
             reason = "it is not known yet whether the transaction is committed"
-            await self.change(deadline, reason, "call commit() again, which goes on with the same commit")
+            await self.change(deadline, reason, "call commit() again, which continues the same commit")
         transactions.on_committed_told(number)
 
     async def abort(self, deadline: Deadline) -> None:
-        """Wait until the transaction is aborted. Raises KafkaError."""
+        """Abort the transaction and wait for the result. Raises KafkaError."""
         transactions = self._transactions
         transactions.abort()
         number = transactions.number
@@ -81,7 +81,7 @@ class TransactionSession:
             await self.change(deadline, "the transaction is not aborted yet", "call begin(), which waits for that")
 
     async def change(self, deadline: Deadline, reason: str, advice: str) -> None:
-        """Wait until anything changed. Raises ClientError(REQUEST_TIMED_OUT) with `reason`."""
+        """Wait for the next state change. At the deadline, raises ClientError(REQUEST_TIMED_OUT) with `reason`."""
         if self._crash is not None:
             raise self._crash
         self.wake()
@@ -99,14 +99,14 @@ class TransactionSession:
             raise self._crash
 
     def wake(self) -> None:
-        """There may be something to be asked."""
+        """Wake the task, starting it if necessary, so that it checks for a request to send."""
         if self._task is None:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="producer transactions")
             self._task.add_done_callback(self._on_done)
         self._wake.set()
 
     async def stop(self) -> None:
-        """End the talking, without a word to the coordinator. Idempotent."""
+        """Stop the task without notifying the coordinator. Idempotent."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
@@ -114,10 +114,10 @@ class TransactionSession:
     def _on_done(self, task: "asyncio.Task[None]") -> None:
         if not task.cancelled():
             self._crash = task.exception()
-            self._tell()
+            self._notify_waiters()
 
-    def _tell(self) -> None:
-        self._told = self._transactions.outlook
+    def _notify_waiters(self) -> None:
+        self._notified_state = self._transactions.outlook
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
         self._notify()
@@ -127,8 +127,8 @@ class TransactionSession:
             self._wake.clear()
             now_ms = self._clock.now_ms()
             request = self._transactions.next_request(now_ms, is_drained=self._is_drained())
-            if self._transactions.outlook != self._told:
-                self._tell()
+            if self._transactions.outlook != self._notified_state:
+                self._notify_waiters()
             if request is not None:
                 await self._send(request)
                 continue
@@ -140,24 +140,24 @@ class TransactionSession:
                 pass
 
     async def _send(self, request: TransactionRequest) -> None:
-        question: Request[Any] = request
+        any_request: Request[Any] = request
         coordinator = self._coordinator
         if isinstance(request, TxnOffsetCommitRequest):
             coordinator = self._coordinator_of(request.group_id)
         timeout_ms = self._cluster.config.request_timeout_ms
-        answer: Response | KafkaError
+        response: Response | KafkaError
         was_sent = False
         try:
             connection = await coordinator.connection(self._cluster.deadline(timeout_ms))
             was_sent = True
-            answer = await connection.call(
-                question, timeout_ms=timeout_ms, version_max=self._transactions.version_max(request)
+            response = await connection.call(
+                any_request, timeout_ms=timeout_ms, version_max=self._transactions.version_max(request)
             )
         except KafkaError as error:
-            answer = error
-        if self._transactions.on_answer(answer, self._clock.now_ms(), was_sent=was_sent):
+            response = error
+        if self._transactions.on_answer(response, self._clock.now_ms(), was_sent=was_sent):
             coordinator.forget()
-        self._tell()
+        self._notify_waiters()
 
     def _coordinator_of(self, group_id: str) -> CoordinatorAddress:
         if self._group is None or self._group[0] != group_id:

@@ -1,12 +1,12 @@
-"""A producer's transactions: what to ask the coordinator next, and what its answers mean for the one that is open.
+"""The producer's transaction state machine: which request to send next and how each response affects the transaction.
 
-Owns everything about a transaction that must not go wrong: who the producer is, what belongs to the transaction, when
-it may end, and which errors an abort cures. A state machine: time is passed in, requests are handed out one at a time,
-and nothing is sent here. Records themselves are the accumulator's; it says when none of them is under way.
+It tracks the producer id and epoch, the partitions and offsets in the transaction, when the transaction may end, and
+which errors are abortable or fatal. No I/O: the caller passes in the time, sends the requests one at a time, and
+reports when the accumulator has no pending records.
 
-There are two protocols. In version 1 every partition and group is added to the transaction before anything is sent for
-it. In version 2 the brokers do that when the first records or offsets arrive, and each end of a transaction brings a
-new epoch, so that what arrives late belongs to nothing.
+There are two protocols. In version 1, the producer adds each partition and group to the transaction before sending to
+it. In version 2, brokers add them implicitly, and the end of each transaction bumps the epoch, so a delayed request
+cannot join the next transaction.
 
 Source: KIP-98, KIP-360 (a new epoch after an error), KIP-447 (offsets of a group), KIP-890 (version 2).
 """
@@ -45,9 +45,9 @@ TransactionRequest = (
     InitProducerIdRequest | AddPartitionsToTxnRequest | AddOffsetsToTxnRequest | TxnOffsetCommitRequest | EndTxnRequest
 )
 
-#: transaction.version: with it brokers add partitions and groups to a transaction by themselves.
+#: The transaction.version from which brokers add partitions and groups to a transaction implicitly.
 IMPLICIT_JOINING: Final = 2
-#: The last versions of requests that say nothing about joining, and the last that clients send at all.
+#: Request type -> its highest version under (protocol version 1, protocol version 2).
 _VERSION_MAX: Final[Mapping[type[TransactionRequest], tuple[int, int]]] = {
     InitProducerIdRequest: (5, 5),
     AddPartitionsToTxnRequest: (3, 3),
@@ -55,35 +55,35 @@ _VERSION_MAX: Final[Mapping[type[TransactionRequest], tuple[int, int]]] = {
     TxnOffsetCommitRequest: (4, 5),
     EndTxnRequest: (4, 5),
 }
-#: The transaction before is still being completed, which takes a moment.
+#: The backoff after CONCURRENT_TRANSACTIONS. It is short because the previous transaction completes quickly.
 COMPLETING_MS: Final = 20
 
 
 class Phase(Enum):
-    """Of the current transaction."""
+    """The phase of the current transaction."""
 
-    #: There is none.
+    #: No transaction is open.
     IDLE = auto()
     OPEN = auto()
     COMMITTING = auto()
     ABORTING = auto()
 
 
-class _Verdict(IntEnum):
-    """What an error means, the worst last."""
+class _Severity(IntEnum):
+    """The class of an error, in order of increasing severity."""
 
     FINE = auto()
     TRY_AGAIN = auto()
-    #: The coordinator is another broker by now.
+    #: The coordinator has moved.
     TRY_ELSEWHERE = auto()
     ABORTABLE = auto()
-    #: The coordinator does not know this producer: there is nothing to be aborted, and it needs another id.
-    FORGOTTEN = auto()
+    #: The coordinator does not know this producer. There is nothing to abort, and a new producer id is needed.
+    UNKNOWN_PRODUCER = auto()
     FATAL = auto()
 
 
 _FENCED: Final = frozenset({ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH})
-_FORGOTTEN: Final = frozenset({ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.INVALID_PRODUCER_ID_MAPPING})
+_UNKNOWN_PRODUCER: Final = frozenset({ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.INVALID_PRODUCER_ID_MAPPING})
 _FATAL: Final = frozenset(
     {
         ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -93,18 +93,21 @@ _FATAL: Final = frozenset(
         ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT,
     }
 )
-#: For a batch of records: an old epoch may as well come of a transaction that took too long, which an abort will tell.
+#: Fatal errors for a record batch. INVALID_PRODUCER_EPOCH is not among them: it can also mean that the transaction
+#: timed out, and the response to the abort shows which.
 _FATAL_FOR_RECORDS: Final = _FATAL - {ErrorCode.INVALID_TXN_STATE} | {ErrorCode.PRODUCER_FENCED}
 
 
 class OffsetsToSend:
-    """Offsets of one group that the transaction is to commit. `is_done` when the group's coordinator has them."""
+    """One group's offsets to commit in the transaction. `is_done` is true once its coordinator has accepted them
+    all.
+    """
 
     __slots__ = ("group", "has_joined", "is_done", "offsets")
 
     def __init__(self, group: Identity, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
         self.group = group
-        #: Those that the coordinator does not have yet.
+        #: The offsets that the coordinator has not accepted yet.
         self.offsets = dict(offsets)
         #: Whether the group was added to the transaction.
         self.has_joined = False
@@ -113,7 +116,7 @@ class OffsetsToSend:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionSettings:
-    """The meanings are those of the producer's configuration."""
+    """The producer config values that `Transactions` uses."""
 
     transactional_id: str
     transaction_timeout_ms: int
@@ -121,69 +124,69 @@ class TransactionSettings:
 
 
 class Transactions:
-    """Of one producer, one after the other."""
+    """The state of one producer's consecutive transactions."""
 
     def __init__(self, settings: TransactionSettings) -> None:
         self._settings = settings
         self.phase = Phase.IDLE
-        #: Counts the transactions, so that who waited can tell whether it is still the same one.
+        #: Counts transactions, so that a waiter can detect that its transaction has ended and another has begun.
         self.number = 0
-        #: Under which the records of the open transaction are written; None until the coordinator gave one.
+        #: The producer id and epoch of the open transaction, or None until the coordinator has assigned them.
         self.producer: ProducerId | None = None
-        #: transaction.version of the open transaction, or the last one; 0 before the first.
+        #: The transaction.version of the current or last transaction, or 0 before the first.
         self.version = 0
-        #: Why this producer is over.
+        #: The error that made this producer unusable.
         self.fatal: FatalError | None = None
-        #: Why the open transaction can only be aborted.
+        #: The error that prevents the open transaction from committing.
         self.broken: AbortableError | None = None
-        #: The latest error that another attempt may cure, until one succeeds.
+        #: The latest retriable error. A successful request clears it.
         self.trouble: KafkaError | None = None
         #: The number of the latest transaction that was committed.
         self.committed = 0
-        #: Somebody asked for a commit, and did not hear yet what became of it.
-        self._owes_outcome = False
-        #: The producer id, or a new epoch of it, is to be asked for.
-        self._wants_producer = False
-        #: Records may be under way that were given up: what follows needs another epoch.
+        #: True if the application has requested a commit and has not received the outcome yet.
+        self._outcome_unreported = False
+        #: True if InitProducerId must be sent to get a producer id or a new epoch.
+        self._needs_init = False
+        #: True if failed records may still reach a broker, so the next transaction needs a new epoch.
         self._needs_new_epoch = False
-        self._is_forgotten = False
-        #: The coordinator may know of this transaction, so that it has to be told of its end.
+        self._is_unknown_producer = False
+        #: True if the coordinator may know of this transaction, so EndTxn must be sent.
         self._has_started = False
-        self._joined: set[TopicPartition] = set()
-        self._to_join: set[TopicPartition] = set()
+        self._added: set[TopicPartition] = set()
+        self._to_add: set[TopicPartition] = set()
         self._offsets: deque[OffsetsToSend] = deque()
         self._in_flight: TransactionRequest | None = None
-        #: A request of version 1 that would begin the transaction, and was not answered.
+        #: A protocol version 1 request that got no response and may have started the transaction.
         self._unsure_start: TransactionRequest | None = None
-        #: Whether the coordinator was told to end the transaction, and whether it may have done so without a word.
+        #: Whether EndTxn was sent, and whether an attempt may have succeeded without a response.
         self._end_was_sent = False
         self._end_is_unsure = False
         self._not_before_ms = 0
 
-    # What the user wants.
+    # Calls from the application.
 
     def begin(self, version: int) -> bool:
-        """Open a transaction; `version` is the cluster's transaction.version now.
+        """Open a transaction. `version` is the cluster's current transaction.version.
 
-        False when that has to wait, for a producer id or the end of an abort: call it again after every change. Raises
-        FatalError, or ClientError(INVALID_TXN_STATE) when there is a transaction already.
+        Returns False while waiting for a producer id or for an abort to finish; call it again after each state change.
+        Raises FatalError, or ClientError(INVALID_TXN_STATE) if a transaction is already open.
         """
         self._raise_fatal()
         if self.phase is Phase.OPEN:
-            raise self._misused("a transaction is open already", "commit or abort it first")
-        if self.phase is Phase.COMMITTING or self._owes_outcome:
-            # Also when it is known by now: who did not hear of it would do the same work again.
-            raise self._misused(
-                "it was not told yet whether the last transaction is committed", "call commit() again, which will tell"
+            raise self._state_error("a transaction is open already", "commit or abort it first")
+        if self.phase is Phase.COMMITTING or self._outcome_unreported:
+            # Even if the commit has finished: an application that missed the outcome might repeat the work.
+            raise self._state_error(
+                "the outcome of the last commit has not been reported yet", "call commit() again to get the outcome"
             )
         if self.phase is Phase.ABORTING:
             return False
         if version >= IMPLICIT_JOINING > self.version > 0:
-            # What was sent by the old rules must not count for a transaction by the new ones.
+            # Bump the epoch, so that delayed version 1 requests cannot join a version 2 transaction.
             self._needs_new_epoch = True
             self.version = version
         if self.producer is None or self._needs_new_epoch:
-            self._wants_producer = True
+            self._needs_init = True
             return False
         self.version = version
         self.phase = Phase.OPEN
@@ -191,80 +194,80 @@ class Transactions:
         return True
 
     def check_open(self) -> None:
-        """Raises what keeps records and offsets from the transaction: FatalError, AbortableError, INVALID_TXN_STATE."""
+        """Raise FatalError, AbortableError or INVALID_TXN_STATE unless the transaction accepts records and offsets."""
         self._raise_fatal()
         if self.broken is not None:
             raise self.broken
         if self.phase is not Phase.OPEN:
             reason = "no transaction is open" if self.phase is Phase.IDLE else "the transaction is being ended"
-            raise self._misused(reason, "call begin() first")
+            raise self._state_error(reason, "call begin() first")
 
     def enlist(self, partition: TopicPartition) -> None:
-        """Records of this partition belong to the open transaction. Raises as `check_open` does."""
-        if partition in self._joined and self.phase is Phase.OPEN and self.broken is None:
+        """Add a partition to the open transaction. Raises the same errors as `check_open`."""
+        if partition in self._added and self.phase is Phase.OPEN and self.broken is None:
             return
         self.check_open()
         if self.version >= IMPLICIT_JOINING:
-            self._joined.add(partition)
+            self._added.add(partition)
         else:
-            self._to_join.add(partition)
+            self._to_add.add(partition)
 
     def on_records_sent(self) -> None:
-        """Records of the transaction have left, and may have begun it.
+        """Record that a Produce request was sent, which may have started the transaction on the coordinator.
 
-        A coordinator that is still completing the transaction before takes the end of one that never began for that of
-        a producer of old.
+        EndTxn is sent only for a started transaction. Otherwise a coordinator that is still completing the previous
+        transaction would reject it as coming from a fenced producer.
         """
         self._has_started = True
 
     def may_send(self, partition: TopicPartition) -> bool:
-        """Whether the records of a partition may be sent now."""
-        return partition in self._joined and self.fatal is None
+        """Return whether the partition's records may be sent now."""
+        return partition in self._added and self.fatal is None
 
     def send_offsets(self, group: Identity, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> OffsetsToSend:
-        """Commit these offsets with the transaction. Raises as `check_open` does."""
+        """Queue offsets to commit with the transaction. Raises the same errors as `check_open`."""
         self.check_open()
-        wanted = OffsetsToSend(group, offsets)
-        if not wanted.is_done:
-            self._offsets.append(wanted)
-        return wanted
+        pending = OffsetsToSend(group, offsets)
+        if not pending.is_done:
+            self._offsets.append(pending)
+        return pending
 
     def commit(self) -> None:
-        """End the transaction with everything that was sent. May be called again to hear what became of it.
+        """Start committing the transaction. May be called again to wait for the outcome.
 
-        Raises AbortableError when something of it is missing: then nothing will be committed.
+        Raises AbortableError if part of the transaction failed, in which case nothing is committed.
         """
         self._raise_fatal()
         if self.phase is Phase.OPEN or self.phase is Phase.COMMITTING:
             if self.broken is not None:
                 raise self.broken
             self.phase = Phase.COMMITTING
-            self._owes_outcome = True
-        elif not self._owes_outcome:
-            raise self._misused("no transaction is open", "call begin() first")
+            self._outcome_unreported = True
+        elif not self._outcome_unreported:
+            raise self._state_error("no transaction is open", "call begin() first")
 
     def on_committed_told(self, number: int) -> None:
-        """Whoever asked for the commit of a transaction hears now that it is over.
+        """Record that the application is receiving the outcome of its commit.
 
-        Raises ClientError(INVALID_TXN_STATE) when somebody else aborted it meanwhile.
+        Raises ClientError(INVALID_TXN_STATE) if another task aborted the transaction meanwhile.
         """
         if self.committed != number:
-            raise self._misused("the transaction was aborted before it could be committed", "begin it again")
-        self._owes_outcome = False
+            raise self._state_error("the transaction was aborted before it could be committed", "begin it again")
+        self._outcome_unreported = False
 
     def abort(self) -> None:
-        """End the transaction as if it had never been. May be called again to wait for the end."""
+        """Start aborting the transaction. May be called again to wait for completion."""
         self._raise_fatal()
         if self.phase is Phase.IDLE:
-            raise self._misused("no transaction is open", "call begin() first")
+            raise self._state_error("no transaction is open", "call begin() first")
         if not self.can_abort:
-            raise self._misused(
-                "the coordinator may have committed the transaction already", "call commit() again, which will tell"
+            raise self._state_error(
+                "the coordinator may have committed the transaction already", "call commit() again to get the outcome"
             )
         self.phase = Phase.ABORTING
         self.broken = None
-        self._owes_outcome = False
-        self._to_join.clear()
+        self._outcome_unreported = False
+        self._to_add.clear()
         self._offsets.clear()
 
     @property
@@ -278,53 +281,56 @@ class Transactions:
 
     @property
     def outlook(self) -> tuple[int, Phase, AbortableError | None, FatalError | None]:
-        """What decides about those who wait for a transaction."""
+        """The state that waiters depend on. They are notified whenever it changes."""
         return self.number, self.phase, self.broken, self.fatal
 
     def on_records_failed(self, error: KafkaError, *, were_sent: bool) -> None:
-        """Records of the transaction were given up, so that it cannot be committed."""
-        assert not (self.phase is Phase.COMMITTING and self._end_was_sent), "it ends when all records are written"
+        """Record that some of the transaction's records failed, so it cannot be committed."""
+        assert not (self.phase is Phase.COMMITTING and self._end_was_sent), "EndTxn follows the last record"
         if error.code in _FATAL_FOR_RECORDS:
             self._fail(error)
             return
-        # They may yet arrive. A new epoch keeps them from being taken for records of the next transaction.
+        # The records may still arrive. A new epoch keeps them out of the next transaction.
         self._needs_new_epoch = self._needs_new_epoch or were_sent
-        self._break(error)
+        self._mark_abortable(error)
 
-    # What is to be sent.
+    # Requests.
 
     def next_request(self, now_ms: int, *, is_drained: bool) -> TransactionRequest | None:
-        """What to ask now; the answer goes to `on_answer`. `is_drained` when no record is waiting or under way."""
+        """Return the request to send now, if any, and expect its result in `on_answer`.
+
+        `is_drained` is true if no record is queued or in flight.
+        """
         if self._in_flight is not None or self.fatal is not None or now_ms < self._not_before_ms:
             return None
         self._in_flight = self._next(is_drained)
         return self._in_flight
 
     def wake_ms(self, now_ms: int) -> int | None:
-        """When to look again though nothing happened."""
+        """Return the time at which the current backoff ends, or None."""
         return self._not_before_ms if self._in_flight is None and now_ms < self._not_before_ms else None
 
     def version_max(self, request: TransactionRequest) -> int:
-        """The highest version of a request that means what the open transaction needs."""
+        """Return the highest version of `request` that matches the transaction's protocol version."""
         return _VERSION_MAX[type(request)][self.version >= IMPLICIT_JOINING]
 
     def _next(self, is_drained: bool) -> TransactionRequest | None:
         if self.phase is Phase.IDLE:
-            return self._identify() if self._wants_producer else None
+            return self._init_producer_id() if self._needs_init else None
         is_good = self.phase is not Phase.ABORTING and self.broken is None
-        if is_good and self._to_join:
-            return self._join_partitions()
+        if is_good and self._to_add:
+            return self._add_partitions()
         if is_good and self._offsets:
             first = self._offsets[0]
             implicit = self.version >= IMPLICIT_JOINING
             self._has_started = self._has_started or implicit
-            return self._commit_offsets(first) if implicit or first.has_joined else self._join_group(first)
+            return self._commit_offsets(first) if implicit or first.has_joined else self._add_group(first)
         if not is_drained or (self.phase is Phase.COMMITTING and not is_good) or self.phase is Phase.OPEN:
             return None
-        if self._is_forgotten:
+        if self._is_unknown_producer:
             self._finish()
         elif not self._has_started and self._unsure_start is not None:
-            # The coordinator refuses to end what never began, and must hear of the end of what did: so ask again.
+            # EndTxn is required if the transaction started and rejected if it did not. Resend to remove the doubt.
             return self._unsure_start
         elif not self._has_started:
             self._finish()
@@ -336,9 +342,9 @@ class Transactions:
                 producer_epoch=producer.epoch,
                 committed=self.phase is Phase.COMMITTING,
             )
-        return self._identify() if self._wants_producer else None
+        return self._init_producer_id() if self._needs_init else None
 
-    def _identify(self) -> InitProducerIdRequest:
+    def _init_producer_id(self) -> InitProducerIdRequest:
         request = InitProducerIdRequest(
             transactional_id=self._settings.transactional_id,
             transaction_timeout_ms=self._settings.transaction_timeout_ms,
@@ -347,115 +353,115 @@ class Transactions:
             request.producer_id, request.producer_epoch = self.producer
         return request
 
-    def _join_partitions(self) -> AddPartitionsToTxnRequest:
+    def _add_partitions(self) -> AddPartitionsToTxnRequest:
         producer = self._known_producer()
         return AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self._settings.transactional_id,
             v3_and_below_producer_id=producer.producer_id,
             v3_and_below_producer_epoch=producer.epoch,
             v3_and_below_topics=[
-                AddPartitionsToTxnTopic(name=name, partitions=numbers) for name, numbers in by_topic(self._to_join)
+                AddPartitionsToTxnTopic(name=name, partitions=numbers) for name, numbers in by_topic(self._to_add)
             ],
         )
 
-    def _join_group(self, wanted: OffsetsToSend) -> AddOffsetsToTxnRequest:
+    def _add_group(self, pending: OffsetsToSend) -> AddOffsetsToTxnRequest:
         producer = self._known_producer()
         return AddOffsetsToTxnRequest(
             transactional_id=self._settings.transactional_id,
             producer_id=producer.producer_id,
             producer_epoch=producer.epoch,
-            group_id=wanted.group.group_id,
+            group_id=pending.group.group_id,
         )
 
-    def _commit_offsets(self, wanted: OffsetsToSend) -> TxnOffsetCommitRequest:
+    def _commit_offsets(self, pending: OffsetsToSend) -> TxnOffsetCommitRequest:
         producer = self._known_producer()
         return TxnOffsetCommitRequest(
             transactional_id=self._settings.transactional_id,
-            group_id=wanted.group.group_id,
+            group_id=pending.group.group_id,
             producer_id=producer.producer_id,
             producer_epoch=producer.epoch,
-            generation_id=wanted.group.generation,
-            member_id=wanted.group.member_id,
-            group_instance_id=wanted.group.group_instance_id,
+            generation_id=pending.group.generation,
+            member_id=pending.group.member_id,
+            group_instance_id=pending.group.group_instance_id,
             topics=[
                 TxnOffsetCommitRequestTopic(
                     name=name,
                     partitions=[
-                        _offset_to_commit(number, wanted.offsets[TopicPartition(name, number)]) for number in numbers
+                        _offset_to_commit(number, pending.offsets[TopicPartition(name, number)]) for number in numbers
                     ],
                 )
-                for name, numbers in by_topic(wanted.offsets)
+                for name, numbers in by_topic(pending.offsets)
             ],
         )
 
-    # What comes back.
+    # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
-        """Take in what came of the request. Whether its coordinator has to be looked up again.
+    def on_answer(self, response: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
+        """Handle the request's response or error. Return whether the coordinator must be looked up again.
 
-        `was_sent` is False when it is certain that no coordinator has seen it.
+        `was_sent` is False if the request certainly never reached a coordinator.
         """
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        codes = _codes(request, answer)
-        # Of several errors the worst counts; that a partition was not tried, because of another one, is none.
+        codes = _codes(request, response)
+        # Use the most severe error. OPERATION_NOT_ATTEMPTED is only a side effect of another partition's error.
         worst = max(
             codes,
-            key=lambda code: (_verdict(request, code), code is not ErrorCode.OPERATION_NOT_ATTEMPTED),
+            key=lambda code: (_severity(request, code), code is not ErrorCode.OPERATION_NOT_ATTEMPTED),
             default=ErrorCode.NONE,
         )
-        verdict = _verdict(request, worst)
+        severity = _severity(request, worst)
         if was_sent:
-            self._remember_doubts(request, answer, worst, verdict)
-        if isinstance(answer, TxnOffsetCommitResponse):
-            self._on_offsets(answer)
-        if verdict is _Verdict.FINE:
+            self._track_unknown_outcome(request, response, worst, severity)
+        if isinstance(response, TxnOffsetCommitResponse):
+            self._on_offsets(response)
+        if severity is _Severity.FINE:
             self.trouble = None
-            self._on_success(request, answer)
+            self._on_success(request, response)
             return False
-        error = answer if isinstance(answer, KafkaError) else failure(worst, self._subject(request))
-        if verdict <= _Verdict.TRY_ELSEWHERE:
+        error = response if isinstance(response, KafkaError) else failure(worst, self._subject(request))
+        if severity <= _Severity.TRY_ELSEWHERE:
             self.trouble = error
             is_short = worst is ErrorCode.CONCURRENT_TRANSACTIONS
             backoff_ms = self._settings.retry_backoff_ms
             self._not_before_ms = now_ms + (min(COMPLETING_MS, backoff_ms) if is_short else backoff_ms)
-            return verdict is _Verdict.TRY_ELSEWHERE
-        if verdict is _Verdict.FATAL or self._must_not_go_on(request, verdict):
+            return severity is _Severity.TRY_ELSEWHERE
+        if severity is _Severity.FATAL or self._is_fatal_for(request, severity):
             self._fail(error)
             return False
-        if verdict is _Verdict.FORGOTTEN:
-            self._is_forgotten = self._needs_new_epoch = True
-        self._break(error)
+        if severity is _Severity.UNKNOWN_PRODUCER:
+            self._is_unknown_producer = self._needs_new_epoch = True
+        self._mark_abortable(error)
         return False
 
-    def _remember_doubts(
-        self, request: TransactionRequest, answer: Response | KafkaError, code: ErrorCode, verdict: _Verdict
+    def _track_unknown_outcome(
+        self, request: TransactionRequest, response: Response | KafkaError, code: ErrorCode, severity: _Severity
     ) -> None:
-        """What had no answer may have been carried out; so may that over which a coordinator lost its office."""
-        no_answer = verdict is _Verdict.TRY_ELSEWHERE or (
-            isinstance(answer, KafkaError) and verdict is _Verdict.TRY_AGAIN
+        """Track requests that may have taken effect although the response was lost or the coordinator moved."""
+        no_response = severity is _Severity.TRY_ELSEWHERE or (
+            isinstance(response, KafkaError) and severity is _Severity.TRY_AGAIN
         )
         if isinstance(request, EndTxnRequest):
             self._end_was_sent = True
-            self._end_is_unsure = self._end_is_unsure or no_answer or code is ErrorCode.UNKNOWN_SERVER_ERROR
+            self._end_is_unsure = self._end_is_unsure or no_response or code is ErrorCode.UNKNOWN_SERVER_ERROR
         elif isinstance(request, AddPartitionsToTxnRequest | AddOffsetsToTxnRequest):
-            if no_answer:
+            if no_response:
                 self._unsure_start = request
-            elif verdict is not _Verdict.TRY_AGAIN:
+            elif severity is not _Severity.TRY_AGAIN:
                 self._unsure_start = None
 
-    def _must_not_go_on(self, request: TransactionRequest, verdict: _Verdict) -> bool:
-        """Whether an error that an abort cures usually is the end here."""
+    def _is_fatal_for(self, request: TransactionRequest, severity: _Severity) -> bool:
+        """Return whether a normally abortable error is fatal for this request."""
         if not isinstance(request, EndTxnRequest):
             return False
-        # A refusal after an unknown outcome proves nothing: the earlier attempt may have committed the transaction.
-        return self._end_is_unsure if self.phase is Phase.COMMITTING else verdict is _Verdict.ABORTABLE
+        # A rejection after an unknown outcome proves nothing: the earlier attempt may have committed.
+        return self._end_is_unsure if self.phase is Phase.COMMITTING else severity is _Severity.ABORTABLE
 
-    def _on_success(self, request: TransactionRequest, answer: Response | KafkaError) -> None:
-        match answer:
+    def _on_success(self, request: TransactionRequest, response: Response | KafkaError) -> None:
+        match response:
             case InitProducerIdResponse():
-                self.producer = ProducerId(answer.producer_id, answer.producer_epoch)
-                self._wants_producer = self._needs_new_epoch = False
+                self.producer = ProducerId(response.producer_id, response.producer_epoch)
+                self._needs_init = self._needs_new_epoch = False
             case AddPartitionsToTxnResponse():
                 assert isinstance(request, AddPartitionsToTxnRequest)
                 self._has_started = True
@@ -464,8 +470,8 @@ class Transactions:
                     for topic in request.v3_and_below_topics
                     for number in topic.partitions
                 }
-                self._joined |= added
-                self._to_join -= added
+                self._added |= added
+                self._to_add -= added
             case AddOffsetsToTxnResponse():
                 self._has_started = True
                 if self._offsets:
@@ -473,42 +479,44 @@ class Transactions:
             case TxnOffsetCommitResponse():
                 pass
             case EndTxnResponse():
-                if answer.producer_id >= 0:
-                    self.producer = ProducerId(answer.producer_id, answer.producer_epoch)
+                if response.producer_id >= 0:
+                    self.producer = ProducerId(response.producer_id, response.producer_epoch)
                     self._needs_new_epoch = False
                 self._finish()
 
-    def _on_offsets(self, answer: TxnOffsetCommitResponse) -> None:
+    def _on_offsets(self, response: TxnOffsetCommitResponse) -> None:
         if not self._offsets:
             return
-        wanted = self._offsets[0]
-        for topic in answer.topics:
-            for told in topic.partitions:
-                if told.error_code == ErrorCode.NONE:
-                    wanted.offsets.pop(TopicPartition(topic.name, told.partition_index), None)
-        if not wanted.offsets:
-            wanted.is_done = True
+        pending = self._offsets[0]
+        for topic in response.topics:
+            for entry in topic.partitions:
+                if entry.error_code == ErrorCode.NONE:
+                    pending.offsets.pop(TopicPartition(topic.name, entry.partition_index), None)
+        if not pending.offsets:
+            pending.is_done = True
             self._offsets.popleft()
-        elif all(told.error_code == ErrorCode.NONE for topic in answer.topics for told in topic.partitions):
-            self._break(failure(ErrorCode.UNKNOWN_SERVER_ERROR, wanted.group.group_id, "the answer is incomplete"))
+        elif all(entry.error_code == ErrorCode.NONE for topic in response.topics for entry in topic.partitions):
+            self._mark_abortable(
+                failure(ErrorCode.UNKNOWN_SERVER_ERROR, pending.group.group_id, "the response is incomplete")
+            )
 
-    # What follows.
+    # State transitions.
 
     def _finish(self) -> None:
         if self.phase is Phase.COMMITTING:
             self.committed = self.number
         self.phase = Phase.IDLE
         self.broken = None
-        # Asked for at once, so that the next transaction need not wait for it.
-        self._wants_producer = self._needs_new_epoch
-        self._is_forgotten = self._has_started = self._end_was_sent = self._end_is_unsure = False
+        # Request a new epoch right away, so that the next transaction does not have to wait for it.
+        self._needs_init = self._needs_new_epoch
+        self._is_unknown_producer = self._has_started = self._end_was_sent = self._end_is_unsure = False
         self._unsure_start = None
-        self._joined.clear()
-        self._to_join.clear()
+        self._added.clear()
+        self._to_add.clear()
         self._offsets.clear()
 
-    def _break(self, error: KafkaError) -> None:
-        """The open transaction cannot be committed. While it is being aborted that is no news."""
+    def _mark_abortable(self, error: KafkaError) -> None:
+        """Mark the open transaction as abort-only. Has no effect during an abort."""
         if self.phase in (Phase.OPEN, Phase.COMMITTING) and self.broken is None:
             self.broken = AbortableError.because(error, self._settings.transactional_id)
 
@@ -517,21 +525,21 @@ class Transactions:
             return
         if error.code in _FENCED:
             error = failure(ErrorCode.PRODUCER_FENCED)
-        told = FatalError.because(error, self._settings.transactional_id)
+        fatal = FatalError.because(error, self._settings.transactional_id)
         if self.phase is Phase.COMMITTING and self._end_is_unsure:
-            told = FatalError(
-                told.code,
-                f"{told.message}; the commit had no answer before that, so that it may or may not have happened",
-                subject=told.subject,
+            fatal = FatalError(
+                fatal.code,
+                f"{fatal.message}; an earlier commit attempt got no response, so it may have succeeded",
+                subject=fatal.subject,
                 advice="read what was written, with isolation.level=read_committed, before you write it again",
             )
-        self.fatal = told
+        self.fatal = fatal
 
     def _raise_fatal(self) -> None:
         if self.fatal is not None:
             raise self.fatal
 
-    def _misused(self, reason: str, advice: str) -> ClientError:
+    def _state_error(self, reason: str, advice: str) -> ClientError:
         return ClientError(ErrorCode.INVALID_TXN_STATE, reason, subject=self._settings.transactional_id, advice=advice)
 
     def _known_producer(self) -> ProducerId:
@@ -553,37 +561,36 @@ def _offset_to_commit(number: int, offset: OffsetAndMetadata) -> TxnOffsetCommit
     )
 
 
-def _codes(request: TransactionRequest, answer: Response | KafkaError) -> list[ErrorCode]:
-    """What an answer says, of each partition where it says it so."""
-    match answer:
+def _codes(request: TransactionRequest, response: Response | KafkaError) -> list[ErrorCode]:
+    """Return the error codes in a response: one per partition, or a single top-level code."""
+    match response:
         case KafkaError():
-            return [answer.code]
+            return [response.code]
         case AddPartitionsToTxnResponse():
             return [
                 error_code(each.partition_error_code)
-                for topic in answer.results_by_topic_v3_and_below
+                for topic in response.results_by_topic_v3_and_below
                 for each in topic.results_by_partition
             ]
         case TxnOffsetCommitResponse():
-            return [error_code(each.error_code) for topic in answer.topics for each in topic.partitions]
+            return [error_code(each.error_code) for topic in response.topics for each in topic.partitions]
         case InitProducerIdResponse() | AddOffsetsToTxnResponse() | EndTxnResponse():
-            return [error_code(answer.error_code)]
-    raise AssertionError(f"{answer} answers no {request}")
+            return [error_code(response.error_code)]
+    raise AssertionError(f"{response} is not a response to {request}")
 
 
-def _verdict(request: TransactionRequest, code: ErrorCode) -> _Verdict:
+def _severity(request: TransactionRequest, code: ErrorCode) -> _Severity:
     if code is ErrorCode.NONE:
-        return _Verdict.FINE
+        return _Severity.FINE
     if code in COORDINATOR_GONE:
-        return _Verdict.TRY_ELSEWHERE
+        return _Severity.TRY_ELSEWHERE
     if code.retriable:
-        return _Verdict.TRY_AGAIN
+        return _Severity.TRY_AGAIN
     if code in _FENCED or code in _FATAL or isinstance(request, InitProducerIdRequest):
-        return _Verdict.FATAL
-    if code in _FORGOTTEN:
-        return _Verdict.FORGOTTEN
+        return _Severity.FATAL
+    if code in _UNKNOWN_PRODUCER:
+        return _Severity.UNKNOWN_PRODUCER
     if code is ErrorCode.TRANSACTION_ABORTABLE or not isinstance(request, EndTxnRequest):
-        # Differs from Kafka: an error that is not known is no reason to give up the producer, as an abort undoes
-        # whatever came of it.
-        return _Verdict.ABORTABLE
-    return _Verdict.FATAL
+        # Differs from Kafka: an unknown error is abortable instead of fatal, because an abort undoes any effect it had.
+        return _Severity.ABORTABLE
+    return _Severity.FATAL

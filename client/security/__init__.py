@@ -1,1 +1,1 @@
-"""How a client proves who it is, and how it makes sure of the broker: TLS and SASL."""
+"""Client-side TLS and SASL authentication."""

@@ -1,6 +1,6 @@
-"""How a client logs in: who it says it is, and the exchange with a broker in which it proves that.
+"""Builds SASL credentials from the config and runs the SASL exchange with a broker.
 
-The same exchange renews a login before its time is over (KIP-368). Source: KIP-43, KIP-152.
+The same exchange re-authenticates a session before it expires (KIP-368). Source: KIP-43, KIP-152.
 """
 
 import secrets
@@ -35,78 +35,78 @@ _EXTENSION: Final = "extension_"
 
 
 class Credentials(Protocol):
-    """Who a client is."""
+    """A client's SASL credentials."""
 
     mechanism: str
 
     async def begin(self) -> Exchange:
-        """What to say in one login. Raises ClientError when there is no token to be had."""
+        """Start a new exchange. Raises ClientError if no token can be obtained."""
         ...
 
 
-class Ask(Protocol):
-    """Sends a request on the connection that logs in, before all others."""
+class SaslCall(Protocol):
+    """Sends a request on the connection that is authenticating, ahead of any held requests."""
 
     def __call__(self, request: Request[ResponseT], /) -> Awaitable[ResponseT]: ...
 
 
-async def log_in(ask: Ask, mechanism: str, exchange: Exchange, subject: str) -> int:
-    """How long the login is good for, in milliseconds; 0 for as long as the connection lives.
+async def log_in(call: SaslCall, mechanism: str, exchange: Exchange, subject: str) -> int:
+    """Authenticate and return the session lifetime in milliseconds, or 0 if the session does not expire.
 
-    Raises AuthenticationError, and whatever `ask` raises.
+    Raises AuthenticationError and any error raised by `call`.
     """
-    handshake = await ask(SaslHandshakeRequest(mechanism=mechanism))
+    handshake = await call(SaslHandshakeRequest(mechanism=mechanism))
     if handshake.error_code != ErrorCode.NONE:
-        raise _not_spoken(handshake.error_code, mechanism, list(handshake.mechanisms), subject)
+        raise _handshake_error(handshake.error_code, mechanism, list(handshake.mechanisms), subject)
     message = exchange.first
     while True:
-        answer = await ask(SaslAuthenticateRequest(auth_bytes=message))
-        if answer.error_code != ErrorCode.NONE:
-            raise _refused(answer.error_code, answer.error_message, mechanism, subject)
+        response = await call(SaslAuthenticateRequest(auth_bytes=message))
+        if response.error_code != ErrorCode.NONE:
+            raise _login_error(response.error_code, response.error_message, mechanism, subject)
         try:
-            reply = exchange.reply(answer.auth_bytes)
+            reply = exchange.reply(response.auth_bytes)
         except ExchangeFailed as error:
-            told = f"the login with {mechanism} failed: {error}"
+            text = f"the login with {mechanism} failed: {error}"
             code = ErrorCode.SASL_AUTHENTICATION_FAILED
-            raise AuthenticationError(code, told, subject=subject, advice="see that this is your broker") from None
+            raise AuthenticationError(code, text, subject=subject, advice="check the broker's address") from None
         if reply is None:
-            return answer.session_lifetime_ms
+            return response.session_lifetime_ms
         message = reply
 
 
-def _refused(code: int, detail: str | None, mechanism: str, subject: str) -> AuthenticationError:
-    told = failure(code, subject, detail)
-    reason, advice = told.message, told.advice
-    if mechanism == "OAUTHBEARER" and told.code is ErrorCode.SASL_AUTHENTICATION_FAILED:
+def _login_error(code: int, detail: str | None, mechanism: str, subject: str) -> AuthenticationError:
+    error = failure(code, subject, detail)
+    reason, advice = error.message, error.advice
+    if mechanism == "OAUTHBEARER" and error.code is ErrorCode.SASL_AUTHENTICATION_FAILED:
         reason = f"the broker did not accept the token{f': {detail}' if detail else ''}"
-        advice = "see that it has not expired, and who issued it for whom; the log of the broker may say more"
-    return AuthenticationError(told.code, reason, subject=subject, advice=advice)
+        advice = "check its expiry, issuer and audience; the broker's log may have details"
+    return AuthenticationError(error.code, reason, subject=subject, advice=advice)
 
 
-def _not_spoken(code: int, mechanism: str, offered: list[str], subject: str) -> AuthenticationError:
-    told = failure(code)
-    reason, advice = told.message, told.advice
-    if told.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+def _handshake_error(code: int, mechanism: str, offered: list[str], subject: str) -> AuthenticationError:
+    error = failure(code)
+    reason, advice = error.message, error.advice
+    if error.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         ours = [name for name in offered if name in MECHANISMS]
         reason = f"it does not take {mechanism}, only {', '.join(offered) or 'nothing'}"
         advice = f"set sasl.mechanism={ours[0]}" if ours else "ask its administrator for a mechanism that both know"
-    elif told.code is ErrorCode.ILLEGAL_SASL_STATE:
+    elif error.code is ErrorCode.ILLEGAL_SASL_STATE:
         return nobody_logs_in(subject)
-    return AuthenticationError(told.code, reason, subject=subject, advice=advice)
+    return AuthenticationError(error.code, reason, subject=subject, advice=advice)
 
 
 def nobody_logs_in(subject: str) -> AuthenticationError:
-    """The port is for clients that do not say who they are, or say it by certificate."""
+    """Return the error for a listener that does not use SASL."""
     return AuthenticationError(
         ErrorCode.ILLEGAL_SASL_STATE,
-        "nobody logs in at this port",
+        "this port does not use SASL",
         subject=subject,
-        advice="set security.protocol=PLAINTEXT or SSL, or ask the port that takes logins",
+        advice="set security.protocol=PLAINTEXT or SSL, or use a SASL port",
     )
 
 
 class PasswordCredentials:
-    """A user with a password, or with a delegation token in its place (KIP-48)."""
+    """A user name and password, or a delegation token's id and HMAC (KIP-48)."""
 
     def __init__(self, mechanism: str, username: str, password: str, *, is_token: bool = False) -> None:
         self.mechanism = mechanism
@@ -124,7 +124,7 @@ class PasswordCredentials:
 
 
 class TokenCredentials:
-    """Whoever the token says."""
+    """An OAuth bearer token."""
 
     mechanism = "OAUTHBEARER"
 
@@ -137,19 +137,19 @@ class TokenCredentials:
         try:
             return BearerExchange(token, self._extensions)
         except ValueError as error:
-            told = f"the token cannot be sent: {error}"
-            raise AuthenticationError(ErrorCode.SASL_AUTHENTICATION_FAILED, told) from None
+            text = f"the token cannot be sent: {error}"
+            raise AuthenticationError(ErrorCode.SASL_AUTHENTICATION_FAILED, text) from None
 
 
 def credentials_of(config: SecurityConfig, timeout_ms: int, clock: Clock) -> Credentials:
-    """Who the configuration says that the client is; `timeout_ms` is for a server of tokens. Raises ConfigError."""
+    """Build the configured credentials. `timeout_ms` applies to the token endpoint. Raises ConfigError."""
     options = _jaas_options(config.sasl_jaas_config)
     mechanism = config.sasl_mechanism
     if not mechanism:
         raise ConfigError(f"sasl.mechanism is missing: it takes one of {', '.join(MECHANISMS)}")
     if mechanism == "OAUTHBEARER":
         return TokenCredentials(_token_source(config, options, timeout_ms, clock), _extensions(config, options))
-    # What is given by itself counts more than what was pasted with other things.
+    # The dedicated keys take precedence over the options in sasl.jaas.config.
     username = config.sasl_username or options.get("username", "")
     password = config.sasl_password or options.get("password", "")
     if not username or not password:
@@ -184,7 +184,7 @@ def _token_source(config: SecurityConfig, options: Mapping[str, str], timeout_ms
         return TokenFile(Path(unquote(parts.path)))
     if parts.scheme not in ("http", "https") or not parts.netloc:
         raise ConfigError(
-            f"sasl.oauthbearer.token.endpoint.url={url!r} is no URL that begins with https:// or file:///"
+            f"sasl.oauthbearer.token.endpoint.url={url!r} is not a URL that begins with https:// or file:///"
         )
     client_id = config.sasl_oauthbearer_client_credentials_client_id or options.get("clientId", "")
     secret = config.sasl_oauthbearer_client_credentials_client_secret or options.get("clientSecret", "")
@@ -203,6 +203,6 @@ def _extensions(config: SecurityConfig, options: Mapping[str, str]) -> dict[str,
     for text in config.sasl_oauthbearer_extensions:
         name, equals, value = text.partition("=")
         if not equals:
-            raise ConfigError(f"sasl.oauthbearer.extensions: {text!r} is no name=value")
+            raise ConfigError(f"sasl.oauthbearer.extensions: {text!r} is not name=value")
         found[name] = value
     return found

@@ -1,8 +1,7 @@
-"""What is said in each mechanism of SASL, message by message. Sends nothing.
+"""The client side of each SASL mechanism. No I/O.
 
-An exchange begins with `first`; each answer of the broker goes to `reply`, which returns the next message, or None when
-nothing is left to be said. In SCRAM the broker has to prove then that it knows the password, too: one that only says
-yes is not believed.
+An exchange starts with the message `first`. Each broker response goes to `reply`, which returns the next message or
+None when the exchange is complete. SCRAM is mutual: the broker must also prove that it knows the password.
 
 Source: RFC 4616 (PLAIN), RFC 5802 and RFC 7677 (SCRAM), RFC 7628 (OAUTHBEARER); KIP-48 (tokens), KIP-342 (extensions).
 """
@@ -18,7 +17,7 @@ from typing import Final, Protocol
 
 from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, keyed, salted_password
 
-#: Hashing so often takes about a second. A broker that asks for more would keep this program from all other work.
+#: The highest SCRAM iteration count accepted from a broker. It blocks the event loop for about a second.
 ITERATIONS_ASKED_MAX: Final = 1_000_000
 _NUMBER: Final = re.compile(r"[1-9][0-9]{0,9}")
 _TOKEN: Final = re.compile(r"[A-Za-z0-9._~+/-]+=*")
@@ -27,21 +26,21 @@ _EXTENSION_VALUE: Final = re.compile(r"[\x21-\x7e \t\r\n]+")
 
 
 class ExchangeFailed(Exception):
-    """The broker did not say what it should, or could not prove that it knows the password. Holds no secret."""
+    """The broker's message was invalid or did not prove that it knows the password. The text contains no secret."""
 
 
 class Exchange(Protocol):
-    """One login."""
+    """The state of one SASL exchange."""
 
     first: bytes
 
     def reply(self, challenge: bytes) -> bytes | None:
-        """The next message. Raises ExchangeFailed."""
+        """Return the next message, or None if the exchange is complete. Raises ExchangeFailed."""
         ...
 
 
 class PlainExchange:
-    """The password as it is: for connections with TLS."""
+    """The PLAIN mechanism. It sends the password unprotected, so use it with TLS."""
 
     def __init__(self, username: str, password: str) -> None:
         self.first = b"\0".join((b"", username.encode(), password.encode()))
@@ -51,11 +50,11 @@ class PlainExchange:
 
 
 class BearerExchange:
-    """A token of somebody whom the broker trusts. Raises ValueError for what cannot be sent as one."""
+    """The OAUTHBEARER mechanism. Raises ValueError for a token or extension with invalid characters."""
 
     def __init__(self, token: str, extensions: Mapping[str, str]) -> None:
         if not _TOKEN.fullmatch(token):
-            raise ValueError("it is no token: it has other characters than A-Z a-z 0-9 - . _ ~ + /")
+            raise ValueError("it has characters other than A-Z a-z 0-9 - . _ ~ + /")
         fields = [("auth", f"Bearer {token}"), *extensions.items()]
         for name, value in fields[1:]:
             if name == "auth" or not _EXTENSION_NAME.fullmatch(name) or not _EXTENSION_VALUE.fullmatch(value):
@@ -63,12 +62,14 @@ class BearerExchange:
         self.first = "\1".join(("n,,", *(f"{name}={value}" for name, value in fields), "", "")).encode()
 
     def reply(self, challenge: bytes) -> bytes | None:
-        # The broker says what is wrong with the token, and again, as an error, once it was heard.
+        # A challenge describes why the token was rejected. After this acknowledgement the broker fails the login.
         return b"\1" if challenge else None
 
 
 class SaltedPasswords:
-    """A password of which the last salted form is known: many connections need it, and it takes milliseconds."""
+    """Caches the last salted form of a password, which every connection needs and which takes milliseconds to
+    compute.
+    """
 
     def __init__(self, mechanism: ScramMechanism, password: str) -> None:
         self._mechanism = mechanism
@@ -83,7 +84,10 @@ class SaltedPasswords:
 
 @dataclass(slots=True)
 class ScramExchange:
-    """`nonce` is chance, of printable characters without commas. `is_token`: a delegation token and not a password."""
+    """The SCRAM mechanism.
+
+    `nonce` is random printable text without commas. `is_token` is true if the credential is a delegation token.
+    """
 
     mechanism: ScramMechanism
     username: str
@@ -91,7 +95,7 @@ class ScramExchange:
     nonce: str
     is_token: bool = False
     first: bytes = field(init=False)
-    #: Whose hash the broker has to show; None until it has asked.
+    #: The expected server signature, or None until the broker's first message has arrived.
     _signature: bytes | None = field(init=False, repr=False, default=None)
 
     def __post_init__(self) -> None:
@@ -104,9 +108,9 @@ class ScramExchange:
         values = _attributes(challenge, "rsi")
         nonce, salt, iterations = values["r"], _base64(values["s"], "salt"), values["i"]
         if not nonce.startswith(self.nonce) or nonce == self.nonce:
-            raise ExchangeFailed("it answers another question than ours")
+            raise ExchangeFailed("its nonce does not match ours")
         if not salt or not _NUMBER.fullmatch(iterations):
-            raise ExchangeFailed("its salt or its iterations are none")
+            raise ExchangeFailed("its salt or iteration count is invalid")
         if not ITERATIONS_MIN <= int(iterations) <= ITERATIONS_ASKED_MAX:
             raise ExchangeFailed(
                 f"it wants the password hashed {iterations} times; between {ITERATIONS_MIN} and {ITERATIONS_ASKED_MAX} "
@@ -115,23 +119,23 @@ class ScramExchange:
         return self._prove(challenge, nonce, self.passwords.salted(salt, int(iterations)))
 
     def _prove(self, challenge: bytes, nonce: str, salted: bytes) -> bytes:
-        # "biws" is "n,," again: nobody took away what was said about channels.
+        # "biws" is the base64 of the GS2 header "n,,", repeated so that the broker can detect tampering.
         final = f"c=biws,r={nonce}".encode()
-        told = b",".join((self._first_bare(), challenge, final))
+        auth_message = b",".join((self._first_bare(), challenge, final))
         client_key = keyed(self.mechanism, salted, b"Client Key")
         stored_key = hashlib.new(self.mechanism.hash_name, client_key).digest()
-        signature = keyed(self.mechanism, stored_key, told)
+        signature = keyed(self.mechanism, stored_key, auth_message)
         proof = bytes(one ^ other for one, other in zip(client_key, signature, strict=True))
-        self._signature = keyed(self.mechanism, keyed(self.mechanism, salted, b"Server Key"), told)
+        self._signature = keyed(self.mechanism, keyed(self.mechanism, salted, b"Server Key"), auth_message)
         return final + b",p=" + base64.b64encode(proof)
 
     def _check_signature(self, challenge: bytes) -> None:
         if challenge.startswith(b"e="):
             raise ExchangeFailed(f"it says {challenge[2:].decode('utf-8', 'replace')}")
-        shown = _base64(_attributes(challenge, "v")["v"], "signature")
+        received = _base64(_attributes(challenge, "v")["v"], "signature")
         assert self._signature is not None
-        if not hmac.compare_digest(shown, self._signature):
-            raise ExchangeFailed("it could not prove that it knows the password: it is not who it seems to be")
+        if not hmac.compare_digest(received, self._signature):
+            raise ExchangeFailed("it could not prove that it knows the password: it may be an impostor")
 
     def _first_bare(self) -> bytes:
         name = self.username.replace("=", "=3D").replace(",", "=2C")
@@ -140,13 +144,13 @@ class ScramExchange:
 
 
 def _attributes(message: bytes, names: str) -> dict[str, str]:
-    """The values of `a=1,b=2`, which must begin with those in `names`, in this order. Raises ExchangeFailed."""
+    """Parse `a=1,b=2`, which must start with the attributes in `names`, in that order. Raises ExchangeFailed."""
     try:
         pairs = [part.partition("=") for part in message.decode().split(",")]
     except UnicodeDecodeError:
         pairs = []
     if "".join(name for name, _, _ in pairs[: len(names)]) != names:
-        raise ExchangeFailed("what it says is not of this mechanism")
+        raise ExchangeFailed("its message is not valid SCRAM")
     return {name: value for name, _, value in pairs[: len(names)]}
 
 

@@ -1,4 +1,4 @@
-"""The keys that say how a client proves who it is, and whom it believes: Kafka's, and librdkafka's names for them.
+"""The client's TLS and SASL config keys, with Kafka's names and librdkafka's aliases.
 
 Source: Kafka's SslConfigs and SaslConfigs; librdkafka's CONFIGURATION.md.
 """
@@ -10,7 +10,7 @@ from typing import Final
 from cluster.config.keys import TLS_VERSIONS_KEY
 from cluster.config.values import ConfigType, Key
 
-#: Returns a token that is valid now; a plain function is called on a thread, so that it may wait.
+#: Returns a currently valid token. A non-async function runs in a thread, so it may block.
 TokenProvider = Callable[[], str | Awaitable[str]]
 
 PLAINTEXT: Final = "PLAINTEXT"
@@ -36,49 +36,49 @@ def _key(
 SECURITY_KEYS: Final = {
     key.name: key
     for key in (
-        _key("security.protocol", "What is spoken with brokers: SSL is TLS, SASL a login.", default=PLAINTEXT,
+        _key("security.protocol", "SSL enables TLS; SASL enables authentication.", default=PLAINTEXT,
              choices=_PROTOCOLS),
-        _key("ssl.truststore.location", "A file with the authorities to be believed, or the broker's own certificate: "
-             "PEM, PKCS#12 or JKS. By default those of the system."),
-        _key("ssl.truststore.password", "Of that file, for PKCS#12 and JKS.", _SECRET),
-        _key("ssl.truststore.certificates", "The authorities themselves, as PEM.", _SECRET),
-        _key("ssl.truststore.type", "What the file is, is told by its content.", choices=_STORE_TYPES,
+        _key("ssl.truststore.location", "A file with the trusted CAs, or the broker's own certificate: "
+             "PEM, PKCS#12 or JKS. Defaults to the system's CAs."),
+        _key("ssl.truststore.password", "The trust store's password, for PKCS#12 and JKS.", _SECRET),
+        _key("ssl.truststore.certificates", "The trusted CA certificates, as PEM text.", _SECRET),
+        _key("ssl.truststore.type", "Ignored: the type is detected from the file.", choices=_STORE_TYPES,
              inert=True),
         _key("ssl.keystore.location", "A file with this client's private key and certificate: PEM, PKCS#12 or JKS."),
-        _key("ssl.keystore.password", "Of that file, for PKCS#12 and JKS.", _SECRET),
-        _key("ssl.keystore.key", "The private key itself, as PEM.", _SECRET),
-        _key("ssl.keystore.certificate.chain", "Its certificate, as PEM, with those between it and the authority.",
+        _key("ssl.keystore.password", "The key store's password, for PKCS#12 and JKS.", _SECRET),
+        _key("ssl.keystore.key", "The private key, as PEM text.", _SECRET),
+        _key("ssl.keystore.certificate.chain", "The client certificate and any intermediates, as PEM text.",
              _SECRET),
-        _key("ssl.keystore.type", "What the file is, is told by its content.", choices=_STORE_TYPES,
+        _key("ssl.keystore.type", "Ignored: the type is detected from the file.", choices=_STORE_TYPES,
              inert=True),
         _key("ssl.key.location", "A file with the private key alone."),
-        _key("ssl.certificate.location", "The file with its certificate."),
-        _key("ssl.key.password", "Of an encrypted private key.", _SECRET),
-        _key("ssl.endpoint.identification.algorithm", "https: the broker's certificate must name the host that was "
-             "asked; none, or nothing: any host will do.", default="https", choices=("https", "none")),
+        _key("ssl.certificate.location", "A file with the client certificate."),
+        _key("ssl.key.password", "The password of an encrypted private key.", _SECRET),
+        _key("ssl.endpoint.identification.algorithm", "https: the broker's certificate must match the host "
+             "name; none or empty: no check.", default="https", choices=("https", "none")),
         TLS_VERSIONS_KEY,
-        _key("sasl.mechanism", "How to log in.", choices=MECHANISMS),
-        _key("sasl.username", "Who logs in."),
+        _key("sasl.mechanism", "The SASL mechanism.", choices=MECHANISMS),
+        _key("sasl.username", "The user name."),
         _key("sasl.password", "The password.", _SECRET),
-        _key("sasl.jaas.config", "Both as a Java program has them: CLASS required username=\"...\" password=\"...\";",
+        _key("sasl.jaas.config", "JAAS form of both: CLASS required username=\"...\" password=\"...\";",
              _SECRET),
         _key("sasl.oauthbearer.token", "A token, or a function that returns one whenever it is needed.", _SECRET),
-        _key("sasl.oauthbearer.token.endpoint.url", "Where tokens are given out for client id and secret; or file:///"
+        _key("sasl.oauthbearer.token.endpoint.url", "The URL of the OAuth token endpoint; or file:///"
              " and the path of a file with a token."),
-        _key("sasl.oauthbearer.client.credentials.client.id", "Who asks for the token."),
-        _key("sasl.oauthbearer.client.credentials.client.secret", "The secret to ask with.", _SECRET),
-        _key("sasl.oauthbearer.scope", "What the token is to be good for."),
-        _key("sasl.oauthbearer.header.urlencode", "Whether id and secret are sent as RFC 6749 has it.", _BOOL,
+        _key("sasl.oauthbearer.client.credentials.client.id", "The OAuth client id."),
+        _key("sasl.oauthbearer.client.credentials.client.secret", "The OAuth client secret.", _SECRET),
+        _key("sasl.oauthbearer.scope", "The scope to request for the token."),
+        _key("sasl.oauthbearer.header.urlencode", "Whether id and secret are URL-encoded (RFC 6749).", _BOOL,
              "false"),
-        _key("sasl.oauthbearer.extensions", "What else the broker is told, as name=value,...", _LIST),
-        _key("sasl.oauthbearer.method", "Tokens are had as the other keys say.", choices=("default", "oidc"),
+        _key("sasl.oauthbearer.extensions", "SASL extensions to send, as name=value,...", _LIST),
+        _key("sasl.oauthbearer.method", "Ignored: other keys select the token source.", choices=("default", "oidc"),
              inert=True),
-        _key("sasl.login.callback.handler.class", "Only Java's own for OAUTHBEARER, which does what this client does.",
+        _key("sasl.login.callback.handler.class", "Only Kafka's built-in OAUTHBEARER handler is accepted.",
              inert=True),
     )
 }  # fmt: skip
 
-#: Other names of these keys -> ours.
+#: Alias -> canonical key name.
 ALIASES: Final = {
     "metadata.broker.list": "bootstrap.servers",
     "ssl.ca.location": "ssl.truststore.location",
@@ -95,7 +95,7 @@ _JAVA_HANDLER: Final = "OAuthBearerLoginCallbackHandler"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityConfig:
-    """See `SECURITY_KEYS`. What is not given is empty."""
+    """See `SECURITY_KEYS`. Unset keys are empty."""
 
     security_protocol: str = PLAINTEXT
     ssl_truststore_location: str = ""
@@ -136,17 +136,17 @@ class SecurityConfig:
 
 
 def canonical_name(name: str) -> str:
-    """Kafka's name of a key that was given in any of its spellings; unknown ones as they are, with dots."""
+    """Return Kafka's name for any spelling of a key. An unknown key only has its underscores replaced by dots."""
     dotted = name.replace("_", ".")
     return ALIASES.get(dotted, dotted)
 
 
 def security_config_error(fields: Mapping[str, object]) -> str | None:
-    """What keeps the values of `SECURITY_KEYS` from being used together."""
+    """Return an error message if the security settings are unusable, else None."""
     handler = str(fields["sasl_login_callback_handler_class"])
     if handler and handler.rpartition(".")[2] != _JAVA_HANDLER:
         return (
-            f"sasl.login.callback.handler.class={handler} is a class of Java, which cannot run here: give "
+            f"sasl.login.callback.handler.class={handler} is a Java class, which cannot run here: give "
             "sasl.oauthbearer.token a function that returns a token"
         )
     return None

@@ -1,7 +1,8 @@
-"""TLS as a client's configuration asks for it, and what its failures mean in words.
+"""Builds the client's TLS context from its config and explains TLS failures.
 
-Files are looked at again before each connection, so that a renewed certificate counts without a restart. Source:
-Kafka's SslConfigs, RFC 8446 (alerts).
+The certificate files are checked for changes before each connection, so a renewed certificate needs no restart.
+
+Source: Kafka's SslConfigs, RFC 8446 (alerts).
 """
 
 import os
@@ -17,18 +18,18 @@ from cluster.net.key_stores import KeyPair, file_states, is_pem, read_file, read
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 
-#: Numbers of OpenSSL's X509_V_ERR_*.
+#: OpenSSL's X509_V_ERR_* codes.
 _NOT_YET_VALID: Final = 9
 _EXPIRED: Final = 10
 _WRONG_NAMES: Final = (62, 64)
 
 _OWN_CERTIFICATE: Final = (
-    "name one that it believes: ssl.keystore.location, or ssl.certificate.location and ssl.key.location"
+    "configure one that it trusts: ssl.keystore.location, or ssl.certificate.location and ssl.key.location"
 )
 
 
 class ClientTls:
-    """Raises ConfigError when the configuration names nothing that can be used."""
+    """A TLS context that reloads when its files change. Raises ConfigError if the settings are unusable."""
 
     def __init__(self, config: SecurityConfig) -> None:
         self._config = config
@@ -36,14 +37,14 @@ class ClientTls:
         self._context = make_context(config)
 
     def context(self) -> ssl.SSLContext:
-        """For the next connection. Files that became useless are no reason to forget what they said before."""
+        """Return the context for a new connection. If changed files fail to load, keep the previous context."""
         state = self._state()
         if state != self._seen:
             try:
                 self._context = make_context(self._config)
                 self._seen = state
             except ConfigError:
-                # Perhaps half of it is written.
+                # A file may be only partly written.
                 pass
         return self._context
 
@@ -52,7 +53,7 @@ class ClientTls:
         return explain(self._config, error, endpoint)
 
     def _state(self) -> list[tuple[int, int, int] | None]:
-        """What changes whenever one of the files does."""
+        """Return a fingerprint that changes whenever one of the files changes."""
         config = self._config
         return file_states(
             (
@@ -65,28 +66,28 @@ class ClientTls:
 
 
 def make_context(config: SecurityConfig) -> ssl.SSLContext:
-    """Raises ConfigError."""
+    """Build a TLS context from the config. Raises ConfigError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     versions = sorted(_VERSIONS[name] for name in config.ssl_enabled_protocols)
     if not versions:
         raise ConfigError("ssl.enabled.protocols is empty: it takes TLSv1.2, TLSv1.3")
     context.minimum_version, context.maximum_version = versions[0], versions[-1]
     context.check_hostname = config.ssl_endpoint_identification_algorithm == "https"
-    _believe(context, config)
-    pair = _own(config)
+    _load_trust_store(context, config)
+    pair = _load_key_pair(config)
     if pair is not None:
         pair.load_into(context)
     return context
 
 
-def _believe(context: ssl.SSLContext, config: SecurityConfig) -> None:
+def _load_trust_store(context: ssl.SSLContext, config: SecurityConfig) -> None:
     location, text = config.ssl_truststore_location, config.ssl_truststore_certificates
     if location and text:
         raise ConfigError("ssl.truststore.location and ssl.truststore.certificates are two trust stores; give one")
     if text:
         trust(context, text.encode(), "ssl.truststore.certificates")
     elif os.path.isdir(location):
-        # As librdkafka takes it: a folder whose files are named by the hashes of their subjects.
+        # As in librdkafka: a directory of certificates, named by their subject hashes.
         context.load_verify_locations(capath=location)
     elif location:
         content = read_file(location, "ssl.truststore.location")
@@ -96,8 +97,8 @@ def _believe(context: ssl.SSLContext, config: SecurityConfig) -> None:
         context.load_default_certs()
 
 
-def _own(config: SecurityConfig) -> KeyPair | None:
-    """What this client proves itself with, if it does."""
+def _load_key_pair(config: SecurityConfig) -> KeyPair | None:
+    """Load the client's key and certificate, or return None if none is configured."""
     store = config.ssl_keystore_location
     parts = {
         "ssl.keystore.location": store,
@@ -119,10 +120,10 @@ def _own(config: SecurityConfig) -> KeyPair | None:
         if config.ssl_keystore_key:
             key, source = config.ssl_keystore_key.encode(), given[0]
             if not is_pem(key):
-                raise ConfigError(f"{source} is no PEM: it begins with -----BEGIN")
+                raise ConfigError(f"{source} is not PEM, which begins with -----BEGIN")
         else:
             key, source = read_file(config.ssl_key_location, given[0]), f"{given[0]}={config.ssl_key_location}"
-        # The certificate may stand beside its key.
+        # The certificate may be in the same file as the key.
         chain = config.ssl_keystore_certificate_chain.encode() or (
             read_file(chain_path, "ssl.certificate.location") if chain_path else key
         )
@@ -136,9 +137,9 @@ def _own(config: SecurityConfig) -> KeyPair | None:
 
 
 def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpoint) -> AuthenticationError | None:
-    """What a failure means; None when it is none of TLS, or one that another attempt may cure."""
+    """Convert a TLS failure to an AuthenticationError. Return None for non-TLS and retriable errors."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return _refused(endpoint, *_distrust(error, endpoint))
+        return _tls_error(endpoint, *_explain_verification(error, endpoint))
     if not isinstance(error, ssl.SSLError):
         return None
     reason = (error.reason or "").upper()
@@ -146,48 +147,50 @@ def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpo
         return speaks_plainly(endpoint)
     alert = reason.partition("ALERT_")[2].replace("_", " ").lower()
     if alert.startswith(("certificate", "bad certificate", "unsupported certificate", "unknown ca")):
-        has_own = config.ssl_keystore_location or config.ssl_keystore_key or config.ssl_key_location
-        told = "it does not believe the certificate of this client" if has_own else "it wants a certificate of clients"
-        return _refused(endpoint, f"{told} (TLS alert: {alert})", _OWN_CERTIFICATE)
+        has_certificate = config.ssl_keystore_location or config.ssl_keystore_key or config.ssl_key_location
+        message = (
+            "it does not trust this client's certificate" if has_certificate else "it requires a client certificate"
+        )
+        return _tls_error(endpoint, f"{message} (TLS alert: {alert})", _OWN_CERTIFICATE)
     if alert in ("protocol version", "handshake failure", "insufficient security"):
-        told = f"the two sides have no version of TLS or no cipher in common (TLS alert: {alert})"
-        return _refused(endpoint, told, "see ssl.enabled.protocols on both sides")
+        message = f"the two sides have no version of TLS or no cipher in common (TLS alert: {alert})"
+        return _tls_error(endpoint, message, "see ssl.enabled.protocols on both sides")
     return None
 
 
 def speaks_plainly(endpoint: Endpoint) -> AuthenticationError:
-    return _refused(
+    return _tls_error(
         endpoint,
         "it does not speak TLS on this port, and this client does",
-        "set security.protocol=PLAINTEXT or SASL_PLAINTEXT, or ask the port that speaks TLS",
+        "set security.protocol=PLAINTEXT or SASL_PLAINTEXT, or use a TLS port",
     )
 
 
 def wants_tls(endpoint: Endpoint) -> AuthenticationError:
-    return _refused(
+    return _tls_error(
         endpoint,
         "it speaks TLS on this port, and this client does not",
         "set security.protocol=SSL, or SASL_SSL to log in as well",
     )
 
 
-def _distrust(error: ssl.SSLCertVerificationError, endpoint: Endpoint) -> tuple[str, str]:
+def _explain_verification(error: ssl.SSLCertVerificationError, endpoint: Endpoint) -> tuple[str, str]:
     if error.verify_code in _WRONG_NAMES:
         return (
             f"its certificate is not for {endpoint.host}",
-            "use a name that stands in the certificate, in bootstrap.servers and in advertised.listeners of the "
-            "brokers; ssl.endpoint.identification.algorithm=none does without, and lets others pass for the broker",
+            "use a name that is in the certificate, in bootstrap.servers and in advertised.listeners of the "
+            "brokers; ssl.endpoint.identification.algorithm=none skips the check, but allows impersonation",
         )
     if error.verify_code == _EXPIRED:
         return "its certificate has expired", "have it renewed, and check the clock of this machine"
     if error.verify_code == _NOT_YET_VALID:
         return "its certificate is not valid yet", "check the clock of this machine"
     return (
-        f"its certificate is from nobody whom this client believes ({error.verify_message})",
-        "name the authority that signed it: ssl.truststore.location (or ssl.ca.location)",
+        f"this client does not trust its certificate ({error.verify_message})",
+        "configure the CA that signed it: ssl.truststore.location (or ssl.ca.location)",
     )
 
 
-def _refused(endpoint: Endpoint, reason: str, advice: str) -> AuthenticationError:
-    # The protocol has no code for this. Whatever the reason, one of the two is configured for somebody else.
+def _tls_error(endpoint: Endpoint, reason: str, advice: str) -> AuthenticationError:
+    # The protocol has no error code for TLS failures. The cause is always the config of one side.
     return AuthenticationError(ErrorCode.INVALID_CONFIG, reason, subject=f"broker {endpoint}", advice=advice)
