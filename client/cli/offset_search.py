@@ -1,4 +1,4 @@
-"""Which offsets a place in a log means, partition by partition: `beginning`, `-10`, `10m` and so on."""
+"""Resolves a position such as `beginning`, `-10` or `10m` to an offset in each partition."""
 
 from collections.abc import Mapping
 from typing import Protocol, assert_never
@@ -11,7 +11,7 @@ from cluster.ids import TopicPartition
 
 
 class Offsets(Protocol):
-    """Who can be asked for offsets: a consumer."""
+    """The offset lookups of a consumer."""
 
     async def beginning_offsets(self, partitions: list[TopicPartition], /) -> dict[TopicPartition, int]: ...
 
@@ -23,7 +23,7 @@ class Offsets(Protocol):
 async def offsets_at(
     source: Offsets, position: Position, ends: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
-    """The offset of `position` in each partition of `ends`. Raises KafkaError where there is none."""
+    """Return the offset of `position` in each partition of `ends`. Raises KafkaError if it is out of range."""
     match position:
         case End():
             return dict(ends)
@@ -47,7 +47,7 @@ async def offsets_at(
 
 
 async def _check_offset(source: Offsets, offset: int, ends: Mapping[TopicPartition, int]) -> None:
-    """Raises ClientError where a partition does not reach, or no longer reaches, that offset."""
+    """Raise ClientError if `offset` is outside the range of any partition."""
     beginnings = await source.beginning_offsets(list(ends))
     for partition, end in ends.items():
         begin = beginnings[partition]

@@ -1,4 +1,4 @@
-"""How commands print: tables whose columns line up, and JSON. Pure: everything here returns text."""
+"""Formatting helpers for command output: aligned tables, JSON and counts. No I/O."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -8,7 +8,7 @@ from cluster.printable import one_line
 
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Columns side by side, two spaces apart, with their names above; the last one may have any width."""
+    """Format a table with a header row and two spaces between columns. The last column is not padded."""
     lines = [list(columns), *([one_line(cell) for cell in row] for row in rows)]
     widths = [max(len(line[number]) for line in lines) for number in range(len(columns))]
     widths[-1] = 0
@@ -22,10 +22,10 @@ def as_json(value: Any) -> str:
 
 
 def count(number: int, noun: str, plural: str = "") -> str:
-    """`1 record`, `2,000 records`."""
+    """Format a count with its noun, such as `1 record` or `2,000 records`."""
     return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
 
 
 def joined(numbers: Iterable[int]) -> str:
-    """`1,2,3`, and `-` for none."""
+    """Format numbers as `1,2,3`, or `-` if there are none."""
     return ",".join(map(str, numbers)) or "-"

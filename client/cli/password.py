@@ -1,4 +1,4 @@
-"""A password for a command: from a prompt, the standard input or a file, so that no command line need hold it."""
+"""Reads a password from a prompt, standard input or a file, so that it need not appear on the command line."""
 
 import sys
 from pathlib import Path
@@ -9,7 +9,7 @@ _SIZE_MAX = 4096
 
 
 def read_password(given: str | None, file: Path | None) -> str:
-    """Raises click.ClickException."""
+    """Return the password from the option, the file, a prompt or standard input. Raises click.ClickException."""
     if given is not None and file is not None:
         raise click.UsageError("--password and --password-file give a password each; choose one of them")
     if given is not None:
@@ -27,7 +27,7 @@ def read_password(given: str | None, file: Path | None) -> str:
 
 
 def _line(content: bytes, source: str) -> str:
-    """What stands there, without the end of the line that editors and `echo` put behind it."""
+    """Decode a one-line password and strip the trailing newline that editors and `echo` add."""
     if len(content) > _SIZE_MAX:
         raise click.UsageError(f"{source} holds more than a password")
     try:

@@ -1,6 +1,6 @@
-"""Where `consume` begins: `beginning`, `end`, an offset, the last so many, a time, a time ago. Pure.
+"""Parses a position in a log: `beginning`, `end`, an offset, the last N records, a time or an age. No I/O.
 
-beginning   end   42   -10 (the last ten of each partition)   2026-03-01T12:00:00Z   @1767225600000 (ms)   10m (ago)
+Examples: beginning, end, 42, -10 (the last ten of each partition), 2026-03-01T12:00:00Z, @1767225600000 (ms), 10m.
 """
 
 from dataclasses import dataclass
@@ -10,12 +10,12 @@ from client.cli.options import duration_ms
 
 
 class PositionError(ValueError):
-    """A text that names no place in a log."""
+    """The text is not a valid position."""
 
 
 @dataclass(frozen=True, slots=True)
 class Beginning:
-    """The first record there is."""
+    """The first record in the log."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,21 +25,21 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class AtOffset:
-    """0 <= offset."""
+    """An absolute offset, at least 0."""
 
     offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Last:
-    """So many records before the end of each partition, fewer if there are no more."""
+    """The last `records` offsets of each partition, or all if the partition has fewer."""
 
     records: int
 
 
 @dataclass(frozen=True, slots=True)
 class Since:
-    """The first record with a timestamp of at least so many ms since the Unix epoch."""
+    """The first record at or after `timestamp_ms` (milliseconds since the Unix epoch)."""
 
     timestamp_ms: int
 
@@ -48,7 +48,7 @@ Position = Beginning | End | AtOffset | Last | Since
 
 
 def parse_position(text: str, now_ms: int) -> Position:
-    """`now_ms` is the wall clock. A time without a zone is local. Raises PositionError."""
+    """Parse a position. `now_ms` is the wall-clock time, and a time without a zone is local. Raises PositionError."""
     text = text.strip()
     if text in ("beginning", "earliest"):
         return Beginning()
@@ -67,6 +67,6 @@ def parse_position(text: str, now_ms: int) -> Position:
         return Since(round(datetime.fromisoformat(text).timestamp() * 1000))
     except (ValueError, OverflowError, OSError):
         raise PositionError(
-            f"{text!r} is no place to begin: it takes beginning, end, an offset, -N for the last N, "
+            f"{text!r} is not a position: use beginning, end, an offset, -N for the last N, "
             "2026-03-01T12:00:00, @MILLISECONDS, or 10m for ten minutes ago"
         ) from None

@@ -12,10 +12,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 _RESOURCES: Final = (
     click.option("--topic", "topics", multiple=True, metavar="NAME", help="A topic; '*' for all. May be repeated."),
     click.option("--group", "groups", multiple=True, metavar="NAME", help="A group of consumers; '*' for all."),
-    click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="As producers have it."),
+    click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="A transactional id."),
     click.option("--cluster", is_flag=True, help="The cluster itself."),
     click.option("--delegation-token", "tokens", multiple=True, metavar="ID", help="A delegation token."),
-    click.option("--user-principal", "users", multiple=True, metavar="USER", help="Somebody's tokens."),
+    click.option("--user-principal", "users", multiple=True, metavar="USER", help="A user's delegation tokens."),
 )
 
 
@@ -41,41 +41,41 @@ _OPERATION: Final = click.option(
     metavar="NAME",
     help="read, write, describe, ..., all. May be repeated.",
 )
-_WANTED_PATTERN: Final = _pattern(
+_FILTER_PATTERN: Final = _pattern(
     "any",
     "match",
     "literal",
     "prefixed",
-    help="match: also what is about the names by a prefix or by '*'.  [default: any]",
+    help="match: also prefixed and '*' entries that cover the names.  [default: any]",
 )
-_PRODUCER: Final = click.option("--producer", is_flag=True, help="What it takes to write to --topic.")
-_CONSUMER: Final = click.option("--consumer", is_flag=True, help="What it takes to read --topic as --group.")
+_PRODUCER: Final = click.option("--producer", is_flag=True, help="The operations needed to write to --topic.")
+_CONSUMER: Final = click.option("--consumer", is_flag=True, help="The operations needed to read --topic as --group.")
 
 
 @click.group(context_settings=HELP_OPTIONS)
 def acl() -> None:
-    """Say who may do what: access control lists.
+    """Manage access control lists (ACLs).
 
-    Where a cluster has an authorizer, nobody may do what no entry allows, but for its super users. What one entry
-    denies no other can allow.
+    If the cluster has an authorizer, an operation needs an entry that allows it, except for super users. A deny entry
+    overrides any allow entry.
     """
 
 
 @acl.command()
-@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="Who may; '*' for everybody.")
-@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="Who may not, whoever allows it.")
+@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="Allow this user; '*' for all.")
+@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="Deny this user; overrides allow.")
 @_PRODUCER
 @_CONSUMER
 @_OPERATION
 @_options(*_RESOURCES)
-@_pattern("literal", "prefixed", help="prefixed: whatever begins with the names.  [default: literal]")
-@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Only from there.")
-@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Only from there.")
+@_pattern("literal", "prefixed", help="prefixed: treat the names as prefixes.  [default: literal]")
+@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Allow only from this address.")
+@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Deny only from this address.")
 @click.option("--idempotent", is_flag=True, hidden=True, help="With --producer, for Kafka before 3.0.")
 @format_option("table", "json", "kafka")
 @target_options
 def add(style: str, target: Target, **options: Any) -> None:
-    """Add entries. Without --operation or --producer or --consumer they are for everything.
+    """Add entries. Without --operation, --producer or --consumer they cover all operations.
 
     \b
       blumfeld acl add --allow-principal alice --producer --topic orders
@@ -98,16 +98,16 @@ def add(style: str, target: Target, **options: Any) -> None:
 @click.option("--principal", "principals", multiple=True, metavar="USER", help="Only entries for this user.")
 @_OPERATION
 @_options(*_RESOURCES)
-@_WANTED_PATTERN
+@_FILTER_PATTERN
 @format_option("table", "json", "kafka")
 @target_options
 def list_entries(style: str, target: Target, **options: Any) -> None:
-    """List entries: all of them, or those that the options are about.
+    """List entries: all of them, or those that match the options.
 
     \b
       blumfeld acl list
       blumfeld acl list --principal alice
-      blumfeld acl list --topic orders --resource-pattern-type match        whatever decides about this topic
+      blumfeld acl list --topic orders --resource-pattern-type match        all entries that affect this topic
     """
     from client.cli import failures
     from client.cli.acl import run
@@ -122,25 +122,25 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
 
 @acl.command()
 @click.option("--principal", "principals", multiple=True, metavar="USER", help="Entries for this user.")
-@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="Those that allow something.")
-@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="Those that deny something.")
+@click.option("--allow-principal", "allowed", multiple=True, metavar="USER", help="This user's allow entries.")
+@click.option("--deny-principal", "denied", multiple=True, metavar="USER", help="This user's deny entries.")
 @_PRODUCER
 @_CONSUMER
 @_OPERATION
 @_options(*_RESOURCES)
-@_WANTED_PATTERN
-@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Of those that allow.")
-@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Of those that deny.")
-@click.option("--dry-run", is_flag=True, help="Say which they are, and remove none.")
-@click.option("--force", is_flag=True, hidden=True, expose_value=False, help="Nobody is asked.")
+@_FILTER_PATTERN
+@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Allow entries for this host.")
+@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Deny entries for this host.")
+@click.option("--dry-run", is_flag=True, help="List the matching entries without removing them.")
+@click.option("--force", is_flag=True, hidden=True, expose_value=False, help="Ignored: there is no prompt.")
 @format_option("table", "json", "kafka")
 @target_options
 def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
-    """Remove entries. What the options do not say may be anything.
+    """Remove the entries that match the options. An omitted option matches any value.
 
     \b
       blumfeld acl remove --allow-principal alice --producer --topic orders
-      blumfeld acl remove --principal bob        everything about bob
+      blumfeld acl remove --principal bob        all entries for bob
     """
     from client.cli import failures
     from client.cli.acl import run

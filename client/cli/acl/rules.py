@@ -1,4 +1,4 @@
-"""What the options of `blumfeld acl` mean: entries to be made, and filters for those to be found. Pure.
+"""Translates the options of `blumfeld acl` into ACL entries and filters. No I/O.
 
 Source: Kafka's AclCommand, which has the same options.
 """
@@ -23,11 +23,11 @@ from cluster.security.hosts import problem_of_host
 _TOPIC, _GROUP, _CLUSTER = AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.CLUSTER
 _TRANSACTION = AclResourceType.TRANSACTIONAL_ID
 
-#: What --producer and --consumer stand for.
+#: The operations that --producer and --consumer expand to.
 _PRODUCER: Final[Mapping[AclResourceType, tuple[AclOperation, ...]]] = {
     _TOPIC: (AclOperation.WRITE, AclOperation.DESCRIBE, AclOperation.CREATE),
     _TRANSACTION: (AclOperation.WRITE, AclOperation.DESCRIBE),
-    # Before Kafka 3.0 it took that to number batches.
+    # Before Kafka 3.0, idempotent producers needed this.
     _CLUSTER: (AclOperation.IDEMPOTENT_WRITE,),
 }
 _CONSUMER: Final[Mapping[AclResourceType, tuple[AclOperation, ...]]] = {
@@ -37,21 +37,21 @@ _CONSUMER: Final[Mapping[AclResourceType, tuple[AclOperation, ...]]] = {
 
 
 class RuleError(ValueError):
-    """Options that make no sense together; says what to write."""
+    """An invalid combination of options. The message explains how to fix it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """The options. What is empty was not given."""
+    """The parsed options. An empty field means that the option was not given."""
 
-    #: Names by resource type; of the cluster its only one.
+    #: Resource names by type. The cluster has one fixed name.
     resources: Mapping[AclResourceType, Sequence[str]]
-    #: None for the usual: as it is written for new entries, whatever it is for those to be found.
+    #: None selects the default: LITERAL for new entries, ANY for filters.
     pattern: PatternType | None = None
     allowed: Sequence[str] = ()
     denied: Sequence[str] = ()
-    #: Whether allowed or denied.
-    anyhow: Sequence[str] = ()
+    #: Principals to match in both allow and deny entries.
+    principals: Sequence[str] = ()
     allowed_hosts: Sequence[str] = ()
     denied_hosts: Sequence[str] = ()
     operations: Sequence[AclOperation] = ()
@@ -60,7 +60,7 @@ class Rules:
 
 
 def new_entries(rules: Rules) -> list[Acl]:
-    """Raises RuleError."""
+    """Return the ACL entries to create. Raises RuleError."""
     if not rules.allowed and not rules.denied:
         raise RuleError("say for whom: --allow-principal alice")
     if not any(rules.resources.values()):
@@ -98,11 +98,11 @@ def new_entries(rules: Rules) -> list[Acl]:
 
 
 def wanted_filters(rules: Rules) -> list[AclFilter]:
-    """What finds the entries that the options are about; what they leave out may be anything. Raises RuleError."""
+    """Return the filters for the options. An omitted option matches any value. Raises RuleError."""
     permissions = [
         *((Permission.ALLOW, principal) for principal in rules.allowed),
         *((Permission.DENY, principal) for principal in rules.denied),
-        *((Permission.ANY, principal) for principal in rules.anyhow),
+        *((Permission.ANY, principal) for principal in rules.principals),
     ] or [(Permission.ANY, "")]
     resources: list[tuple[AclResourceType, str | None]] = [
         (resource_type, name) for resource_type, names in rules.resources.items() for name in names
@@ -127,48 +127,48 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
 
 
 def principal_of(text: str) -> str:
-    """`alice` is a user, as Kafka's `User:alice` says in full."""
+    """Add the `User:` prefix to a principal if it is missing."""
     return text if text.startswith("User:") else f"User:{text}"
 
 
 def operation_of(text: str) -> AclOperation:
-    """`AlterConfigs`, `alter-configs` and `ALTER_CONFIGS` are one. Raises RuleError."""
-    wanted = text.replace("-", "").replace("_", "").lower()
+    """Parse an operation in any spelling: `AlterConfigs`, `alter-configs` or `ALTER_CONFIGS`. Raises RuleError."""
+    normalized = text.replace("-", "").replace("_", "").lower()
     for operation in AclOperation:
-        if operation is not AclOperation.ANY and operation.name.replace("_", "").lower() == wanted:
+        if operation is not AclOperation.ANY and operation.name.replace("_", "").lower() == normalized:
             return operation
     names = ", ".join(operation_name(each) for each in AclOperation if each is not AclOperation.ANY)
-    raise RuleError(f"{text!r} is no operation: there are {names}")
+    raise RuleError(f"{text!r} is not an operation: choose from {names}")
 
 
 def operation_name(operation: AclOperation) -> str:
-    """`alter-configs`."""
+    """Return the command-line spelling of an operation, such as `alter-configs`."""
     return operation.name.lower().replace("_", "-")
 
 
 def _operations(
     rules: Rules, resource_type: AclResourceType, default: AclOperation = AclOperation.ALL
 ) -> list[AclOperation]:
-    """Raises RuleError for those that nobody can do with such a resource."""
+    """Return the operations selected for a resource type. Raises RuleError if one does not apply to it."""
     found: list[AclOperation] = []
-    for is_wanted, option, table in (
+    for is_given, option, table in (
         (rules.for_producer, "--producer", _PRODUCER),
         (rules.for_consumer, "--consumer", _CONSUMER),
     ):
-        if is_wanted and not rules.resources.get(_TOPIC):
+        if is_given and not rules.resources.get(_TOPIC):
             raise RuleError(f"{option} needs a --topic")
-        if is_wanted:
+        if is_given:
             found += table.get(resource_type, ())
     if rules.for_consumer and not rules.resources.get(_GROUP):
         raise RuleError("--consumer needs a --group, or --group '*' for any")
     if (rules.for_producer or rules.for_consumer) and not found:
-        raise RuleError(f"a {_noun(resource_type)} is nothing that --producer or --consumer need")
+        raise RuleError(f"--producer and --consumer do not apply to a {_noun(resource_type)}")
     possible = OPERATIONS.get(resource_type)
     for operation in rules.operations:
         if possible is not None and operation is not AclOperation.ALL and operation not in possible:
             names = ", ".join(sorted(map(operation_name, possible)))
             raise RuleError(
-                f"nobody can {operation_name(operation)} a {_noun(resource_type)}: the operations are {names}"
+                f"{operation_name(operation)} does not apply to a {_noun(resource_type)}: the operations are {names}"
             )
     return list(dict.fromkeys([*found, *rules.operations])) or [default]
 
@@ -186,7 +186,7 @@ def resources_of(
     *,
     cluster: bool,
 ) -> dict[AclResourceType, tuple[str, ...]]:
-    """Raises RuleError for a name that is meant as a pattern."""
+    """Group the resource names by type. Raises RuleError for a topic name with an embedded wildcard."""
     for name in topics:
         if WILDCARD in name and name != WILDCARD:
             prefix = name.partition(WILDCARD)[0]

@@ -1,4 +1,4 @@
-"""What the `acl` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `acl` commands. Imported only when one of them runs."""
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby
@@ -33,13 +33,13 @@ def rules(
     consumer: bool = False,
     idempotent: bool = False,
 ) -> Rules:
-    """The options of a command, read. Raises RuleError."""
+    """Parse a command's options into `Rules`. Raises RuleError."""
     return Rules(
         resources=resources_of(topics, groups, transactional_ids, tokens, users, cluster=cluster or idempotent),
         pattern=None if pattern is None else PatternType[pattern.upper()],
         allowed=allowed,
         denied=denied,
-        anyhow=principals,
+        principals=principals,
         allowed_hosts=allowed_hosts,
         denied_hosts=denied_hosts,
         operations=[operation_of(text) for text in operations],
@@ -54,7 +54,7 @@ async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
         results = await admin.create_acls(entries)
     errors = [error for error in results.values() if error is not None]
     _print([acl for acl, error in results.items() if error is None], style, "added")
-    end_with(_different(errors))
+    end_with(_distinct(errors))
 
 
 async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
@@ -80,16 +80,16 @@ async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dr
                 else:
                     found.update(result)
     _print(sorted(found), style, "would be removed" if dry_run else "removed")
-    end_with(_different(errors))
+    end_with(_distinct(errors))
     if not found:
-        raise CommandFailed("there are no such entries -> see those there are: blumfeld acl list", EXIT_NOT_FOUND)
+        raise CommandFailed("there are no such entries -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
 
 
 def _print(entries: Sequence[Acl], style: str, done: str = "") -> None:
     if style == "json":
         say(as_json([_content(acl) for acl in entries]))
     elif style == "kafka":
-        say(_as_kafka_does(entries), nl=bool(entries))
+        say(_kafka_format(entries), nl=bool(entries))
     elif entries:
         say(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
         if done:
@@ -120,8 +120,8 @@ def _content(acl: Acl) -> dict[str, str]:
     }
 
 
-def _as_kafka_does(entries: Sequence[Acl]) -> str:
-    """As kafka-acls.sh lists them."""
+def _kafka_format(entries: Sequence[Acl]) -> str:
+    """Format the entries like kafka-acls.sh."""
     lines = []
     for (resource_type, name, pattern), acls in groupby(sorted(entries), key=pattern_of):
         what = f"resourceType={resource_type.name}, name={one_line(name)}, patternType={pattern.name}"
@@ -135,6 +135,6 @@ def _as_kafka_does(entries: Sequence[Acl]) -> str:
     return "\n".join(lines)
 
 
-def _different(errors: Iterable[KafkaError]) -> list[KafkaError]:
-    """One of each text: twenty entries that one user may not make are one failure."""
+def _distinct(errors: Iterable[KafkaError]) -> list[KafkaError]:
+    """Deduplicate errors by text, so that one cause is not reported for every entry."""
     return list({str(error): error for error in errors}.values())

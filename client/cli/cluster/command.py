@@ -1,4 +1,4 @@
-"""`blumfeld cluster`: how it is, and the settings of its brokers."""
+"""`blumfeld cluster`: status, unregister, config."""
 
 import click
 
@@ -7,18 +7,18 @@ from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assign
 
 @click.group(context_settings=HELP_OPTIONS)
 def cluster() -> None:
-    """Say how a cluster is; configure and unregister its brokers."""
+    """Check a cluster's health; configure and unregister its brokers."""
 
 
 @cluster.command()
-@click.option("--wait", is_flag=True, help="Wait until it is healthy, for as long as --timeout says.")
+@click.option("--wait", is_flag=True, help="Wait up to --timeout for the cluster to become healthy.")
 @format_option("table", "json")
 @target_options
 def status(wait: bool, style: str, target: Target) -> None:
-    """Say whether the cluster is healthy, and what it lacks if not.
+    """Report whether the cluster is healthy, and list its problems.
 
-    Checks controllers, brokers, disks and partitions, and names what this user may not see. Ends with 0 when it found
-    no problem, with 10 when it found one, and with 1 when the cluster could not be asked.
+    Checks controllers, brokers, disks and partitions, and lists the checks that this user may not run. Exits with 0 if
+    there is no problem, 10 if there is one, and 1 if the cluster could not be queried.
 
     \b
       blumfeld cluster status
@@ -32,13 +32,13 @@ def status(wait: bool, style: str, target: Target) -> None:
 
 @cluster.command()
 @click.argument("broker", type=click.IntRange(0, 2**31 - 1))
-@click.option("--force", is_flag=True, help="Also if partitions are still assigned to it.")
+@click.option("--force", is_flag=True, help="Even if partitions are still assigned to it.")
 @target_options
 def unregister(broker: int, force: bool, target: Target) -> None:
-    """Forget a broker that is gone for good.
+    """Unregister a broker that is permanently gone.
 
     Until then the cluster counts it as down, may place new replicas on it, and uses no feature that it lacks. If the
-    node is also a controller, it stays one.
+    node is also a controller, it remains a controller.
 
     \b
       blumfeld cluster unregister 4
@@ -51,10 +51,10 @@ def unregister(broker: int, force: bool, target: Target) -> None:
 
 @cluster.command()
 @click.argument("words", nargs=-1, metavar="[WORD]...")
-@click.option("--broker", type=click.IntRange(min=0), metavar="ID", help="Only this one.  [default: all]")
+@click.option("--broker", type=click.IntRange(min=0), metavar="ID", help="Only this broker.  [default: all]")
 @click.option("--set", "changes", multiple=True, callback=parse_assignments, metavar="KEY=VALUE", help="Set a key.")
-@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Go back to what the broker's file says.")
-@click.option("--all", "everything", is_flag=True, help="Also what nobody has set.")
+@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Revert to the broker's config file.")
+@click.option("--all", "everything", is_flag=True, help="Include keys with default values.")
 @target_options
 def config(
     words: tuple[str, ...],

@@ -1,4 +1,4 @@
-"""Whether a cluster is healthy, judged from what `cluster status` found out. Pure."""
+"""Evaluates a cluster's health from the data that `cluster status` collected. No I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -13,10 +13,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.outage import majority
 from cluster.storage import ROOM_BYTES
 
-#: A controller that has been silent or behind for longer does not count. Kafka's controller.quorum.fetch.timeout.ms.
+#: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000
-#: Errors that say nothing about the cluster's health, and why the answer is missing.
-_NOT_TOLD: Final = {
+#: Errors that mean a check was impossible, not that the cluster is unhealthy, with the reason to display.
+_UNCHECKED_REASONS: Final = {
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "this user may not describe the cluster",
     ErrorCode.UNSUPPORTED_VERSION: "the brokers do not report them",
 }
@@ -27,13 +27,13 @@ class ControllerState(StrEnum):
     STANDBY = "standby"
     CATCHING_UP = "catching up"
     DOWN = "down"
-    #: The cluster does not report when it last heard from its controllers.
+    #: The cluster does not report when its controllers last responded.
     UNKNOWN = "unknown"
 
 
 def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
-    """Whether the controllers could not be described because none of them is active."""
-    return isinstance(quorum, KafkaError) and quorum.code not in _NOT_TOLD
+    """Return whether describing the quorum failed because no controller is active."""
+    return isinstance(quorum, KafkaError) and quorum.code not in _UNCHECKED_REASONS
 
 
 def is_full(log_dir: LogDir) -> bool:
@@ -42,13 +42,13 @@ def is_full(log_dir: LogDir) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health:
-    """What was found out about a cluster."""
+    """The data collected about a cluster."""
 
     cluster: ClusterDescription
     quorum: QuorumDescription | KafkaError
     topics: Sequence[TopicMetadata]
     log_dirs: Mapping[int, list[LogDir] | KafkaError]
-    #: By topic; a topic whose configuration could not be read is left out.
+    #: min.insync.replicas by topic. Topics whose config could not be read are omitted.
     min_insync: Mapping[str, int]
 
     @property
@@ -57,21 +57,21 @@ class Health:
 
     @property
     def missing(self) -> list[int]:
-        """Brokers that are registered or have replicas, and are not in service."""
+        """Brokers that are registered or have replicas but are not in service."""
         expected = {replica for partition in self.partitions for replica in partition.replicas}
         expected.update(broker.node_id for broker in self.cluster.fenced)
         return sorted(expected - {broker.node_id for broker in self.cluster.brokers})
 
     @property
     def active_controller(self) -> int:
-        """-1 if there is none, or it is not known."""
+        """The id of the active controller, or -1 if there is none or it is unknown."""
         if isinstance(self.quorum, QuorumDescription):
             return self.quorum.leader_id
         # Without a quorum, as with ZooKeeper, the metadata names the real controller.
         return self.cluster.controller_id if self.quorum.code is ErrorCode.UNSUPPORTED_VERSION else -1
 
     def controllers(self) -> list[tuple[Voter, ControllerState]]:
-        """Empty if they are not known."""
+        """Return each controller with its state, or an empty list if the quorum is unknown."""
         quorum = self.quorum
         return [] if isinstance(quorum, KafkaError) else [(voter, _state(voter, quorum)) for voter in quorum.voters]
 
@@ -82,23 +82,23 @@ class Health:
         return sum(node_id in partition.replicas for partition in self.partitions)
 
     def free_bytes(self, node_id: int) -> int | None:
-        """On the broker's fullest disk; None if it is not known."""
+        """Return the free space on the broker's fullest disk, or None if unknown."""
         dirs = self.log_dirs.get(node_id, [])
         if isinstance(dirs, KafkaError):
             return None
         return min((each.usable_bytes for each in dirs if each.usable_bytes >= 0), default=None)
 
     def problems(self) -> list[str]:
-        """Sentences, the worst first; none when all is well."""
+        """Return one sentence per problem, most severe first. The list is empty for a healthy cluster."""
         return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
 
     def unchecked(self) -> list[str]:
-        """What health depends on and could not be seen, each with the reason."""
-        answers: dict[str, list[object]] = {"controllers": [self.quorum], "disks": list(self.log_dirs.values())}
+        """Return the checks that could not be made, each with the reason."""
+        responses: dict[str, list[object]] = {"controllers": [self.quorum], "disks": list(self.log_dirs.values())}
         found = [
             f"{subject}: {reason}"
-            for subject, results in answers.items()
-            for code, reason in _NOT_TOLD.items()
+            for subject, results in responses.items()
+            for code, reason in _UNCHECKED_REASONS.items()
             if any(isinstance(result, KafkaError) and result.code is code for result in results)
         ]
         if any(state is ControllerState.UNKNOWN for _, state in self.controllers()):
@@ -145,7 +145,7 @@ class Health:
     def _disk_problems(self) -> Iterator[str]:
         for node_id, dirs in self.log_dirs.items():
             if isinstance(dirs, KafkaError):
-                if dirs.code not in _NOT_TOLD:
+                if dirs.code not in _UNCHECKED_REASONS:
                     yield f"broker {node_id} does not answer: {dirs.message}"
                 continue
             strays = sum(len(each.strays) for each in dirs)

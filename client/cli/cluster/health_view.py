@@ -1,4 +1,4 @@
-"""What `cluster status` prints: text for people, JSON for programs. Pure."""
+"""Formats the output of `cluster status` as text or JSON. No I/O."""
 
 from typing import Any
 

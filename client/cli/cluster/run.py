@@ -1,4 +1,4 @@
-"""What the `cluster` commands do. Imported when one of them runs."""
+"""Implements the `cluster` commands. Imported only when one of them runs."""
 
 import asyncio
 from collections.abc import Collection, Mapping
@@ -28,7 +28,7 @@ from cluster.host.clock import SystemClock
 _PAUSE_MS: Final = 500
 #: A broker gets a third of a check's timeout to describe its disks, and at least this long.
 _BROKER_TIMEOUT_MS_MIN: Final = 3000
-#: The last check of `status --wait` gets at least this long, so that its result is about the cluster.
+#: Minimum timeout of the last check of `status --wait`, so that it reports a real problem instead of timing out.
 _CHECK_TIMEOUT_MS_MIN: Final = 3000
 
 
@@ -54,9 +54,9 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
 
 
 async def _check(admin: Admin, timeout_ms: int) -> Health:
-    """Raises KafkaError if no broker can be asked."""
+    """Collect the cluster's health. Raises KafkaError if no broker is reachable."""
     await admin.open(timeout_ms)
-    # What may have to wait for a failover comes first, so that the rest shows the cluster after it.
+    # Make the calls that may wait for a failover first, so that the later calls see the state after it.
     in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
     log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
     quorum = await quorum_of(admin, timeout_ms)
@@ -80,7 +80,7 @@ async def _check(admin: Admin, timeout_ms: int) -> Health:
 
 
 async def quorum_of(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
-    """The controllers, or why they are not known."""
+    """Return the controller quorum, or the error that prevented describing it."""
     try:
         return await admin.describe_quorum(timeout_ms=timeout_ms)
     except KafkaError as error:
@@ -122,13 +122,13 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
                 value = "(hidden)" if entry.is_sensitive else entry.value or ""
                 values.setdefault((entry.name, value, _SOURCES[entry.source]), []).append(node_id)
     rows = [
-        (name, "all" if len(having) == len(ids) > 1 else joined(having), source, value)
-        for (name, value, source), having in sorted(values.items())
+        (name, "all" if len(brokers) == len(ids) > 1 else joined(brokers), source, value)
+        for (name, value, source), brokers in sorted(values.items())
     ]
     if rows:
         say(table(("KEY", "BROKERS", "FROM", "VALUE"), rows))
     elif not errors:
-        say("no such settings; --all shows also those that nobody has set", err=True)
+        say("no such settings; --all also shows keys with default values", err=True)
     end_with(errors)
 
 
@@ -151,10 +151,10 @@ _SOURCES: Final = {
 
 
 async def alter(target: Target, broker: int | None, changes: Mapping[str, str], removals: Collection[str]) -> None:
-    wanted = [ConfigChange(key, value) for key, value in changes.items()]
-    wanted += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
+    updates = [ConfigChange(key, value) for key, value in changes.items()]
+    updates += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), wanted)
-    told = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
-    say(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(told)}")
+        await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), updates)
+    summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
+    say(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(summary)}")

@@ -9,8 +9,8 @@ from client.cli.options import HELP_OPTIONS, Target, format_option, target_optio
 def feature() -> None:
     """List the features of a cluster; raise and lower their levels.
 
-    A feature is an ability that all brokers must have before any of them uses it. After an upgrade of all nodes its
-    level can be raised.
+    A feature is a capability that all brokers must support before any of them uses it. Its level can be raised once all
+    nodes are upgraded.
     """
 
 
@@ -18,7 +18,7 @@ def feature() -> None:
 @format_option("table", "json")
 @target_options
 def list_features(style: str, target: Target) -> None:
-    """List features, with the level that holds and those that are supported.
+    """List features, with their current and supported levels.
 
     \b
       blumfeld feature list
@@ -32,11 +32,11 @@ def list_features(style: str, target: Target) -> None:
 @feature.command()
 @click.argument("name")
 @click.argument("level", type=click.IntRange(0, 2**15 - 1))
-@click.option("--downgrade", is_flag=True, help="The level is to fall.  [default: it may only rise]")
-@click.option("--dry-run", is_flag=True, help="Say whether it could be done, and change nothing.")
+@click.option("--downgrade", is_flag=True, help="Lower the level.  [default: it can only be raised]")
+@click.option("--dry-run", is_flag=True, help="Validate the change without applying it.")
 @target_options
 def update(name: str, level: int, downgrade: bool, dry_run: bool, target: Target) -> None:
-    """Bring a feature to another level.
+    """Change the level of a feature.
 
     \b
       blumfeld feature update transaction.version 2

@@ -1,4 +1,4 @@
-"""What the `feature` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `feature` commands. Imported only when one of them runs."""
 
 from dataclasses import asdict
 

@@ -19,11 +19,13 @@ _STATES: Final = (
 
 @click.group(context_settings=HELP_OPTIONS)
 def group() -> None:
-    """List, describe, move and delete groups of consumers."""
+    """List, describe, seek and delete consumer groups."""
 
 
 @group.command("list")
-@click.option("--state", "states", type=click.Choice(_STATES, case_sensitive=False), multiple=True, help="Only these.")
+@click.option(
+    "--state", "states", type=click.Choice(_STATES, case_sensitive=False), multiple=True, help="Only in this state."
+)
 @format_option("table", "json", "kafka")
 @target_options
 def list_groups(states: tuple[str, ...], style: str, target: Target) -> None:
@@ -44,7 +46,7 @@ def list_groups(states: tuple[str, ...], style: str, target: Target) -> None:
 @format_option("table", "json", "kafka")
 @target_options
 def describe(names: tuple[str, ...], style: str, target: Target) -> None:
-    """Describe groups: what they do at this moment, who is in them, who reads what, why they rebalanced.
+    """Describe groups: state, members, assignments and the causes of recent rebalances.
 
     \b
       blumfeld group describe billing
@@ -61,7 +63,7 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 @format_option("table", "wide", "json")
 @target_options
 def lag(names: tuple[str, ...], style: str, target: Target) -> None:
-    """How far groups are behind: in records, and in the age of the oldest one that is unread.
+    """Show each group's lag, as a record count and as the age of the oldest unread record.
 
     \b
       blumfeld group lag billing
@@ -88,12 +90,12 @@ def lag(names: tuple[str, ...], style: str, target: Target) -> None:
     "topics",
     multiple=True,
     metavar="TOPIC[:P,...]",
-    help="Only these; may be repeated.  [default: all that the group committed]",
+    help="Only this topic; may be repeated.  [default: all topics with committed offsets]",
 )
-@click.option("--dry-run", is_flag=True, help="Say what would change, and change nothing.")
+@click.option("--dry-run", is_flag=True, help="Show the changes without applying them.")
 @target_options
 def seek(name: str, where: str, topics: tuple[str, ...], dry_run: bool, target: Target) -> None:
-    """Have a group without members go on somewhere else; one that does not exist is made.
+    """Set the committed offsets of a group without members, creating the group if needed.
 
     \b
       blumfeld group seek billing --to beginning
@@ -129,9 +131,9 @@ def delete(names: tuple[str, ...], target: Target) -> None:
 
 
 def _topic_and_partitions(text: str) -> tuple[str, tuple[int, ...]]:
-    """`orders:0,1`; no numbers are all partitions."""
+    """Parse `orders:0,1`. A topic without numbers means all its partitions."""
     topic, colon, numbers = text.partition(":")
     parts = numbers.split(",") if colon else []
     if not topic or not all(part.isascii() and part.isdigit() for part in parts):
-        raise click.BadParameter(f"{text!r} is no topic: it takes orders, or orders:0,1", param_hint="-t")
+        raise click.BadParameter(f"{text!r} is not a topic: use orders, or orders:0,1", param_hint="-t")
     return topic, tuple(map(int, parts))

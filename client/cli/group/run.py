@@ -1,4 +1,4 @@
-"""What the `group` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `group` commands. Imported only when one of them runs."""
 
 from collections.abc import Collection, Sequence
 
@@ -19,7 +19,7 @@ from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
 
-#: How long unread records are waited for whose age is asked for.
+#: Timeout for fetching the oldest unread records to determine their age.
 _AGE_MS: int = 2000
 
 
@@ -41,7 +41,7 @@ async def list_groups(target: Target, states: Collection[str], style: str) -> No
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _described(admin, names)
+        found, errors = await _describe_all(admin, names)
         lags = {each.group_id: await admin.group_lag(each.group_id) for each in found}
     if style == "json":
         say(as_json([group_view.group_json(each, lags[each.group_id]) for each in found]))
@@ -58,7 +58,7 @@ async def lag(target: Target, names: Sequence[str], style: str) -> None:
     views = []
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _described(admin, names)
+        found, errors = await _describe_all(admin, names)
         for each in found:
             lags = await admin.group_lag(each.group_id)
             ages = await _ages(target, lags)
@@ -81,14 +81,14 @@ async def seek(
     async with Admin(target.config()) as admin, Consumer(target.config(allow_auto_create_topics=False)) as consumer:
         await admin.open(target.timeout_ms)
         committed = await admin.list_group_offsets(name)
-        partitions = await _chosen(consumer, topics) if topics else sorted(committed)
+        partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
         if not partitions:
             raise CommandFailed(
                 f"{name} has committed nothing -> say which topics: blumfeld group seek {name} --to ... -t orders",
                 exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
             )
         ends = await consumer.end_offsets(partitions)
-        wanted = await offsets_at(consumer, position, ends)
+        new_offsets = await offsets_at(consumer, position, ends)
         errors: dict[TopicPartition, KafkaError | None] = {}
         if not dry_run:
             described = (await admin.describe_groups([name]))[name]
@@ -96,11 +96,11 @@ async def seek(
                 raise failure(
                     ErrorCode.NON_EMPTY_GROUP,
                     name,
-                    f"it has {count(len(described.members), 'member')}, which would go on where they are",
+                    f"it has {count(len(described.members), 'member')}, which would keep the old position",
                 )
-            offsets = {partition: OffsetAndMetadata(offset) for partition, offset in wanted.items()}
+            offsets = {partition: OffsetAndMetadata(offset) for partition, offset in new_offsets.items()}
             errors = await admin.alter_group_offsets(name, offsets)
-    say(group_view.moved(committed, wanted, {each for each, error in errors.items() if error is not None}))
+    say(group_view.moved(committed, new_offsets, {each for each, error in errors.items() if error is not None}))
     if dry_run:
         say("nothing was changed (--dry-run)", err=True)
     end_with([error for error in errors.values() if error is not None])
@@ -116,7 +116,7 @@ async def delete(target: Target, names: Sequence[str]) -> None:
     end_with([error for error in results.values() if error is not None])
 
 
-async def _described(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:
+async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:
     found, errors = [], []
     for result in (await admin.describe_groups(names)).values():
         if isinstance(result, KafkaError):
@@ -126,20 +126,22 @@ async def _described(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDesc
     return found, errors
 
 
-async def _chosen(consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]) -> list[TopicPartition]:
-    """Raises KafkaError where there is no such topic or partition."""
+async def _selected_partitions(
+    consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]
+) -> list[TopicPartition]:
+    """Expand the selection into partitions. Raises KafkaError for an unknown topic or partition."""
     chosen = []
     for topic, numbers in topics:
-        there = (await consumer.partitions_for(topic)).partitions
+        existing = (await consumer.partitions_for(topic)).partitions
         for number in numbers:
-            if number not in there:
+            if number not in existing:
                 raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
-        chosen += [TopicPartition(topic, number) for number in numbers or there]
+        chosen += [TopicPartition(topic, number) for number in numbers or existing]
     return chosen
 
 
 async def _ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
-    """How old the oldest unread record of each partition is, in ms, as far as that can be read in a moment."""
+    """Return the age in ms of each partition's oldest unread record. Partitions that time out are omitted."""
     starts = {each.partition: each.committed.offset for each in lags if each.lag and each.committed is not None}
     ages: dict[TopicPartition, int] = {}
     if not starts:

@@ -1,4 +1,4 @@
-"""What groups look like: tables, sentences, JSON, and the text of Kafka's tool. Pure: everything returns text."""
+"""Formats groups as tables, sentences, JSON or the output of Kafka's tool. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
 
-#: What the states of a group mean.
+#: An explanation of each group state.
 _STATES: Final = {
     "Stable": "every member has its partitions",
     "Empty": "it has no members; what it committed stays until it expires",
@@ -25,7 +25,7 @@ _STATES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class LagView:
-    """A group, how far it is, and the age of its oldest unread records in ms."""
+    """A group, its lag per partition, and the age in ms of each partition's oldest unread record."""
 
     group: GroupDescription
     lags: tuple[PartitionLag, ...]
@@ -68,27 +68,27 @@ def described(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: in
         ]
         parts.append(table(("MEMBER", "INSTANCE", "CLIENT", "HOST", "COUNT", "PARTITIONS"), rows))
     if group.history:
-        parts.append(_why(group, wall_ms))
+        parts.append(_history_table(group, wall_ms))
     return "\n".join(parts)
 
 
-def _why(group: GroupDescription, wall_ms: int) -> str:
-    """What happened to the group, newest last."""
+def _history_table(group: GroupDescription, wall_ms: int) -> str:
+    """Format the group's rebalance history, newest last."""
     column = "EPOCH" if group.type == "consumer" else "GENERATION"
     rows = [(f"{age(max(0, wall_ms - each.timestamp))} ago", str(each.generation), each.text) for each in group.history]
     return table(("WHEN", column, "WHY"), rows)
 
 
 def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
-    """What is going on, a sentence a fact."""
+    """Describe the group's condition in short sentences."""
     sentences = [_STATES.get(group.state, "this state is not known here")]
     for member in group.members:
-        going = member.assignment - member.target
-        if group.type == "consumer" and going:
-            sentences.append(f"{_name(member)} has still to give up {_partitions(going)}")
-        coming = member.target - member.assignment
-        if group.type == "consumer" and coming:
-            sentences.append(f"{_name(member)} is about to get {_partitions(coming)}")
+        revoking = member.assignment - member.target
+        if group.type == "consumer" and revoking:
+            sentences.append(f"{_name(member)} has still to give up {_partitions(revoking)}")
+        arriving = member.target - member.assignment
+        if group.type == "consumer" and arriving:
+            sentences.append(f"{_name(member)} is about to get {_partitions(arriving)}")
     idle = [member for member in group.members if not member.assignment and not member.target]
     if idle and group.state == "Stable":
         have = "has" if len(idle) == 1 else "have"
@@ -96,9 +96,9 @@ def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]
     unread = [each.partition for each in lags if each.member is None and each.lag]
     if unread and group.members and group.state == "Stable":
         sentences.append(f"nobody reads {_partitions(unread)}, where records are waiting")
-    silent = [each.partition for each in lags if each.committed is None]
-    if silent and group.members:
-        sentences.append(f"nothing is committed of {_partitions(silent)}")
+    uncommitted = [each.partition for each in lags if each.committed is None]
+    if uncommitted and group.members:
+        sentences.append(f"nothing is committed of {_partitions(uncommitted)}")
     gone = [each.partition for each in lags if each.end is None]
     if gone:
         sentences.append(f"{_partitions(gone)} did not tell where it ends: deleted, or without a leader")
@@ -106,7 +106,7 @@ def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]
 
 
 def kafka_described(group: GroupDescription, lags: Sequence[PartitionLag]) -> str:
-    """The columns of kafka-consumer-groups.sh."""
+    """Format a group with the columns of kafka-consumer-groups.sh."""
     rows = [
         (
             group.group_id,
@@ -203,17 +203,17 @@ def moved(
     after: Mapping[TopicPartition, int],
     failed: Collection[TopicPartition],
 ) -> str:
-    """Where a group stood and stands, for the partitions that could be moved."""
+    """Format the old and new offsets of the partitions that were changed successfully."""
     rows = []
     for partition, offset in sorted(after.items()):
         if partition not in failed:
-            stood = before.get(partition)
-            rows.append((partition.topic, str(partition.partition), _or_dash(stood and stood.offset), f"{offset:,}"))
+            old = before.get(partition)
+            rows.append((partition.topic, str(partition.partition), _or_dash(old and old.offset), f"{offset:,}"))
     return table(("TOPIC", "P", "FROM", "TO"), rows)
 
 
 def age(milliseconds: int) -> str:
-    """`850ms`, `8.1s`, `12m`, `3h`, `5d`."""
+    """Format a duration, such as `850ms`, `8.1s`, `12m`, `3h` or `5d`."""
     if milliseconds < 1000:
         return f"{milliseconds}ms"
     seconds = milliseconds / 1000
@@ -259,5 +259,5 @@ def _name(member: GroupMember) -> str:
 
 
 def _partitions(partitions: Iterable[TopicPartition]) -> str:
-    """`orders/0,1 users/3`, and `-` for none."""
+    """Format partitions as `orders/0,1 users/3`, or `-` if there are none."""
     return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions)) or "-"

@@ -11,14 +11,14 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def _entity_options(command: F) -> F:
-    """For whom a quota is; Kafka's tool has the same options."""
+    """Add the options that select a quota entity. They match those of Kafka's tool."""
     for option in (
         click.option("--ip-defaults", is_flag=True, help="All addresses without a quota of their own."),
         click.option("--ip", metavar="ADDRESS", help="An address, for connection_creation_rate."),
         click.option("--client-defaults", is_flag=True, help="All client ids without a quota of their own."),
-        click.option("--client-id", "--client", "client_id", metavar="ID", help="Whoever has this client.id."),
+        click.option("--client-id", "--client", "client_id", metavar="ID", help="Clients with this client.id."),
         click.option("--user-defaults", is_flag=True, help="All users without a quota of their own."),
-        click.option("--user", "user", metavar="NAME", help="A user; with --client-id, this program of the user's."),
+        click.option("--user", "user", metavar="NAME", help="A user; with --client-id, only that client of the user."),
     ):
         command = option(command)
     return command
@@ -32,7 +32,7 @@ def _entity(
     ip: str | None,
     ip_defaults: bool,
 ) -> dict[str, str | None]:
-    """As `Admin` takes it: None stands for all without a quota of their own."""
+    """Return the entity in the form that `Admin` takes, where a name of None selects the default quota."""
     found: dict[str, str | None] = {}
     for kind, name, is_default in (
         ("user", user, user_defaults),
@@ -44,31 +44,31 @@ def _entity(
         if name is not None or is_default:
             found[kind] = name
     if "ip" in found and len(found) > 1:
-        raise click.UsageError("an address has a quota of its own, whoever comes from there")
+        raise click.UsageError("an address quota cannot be combined with a user or client id")
     return found
 
 
 @click.group(context_settings=HELP_OPTIONS)
 def quota() -> None:
-    """Say how much of the cluster somebody gets.
+    """Limit the resources that users, clients and addresses may use.
 
     \b
       producer_byte_rate         bytes a second that are written to each broker
       consumer_byte_rate         bytes a second that are read from each broker
-      request_percentage         of the time of one processor
-      controller_mutation_rate   partitions made and deleted a second
-      connection_creation_rate   connections a second, of an address
+      request_percentage         percent of one CPU's time
+      controller_mutation_rate   partitions created and deleted a second
+      connection_creation_rate   connections a second from one address
     """
 
 
 @quota.command("set")
 @click.argument("limits", nargs=-1, metavar="[NAME=VALUE]...")
-@click.option("--unset", "removals", multiple=True, metavar="NAME", help="Take a limit away; may be repeated.")
+@click.option("--unset", "removals", multiple=True, metavar="NAME", help="Remove a limit; may be repeated.")
 @_entity_options
-@click.option("--dry-run", is_flag=True, help="Say whether it could be done, and change nothing.")
+@click.option("--dry-run", is_flag=True, help="Validate the change without applying it.")
 @target_options
 def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool, target: Target, **entity: Any) -> None:
-    """Set limits, or take them away; others stay as they are. Of bytes, 10M is 10,000,000 and 10Mi is 10,485,760.
+    """Set or remove limits, keeping all others. For byte rates, 10M is 10,000,000 and 10Mi is 10,485,760.
 
     \b
       blumfeld quota set producer_byte_rate=1M consumer_byte_rate=5M --user alice
@@ -78,13 +78,13 @@ def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool,
     from client.cli import failures
     from client.cli.quota import run
 
-    whom = _entity(**entity)
-    if not whom:
+    selected = _entity(**entity)
+    if not selected:
         raise click.UsageError("say for whom: --user alice, --client-id app, --ip 10.0.0.1 or one of the defaults")
-    wanted = run.parse_limits(limits, removals)
-    if not wanted:
+    changes = run.parse_limits(limits, removals)
+    if not changes:
         raise click.UsageError("nothing to change: give NAME=VALUE or --unset NAME")
-    failures.run(run.set_quota(target, whom, wanted, dry_run=dry_run))
+    failures.run(run.set_quota(target, selected, changes, dry_run=dry_run))
 
 
 @quota.command("list")
@@ -92,7 +92,7 @@ def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool,
 @format_option("table", "json")
 @target_options
 def list_quotas(style: str, target: Target, **entity: Any) -> None:
-    """List quotas: all of them, or those that are about somebody.
+    """List quotas: all of them, or those of one user, client id or address.
 
     \b
       blumfeld quota list

@@ -1,4 +1,4 @@
-"""What the `quota` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `quota` commands. Imported only when one of them runs."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -32,21 +32,21 @@ _UNITS: Final = {"k": 1, "m": 2, "g": 3}
 
 
 def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, float | None]:
-    """By name; None takes one away. Raises click.UsageError."""
-    wanted: dict[str, float | None] = {}
+    """Return the limits by name, with None for a limit to remove. Raises click.UsageError."""
+    changes: dict[str, float | None] = {}
     for text in limits:
         name, equals, value = text.partition("=")
         if not equals:
-            raise click.UsageError(f"{text!r} is no NAME=VALUE, such as producer_byte_rate=1M")
-        wanted[_known(name)] = _number(name, value)
+            raise click.UsageError(f"{text!r} is not NAME=VALUE, such as producer_byte_rate=1M")
+        changes[_quota_name(name)] = _number(name, value)
     for name in removals:
-        if _known(name) in wanted:
-            raise click.UsageError(f"{name} is to be set and to be taken away")
-        wanted[_known(name)] = None
-    return wanted
+        if _quota_name(name) in changes:
+            raise click.UsageError(f"{name} cannot be both set and unset")
+        changes[_quota_name(name)] = None
+    return changes
 
 
-def _known(text: str) -> str:
+def _quota_name(text: str) -> str:
     name = text.strip().lower().replace("-", "_").replace(".", "_")
     if name not in _NAMES:
         raise click.UsageError(f"there is no quota {text}{did_you_mean(name, _NAMES)}: there are {', '.join(_NAMES)}")
@@ -68,8 +68,8 @@ async def set_quota(
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.alter_client_quotas(entity, limits, validate_only=dry_run)
-    told = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())
-    say(f"{_words(entity)}  {'could get' if dry_run else 'has'}  {told}")
+    summary = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())
+    say(f"{_entity_text(entity)}  {'could get' if dry_run else 'has'}  {summary}")
 
 
 async def list_quotas(target: Target, entity: Mapping[str, str | None], style: str) -> None:
@@ -79,14 +79,16 @@ async def list_quotas(target: Target, entity: Mapping[str, str | None], style: s
     if style == "json":
         say(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in found]))
     elif found:
-        rows = [(_words(each.entity), name, f"{value:.15g}") for each in found for name, value in each.limits.items()]
+        rows = [
+            (_entity_text(each.entity), name, f"{value:.15g}") for each in found for name, value in each.limits.items()
+        ]
         say(table(("FOR", "QUOTA", "VALUE"), rows))
     else:
         say("no quotas -> set one: blumfeld quota set producer_byte_rate=1M --user alice", err=True)
 
 
-def _words(entity: Mapping[str, str | None]) -> str:
-    """`user alice, any other client-id`."""
+def _entity_text(entity: Mapping[str, str | None]) -> str:
+    """Format an entity, such as `user alice, any other client-id`."""
     return ", ".join(
         f"any other {kind}" if name is None else f"{kind} {one_line(name)}" for kind, name in entity.items()
     )

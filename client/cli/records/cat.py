@@ -1,4 +1,4 @@
-"""`blumfeld cat`: the flags of kcat, for fingers and scripts that know them."""
+"""`blumfeld cat`: a kcat-compatible command line, for existing habits and scripts."""
 
 import re
 import sys
@@ -15,12 +15,12 @@ _UNTIL: Final = re.compile(r"e@(\d+)")
 
 
 def _headers(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[tuple[str, str | None], ...]:
-    """`name=value`, or a name alone for null."""
+    """Parse `name=value` headers. A name without `=` gets a null value."""
     return tuple((name, value if equals else None) for name, equals, value in (each.partition("=") for each in values))
 
 
 def _accepted(*names: str) -> click.Option:
-    """A flag that kcat has and that changes nothing here."""
+    """Return a hidden option that is accepted for kcat compatibility and has no effect."""
     return click.Option(names, is_flag=True, hidden=True, expose_value=False)
 
 
@@ -29,7 +29,7 @@ def _accepted(*names: str) -> click.Option:
 @click.option("-P", "produces", is_flag=True, help="Produce: lines of the standard input, or each FILE as one record.")
 @click.option("-C", "consumes", is_flag=True, help="Consume.  [default: -P when something is piped in, else -C]")
 @click.option("-L", "lists", is_flag=True, help="List brokers, topics and partitions.")
-@click.option("-Q", "queries", is_flag=True, help="Ask for offsets by time: -t TOPIC:PARTITION:MILLISECONDS.")
+@click.option("-Q", "queries", is_flag=True, help="Look up offsets by time: -t TOPIC:PARTITION:MILLISECONDS.")
 @click.option("-t", "topics", multiple=True, metavar="TOPIC", help="Topic to produce to, consume from or list.")
 @click.option("-G", "group", metavar="GROUP", help="Consume as a member of this group: -G group topic...")
 @click.option("-p", "partition", type=int, metavar="N", help="Partition; -1 for any.")
@@ -40,20 +40,20 @@ def _accepted(*names: str) -> click.Option:
     metavar="OFFSET",
     help="beginning, end, an offset, -N from the end, s@MILLISECONDS to start at, e@MILLISECONDS to stop at.",
 )
-@click.option("-c", "count", type=click.IntRange(min=1), metavar="N", help="Stop after so many records.")
-@click.option("-e", "exit_at_end", is_flag=True, help="Stop at the end of what is there.")
+@click.option("-c", "count", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
+@click.option("-e", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
 @click.option("-f", "template", metavar="FORMAT", help=r"%t %p %o %T %k %K %s %S %R %h %%, \n \t \x7c.")
 @click.option("-J", "as_json", is_flag=True, help="JSON: a line for each record, or the whole list of -L.")
-@click.option("-D", "delimiter", metavar="TEXT", help="What ends a record, in and out.  [default: \\n]")
-@click.option("-K", "key_delimiter", metavar="TEXT", help="What stands between key and value, in and out.")
+@click.option("-D", "delimiter", metavar="TEXT", help="Record delimiter for input and output.  [default: \\n]")
+@click.option("-K", "key_delimiter", metavar="TEXT", help="Key delimiter for input and output.")
 @click.option("-k", "key", metavar="KEY", help="The key of every record that has none of its own.")
 @click.option("-H", "headers", multiple=True, callback=_headers, metavar="NAME=VALUE", help="A header.")
-@click.option("-Z", "nulls", is_flag=True, help="What is empty is null; null is printed as NULL.")
-@click.option("-T", "tees", is_flag=True, help="Print what is sent.")
+@click.option("-Z", "nulls", is_flag=True, help="Send empty keys and values as null; print null as NULL.")
+@click.option("-T", "tees", is_flag=True, help="Also print the values that are sent.")
 @click.option("-z", "compression", default="none", metavar="CODEC", help="gzip, snappy, lz4, zstd.")
-@click.option("-l", "by_line", is_flag=True, help="A record for each line of FILE, and not one for all of it.")
-@click.option("-m", "patience_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
-@click.option("-q", "quiet", is_flag=True, help="Nothing but records.")
+@click.option("-l", "by_line", is_flag=True, help="Send each line of FILE as its own record.")
+@click.option("-m", "timeout_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
+@click.option("-q", "quiet", is_flag=True, help="Print only records.")
 @target_options
 def cat(
     names: tuple[str, ...],
@@ -77,7 +77,7 @@ def cat(
     tees: bool,
     compression: str,
     by_line: bool,
-    patience_s: int | None,
+    timeout_s: int | None,
     quiet: bool,
     target: Target,
 ) -> None:
@@ -91,9 +91,9 @@ def cat(
       blumfeld cat -G billing orders refunds
     """
     if produces + consumes + lists + queries + (group is not None) > 1:
-        raise click.UsageError("-P, -C, -L, -Q and -G are different things to do; choose one of them")
-    if patience_s is not None:
-        target = replace(target, timeout_ms=patience_s * 1000)
+        raise click.UsageError("-P, -C, -L, -Q and -G are different modes; choose one of them")
+    if timeout_s is not None:
+        target = replace(target, timeout_ms=timeout_s * 1000)
     if lists:
         _list(target, topics[-1] if topics else None, as_json=as_json)
         return
@@ -109,8 +109,8 @@ def cat(
         if by_line and len(names) == 2 and Path(names[0]).is_file() and not Path(names[1]).is_file():
             names = names[::-1]
         files, names = names[1:], names[:1]
-    wanted = names if group is not None and names else (topics[-1:] or names)
-    if not wanted or (len(wanted) > 1 and group is None):
+    topic_names = names if group is not None and names else (topics[-1:] or names)
+    if not topic_names or (len(topic_names) > 1 and group is None):
         raise click.UsageError("say which topic: -t TOPIC")
     chosen = () if partition is None or partition < 0 else (partition,)
     if sends:
@@ -126,8 +126,8 @@ def cat(
         if files and (by_line or files == ("-",)):
             source, files = click.open_file(files[0], "rb"), ()
         try:
-            shape = run_produce.Shape(
-                topic=wanted[0],
+            line_format = run_produce.Shape(
+                topic=topic_names[0],
                 separator=unescape(key_delimiter) if key_delimiter else None,
                 key=None if key is None else key.encode("utf-8", "surrogateescape"),
                 headers=tuple((name, None if value is None else value.encode()) for name, value in headers),
@@ -146,7 +146,9 @@ def cat(
         except FormatError as error:
             raise click.BadParameter(str(error), param_hint="-D or -K") from None
         settings = {"compression.type": compression}
-        failures.run(run_produce.produce(target, shape, given_input, settings, create_topic=True, quiet=quiet))
+        failures.run(
+            run_produce.produce(target, line_format, given_input, settings, create_topic=True, quiet=quiet)
+        )
         return
     from client.cli.records.consume import start
 
@@ -163,7 +165,7 @@ def cat(
             begin = f"@{since[1]}" if since else offset
     start(
         target,
-        *wanted,
+        *topic_names,
         begin=begin,
         until=until,
         partitions=chosen,
@@ -191,7 +193,7 @@ def _is_terminal(source: IO[bytes]) -> bool:
 
 
 def _literal(text: str) -> str:
-    """As a part of a format."""
+    """Escape `text` for literal use in a format string."""
     return text.replace("%", "%%")
 
 
@@ -202,17 +204,17 @@ def _list(target: Target, topic: str | None, *, as_json: bool) -> None:
     failures.run(run_cat.list_metadata(target, topic, as_json=as_json))
 
 
-def _query(target: Target, questions: tuple[str, ...]) -> None:
+def _query(target: Target, queries: tuple[str, ...]) -> None:
     from client.cli import failures
     from client.cli.records import run_cat
 
-    wanted = []
-    for text in questions:
+    lookups = []
+    for text in queries:
         topic, _, rest = text.partition(":")
         number, _, time = rest.partition(":")
         if not number.isdigit() or not time.removeprefix("-").isdigit():
             raise click.BadParameter(f"{text!r} is not TOPIC:PARTITION:MILLISECONDS", param_hint="-t")
-        wanted.append((topic, int(number), int(time)))
-    if not wanted:
+        lookups.append((topic, int(number), int(time)))
+    if not lookups:
         raise click.UsageError("say which offsets: -t TOPIC:PARTITION:MILLISECONDS")
-    failures.run(run_cat.query_offsets(target, wanted))
+    failures.run(run_cat.query_offsets(target, lookups))

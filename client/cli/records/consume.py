@@ -1,4 +1,4 @@
-"""`blumfeld consume`: records of a topic on the standard output."""
+"""`blumfeld consume`: prints the records of a topic to standard output."""
 
 import sys
 
@@ -23,17 +23,17 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
     type=click.IntRange(min=0),
     multiple=True,
     metavar="N",
-    help="Only this one; may be repeated.",
+    help="Only this partition; may be repeated.",
 )
-@click.option("--tail", type=click.IntRange(min=0), metavar="N", help="The last N of each partition first: --from -N.")
+@click.option("--tail", type=click.IntRange(min=0), metavar="N", help="Start with each partition's last N: --from -N.")
 @click.option(
     "-g",
     "--group",
     metavar="GROUP",
-    help="Share the topic with the other members of this group, go on where it stopped, commit what was printed.",
+    help="Consume as a member of this group: resume at its committed offsets and commit the printed records.",
 )
-@click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after so many records.")
-@click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the end of what is there now.")
+@click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
+@click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
 @click.option(
     "-f",
     "--format",
@@ -44,7 +44,7 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
 )
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
 @click.option("--committed", is_flag=True, help="Leave out records of open and aborted transactions.")
-@click.option("-q", "--quiet", is_flag=True, help="Nothing but records.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only records.")
 @target_options
 def consume(
     topic: str,
@@ -60,15 +60,15 @@ def consume(
     quiet: bool,
     target: Target,
 ) -> None:
-    """Print the records of a topic, in order within each partition, and go on with those to come.
+    """Print the records of a topic, in order within each partition, and wait for new ones.
 
     Without --group no group is joined and no offset is committed.
 
     \b
-      blumfeld consume orders                                      what is written from now on
-      blumfeld consume orders --from beginning -e                  all there is
+      blumfeld consume orders                                      new records only
+      blumfeld consume orders --from beginning -e                  all existing records
       blumfeld consume orders --from -10 -e -p 0                   the last ten of partition 0
-      blumfeld consume orders --tail 10                            the last ten, and what comes
+      blumfeld consume orders --tail 10                            the last ten, then new ones
       blumfeld consume orders --group billing                      where the group stopped
       blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
       blumfeld consume orders --from beginning -e --json | jq .value
@@ -76,7 +76,7 @@ def consume(
     if begin is not None and tail is not None:
         raise click.UsageError("--from and --tail say where to begin; choose one of them")
     if tail is not None and group is not None:
-        raise click.UsageError("--group goes on where it stopped: it does not take --tail")
+        raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
     start(
         target,
         topic,
@@ -108,9 +108,9 @@ def start(
     like_kcat: bool = False,
     shows_nulls: bool = False,
 ) -> None:
-    """Consume as the options say, to the end of the command. Raises click's exceptions.
+    """Validate the options and run the consume command. Raises click exceptions.
 
-    With `like_kcat` the options had the names of kcat's, and JSON gets its fields.
+    With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields.
     """
     from client.cli import failures
     from client.cli.position import PositionError, parse_position
@@ -138,7 +138,7 @@ def start(
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
-    wanted = run_consume.Wanted(
+    options = run_consume.Wanted(
         topics=topics,
         position=position,
         until=end,
@@ -148,4 +148,4 @@ def start(
         committed=committed,
         group=group,
     )
-    failures.run(run_consume.consume(target, wanted, render, quiet=quiet))
+    failures.run(run_consume.consume(target, options, render, quiet=quiet))

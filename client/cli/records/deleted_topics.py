@@ -1,4 +1,4 @@
-"""Notices that a topic is deleted while a command uses it, which would wait for it otherwise."""
+"""Detects that a topic was deleted while a command is using it. Otherwise the command would wait indefinitely."""
 
 from collections.abc import Sequence
 
@@ -6,12 +6,12 @@ from client.cli.failures import EXIT_NOT_FOUND, CommandFailed
 from client.network.client import Cluster
 from cluster.errors import ErrorCode
 
-#: How long a topic must be gone that was there: brokers hear of a new one at different times.
+#: How long a topic must be missing to count as deleted. Brokers learn of a new topic at different times.
 GONE_MS = 3000
 
 
 class Absence:
-    """Ask `check` again and again; it goes by what the metadata of `cluster` says."""
+    """Watches the cached metadata of `cluster` for deleted topics. Call `check` periodically."""
 
     def __init__(self, cluster: Cluster, topics: Sequence[str]) -> None:
         self._cluster = cluster
@@ -19,7 +19,7 @@ class Absence:
         self._seen_ms = cluster.clock.now_ms()
 
     def check(self) -> None:
-        """Raises CommandFailed when none of the topics has been there for a while."""
+        """Raise CommandFailed if all the topics have been missing for `GONE_MS`."""
         errors = self._cluster.metadata.errors
         now_ms = self._cluster.clock.now_ms()
         if any(errors.get(topic) != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for topic in self._topics):

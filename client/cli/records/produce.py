@@ -18,10 +18,14 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
     multiple=True,
     callback=parse_assignments,
     metavar="NAME=VALUE",
-    help="Of every record; may be repeated.",
+    help="A header for every record; may be repeated.",
 )
 @click.option(
-    "-p", "--partition", type=click.IntRange(min=0), metavar="N", help="Send to this one; by default the key decides."
+    "-p",
+    "--partition",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help="Send to this partition; by default the key decides.",
 )
 @click.option("--acks", type=click.Choice(["all", "1", "0"]), default="all", show_default=True)
 @click.option(
@@ -33,19 +37,19 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
 )
 @click.option("--file", "source", type=click.File("rb"), default="-", help="Read this file, not the standard input.")
 @click.option("--tombstones", is_flag=True, help="An empty value is null: it deletes its key from a compacted topic.")
-@click.option("--create-topic", is_flag=True, help="Let the cluster make the topic if it is not there.")
+@click.option("--create-topic", is_flag=True, help="Let the cluster create the topic if it is missing.")
 @click.option(
     "--transactional-id",
     metavar="ID",
-    help="Send the input as one transaction under this name: who reads committed records sees all of it, or nothing.",
+    help="Send the input as one transaction with this id: read_committed consumers see all of it or nothing.",
 )
 @click.option(
     "--commit-every",
     type=click.IntRange(min=1),
     metavar="N",
-    help="With --transactional-id: a transaction for every N records, for input that goes on for long.",
+    help="With --transactional-id: commit every N records, for long-running input.",
 )
-@click.option("-q", "--quiet", is_flag=True, help="Say nothing unless something fails.")
+@click.option("-q", "--quiet", is_flag=True, help="Print nothing unless something fails.")
 @target_options
 def produce(
     topic: str,
@@ -63,10 +67,10 @@ def produce(
     quiet: bool,
     target: Target,
 ) -> None:
-    """Send every line of the standard input as a record, and say how many were acknowledged.
+    """Send every line of the standard input as a record, and report how many were acknowledged.
 
-    Nothing is lost silently: the command succeeds only when every record was acknowledged as --acks asks. It stops at
-    the first one that is not.
+    Nothing is lost silently: the command succeeds only when every record was acknowledged as --acks requires. It stops
+    at the first failure.
 
     \b
       echo hello | blumfeld produce orders
@@ -85,7 +89,7 @@ def produce(
         raise click.UsageError("--transactional-id needs a name")
     if commit_every is not None and transactional_id is None:
         raise click.UsageError("--commit-every is for transactions: it needs --transactional-id")
-    shape = run_produce.Shape(
+    line_format = run_produce.Shape(
         topic=topic,
         separator=None if key_separator is None else key_separator.encode(),
         key=None if key is None else key.encode(),
@@ -99,6 +103,12 @@ def produce(
     given_input = run_produce.Input(source=source)
     failures.run(
         run_produce.produce(
-            target, shape, given_input, settings, create_topic=create_topic, quiet=quiet, commit_every=commit_every
+            target,
+            line_format,
+            given_input,
+            settings,
+            create_topic=create_topic,
+            quiet=quiet,
+            commit_every=commit_every,
         )
     )

@@ -1,11 +1,11 @@
-"""How `consume` prints a record: a format in the style of kcat, or a line of JSON. Pure.
+"""Renders a consumed record with a kcat-style format string or as a line of JSON. No I/O.
 
     %t topic      %p partition   %o offset    %T timestamp in ms    %h headers as name=value,name=value
     %k key        %K its length  %s value     %S its length         %% a percent sign
     \\n \\t \\r \\0 \\\\ \\x7c (any byte)
     %R the length of the value in 4 bytes, big-endian
 
-For a terminal, what would steer it is shown as text.
+On a terminal, control characters in the record are escaped.
 """
 
 import base64
@@ -23,11 +23,11 @@ Render = Callable[[ConsumerRecord], bytes]
 _ESCAPES: Final = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
 _BYTE: Final = re.compile(r"\\x([0-9A-Fa-f]{2})")
 _LENGTH_OF_NULL: Final = -1
-_LATER_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+_EXTRA_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
 
 class FormatError(ValueError):
-    """A format that has no meaning; says where."""
+    """An invalid format string. The message gives the position of the error."""
 
 
 def _headers(record: ConsumerRecord) -> bytes:
@@ -54,7 +54,7 @@ _TOKENS: Final[dict[str, Render]] = {
 
 
 def unescape(text: str) -> bytes:
-    """`text` with its escapes taken for what they mean. Raises FormatError."""
+    """Return `text` as bytes with its backslash escapes resolved. Raises FormatError."""
     return _unescaped(text, 0, len(text))
 
 
@@ -80,7 +80,7 @@ def _unescaped(text: str, position: int, end: int) -> bytes:
 
 
 def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") -> Render:
-    """What prints a record as `text` says, with `null` for keys and values that are null or empty.
+    """Compile a format string into a render function. `null` replaces keys and values that are null or empty.
 
     Raises FormatError.
     """
@@ -101,17 +101,17 @@ def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") 
             pieces.append(tokens[follows])
         position = mark + 2
     if for_terminal:
-        pieces = [piece if isinstance(piece, bytes) else _shown(piece) for piece in pieces]
+        pieces = [piece if isinstance(piece, bytes) else _escaped_for_terminal(piece) for piece in pieces]
     merged = _merged(pieces)
     return lambda record: b"".join(piece if isinstance(piece, bytes) else piece(record) for piece in merged)
 
 
-def _shown(render: Render) -> Render:
+def _escaped_for_terminal(render: Render) -> Render:
     return lambda record: printable_bytes(render(record))
 
 
 def _merged(pieces: list[bytes | Render]) -> list[bytes | Render]:
-    """Text that stands together as one piece."""
+    """Merge adjacent literal pieces."""
     merged: list[bytes | Render] = []
     for piece in pieces:
         if merged and isinstance(piece, bytes) and isinstance(merged[-1], bytes):
@@ -122,7 +122,7 @@ def _merged(pieces: list[bytes | Render]) -> list[bytes | Render]:
 
 
 def render_json(record: ConsumerRecord) -> bytes:
-    """One line. What is not UTF-8 stands under `..._base64` in place of its plain name."""
+    """Render a record as one JSON line. A key or value that is not UTF-8 goes in a `..._base64` field instead."""
     content: dict[str, Any] = {
         "topic": record.topic,
         "partition": record.partition,
@@ -138,12 +138,12 @@ def render_json(record: ConsumerRecord) -> bytes:
 
 def _line(content: dict[str, Any], separators: tuple[str, str] = (", ", ": ")) -> bytes:
     line = json.dumps(content, ensure_ascii=False, separators=separators)
-    # JSON itself asks only for the older control characters to be escaped.
-    return _LATER_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", line).encode() + b"\n"
+    # `json.dumps` escapes only the C0 controls. Also escape DEL, the C1 controls and the bidi controls.
+    return _EXTRA_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", line).encode() + b"\n"
 
 
 def render_kcat_json(record: ConsumerRecord) -> bytes:
-    """One line with the fields of kcat, and `timestamp` and `value` beside them, as they are called elsewhere here."""
+    """Render a record as one JSON line with kcat's fields, plus `timestamp` and `value` as in `render_json`."""
     key, value = (None if data is None else data.decode("utf-8", "replace") for data in (record.key, record.value))
     content: dict[str, Any] = {
         "topic": record.topic,

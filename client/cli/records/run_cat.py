@@ -1,4 +1,4 @@
-"""What `cat -L` and `cat -Q` do: the text that kcat prints about a cluster and about offsets."""
+"""Implements `cat -L` and `cat -Q`, which print metadata and offsets in kcat's format."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -32,12 +32,12 @@ async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> 
     say("\n".join([f"Metadata for {about} (from {target.bootstrap_servers}):", *_lines(cluster, topics)]))
 
 
-async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
-    """Each question is a topic, a partition and a time in ms; -1 is the end, -2 the beginning."""
-    wanted = {TopicPartition(topic, number): time for topic, number, time in questions}
+async def query_offsets(target: Target, queries: Sequence[tuple[str, int, int]]) -> None:
+    """Print an offset for each (topic, partition, timestamp in ms). Timestamp -1 is the end, -2 the beginning."""
+    timestamps = {TopicPartition(topic, number): time for topic, number, time in queries}
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.list_offsets(wanted)
+        found = await admin.list_offsets(timestamps)
     for partition, result in found.items():
         if isinstance(result, KafkaError):
             raise result
@@ -47,10 +47,10 @@ async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]
 def _content(
     target: Target, topic: str | None, cluster: ClusterDescription, topics: list[TopicMetadata]
 ) -> dict[str, Any]:
-    asked = target.bootstrap_servers.split(",")[0]
-    node_id = next((broker.node_id for broker in cluster.brokers if str(broker.endpoint) == asked), -1)
+    server = target.bootstrap_servers.split(",")[0]
+    node_id = next((broker.node_id for broker in cluster.brokers if str(broker.endpoint) == server), -1)
     return {
-        "originating_broker": {"id": node_id, "name": f"{asked}/{'bootstrap' if node_id < 0 else node_id}"},
+        "originating_broker": {"id": node_id, "name": f"{server}/{'bootstrap' if node_id < 0 else node_id}"},
         "query": {"topic": topic or "*"},
         "controllerid": cluster.controller_id,
         "brokers": [{"id": broker.node_id, "name": str(broker.endpoint)} for broker in cluster.brokers],

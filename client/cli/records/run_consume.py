@@ -1,4 +1,4 @@
-"""What `consume` does: records out, until the end, the count or Ctrl-C. Imported when it runs."""
+"""Implements `consume`: prints records until the end, the count limit or Ctrl-C. Imported only when it runs."""
 
 import asyncio
 import sys
@@ -26,9 +26,9 @@ _RECORDS_MAX: Final = 5000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """What to read. `partitions` empty is all, `limit` None is no limit.
+    """The options of `consume`. Empty `partitions` means all partitions, and a `limit` of None means no limit.
 
-    With a `group` the position counts, as beginning or end, where the group has committed nothing.
+    With a `group`, `position` (beginning or end) applies only to partitions without a committed offset.
     """
 
     topics: tuple[str, ...]
@@ -38,7 +38,7 @@ class Wanted:
     exit_at_end: bool
     committed: bool
     group: str | None = None
-    #: Where to stop before the end of what is there.
+    #: A position at which to stop instead of the current end of the log.
     until: Position | None = None
 
     @property
@@ -46,49 +46,49 @@ class Wanted:
         return ", ".join(self.topics)
 
 
-async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool) -> None:
+async def consume(target: Target, options: Wanted, render: Render, *, quiet: bool) -> None:
     settings: dict[str, str | int | bool] = {"auto_offset_reset": "none"}
-    if wanted.group is not None:
-        reset = "earliest" if isinstance(wanted.position, Beginning) else "latest"
-        settings = {"auto_offset_reset": reset, "group_id": wanted.group}
+    if options.group is not None:
+        reset = "earliest" if isinstance(options.position, Beginning) else "latest"
+        settings = {"auto_offset_reset": reset, "group_id": options.group}
     config = target.config(
         CONSUMER_KEYS,
-        isolation_level="read_committed" if wanted.committed else "read_uncommitted",
+        isolation_level="read_committed" if options.committed else "read_uncommitted",
         allow_auto_create_topics=False,
         max_poll_records=_RECORDS_MAX,
         **settings,
     )
     printed = 0
-    cluster = await _opened(target, config)
+    cluster = await _connect(target, config)
     async with Consumer(config, cluster=cluster) as consumer:
-        partitions = await _partitions(consumer, wanted)
+        partitions = await _partitions(consumer, options)
         ends = await consumer.end_offsets(partitions)
-        if wanted.until is not None:
-            ends = await offsets_at(consumer, wanted.until, ends)
-        if wanted.group is not None:
-            consumer.subscribe(wanted.topics)
+        if options.until is not None:
+            ends = await offsets_at(consumer, options.until, ends)
+        if options.group is not None:
+            consumer.subscribe(options.topics)
         else:
-            # What was asked for is read or refused; it is never replaced by something else.
-            starts = await offsets_at(consumer, wanted.position, ends)
+            # Seek explicitly, so that an invalid offset is an error instead of a silent reset.
+            starts = await offsets_at(consumer, options.position, ends)
             consumer.assign(partitions)
             for partition, offset in starts.items():
                 consumer.seek(partition, offset)
-        if not wanted.exit_at_end and sys.stdout.isatty() and not quiet:
-            say(f"reading {wanted.names}; end with Ctrl-C", err=True)
-        absence = Absence(cluster, wanted.topics)
+        if not options.exit_at_end and sys.stdout.isatty() and not quiet:
+            say(f"reading {options.names}; end with Ctrl-C", err=True)
+        deletion_check = Absence(cluster, options.topics)
         try:
-            while not await _is_done(consumer, printed, wanted, ends):
-                room = None if wanted.limit is None else wanted.limit - printed
-                printed += await _print_some(consumer, room, wanted, ends, render)
-                absence.check()
+            while not await _is_done(consumer, printed, options, ends):
+                remaining = None if options.limit is None else options.limit - printed
+                printed += await _print_some(consumer, remaining, options, ends, render)
+                deletion_check.check()
         except asyncio.CancelledError:
             if not quiet:
-                say(f"interrupted: {count(printed, 'record')} of {wanted.names}", err=True)
+                say(f"interrupted: {count(printed, 'record')} of {options.names}", err=True)
             raise
 
 
-async def _opened(target: Target, config: dict[str, str | int | bool]) -> Cluster:
-    """A cluster that answers, told at once if there is none. Raises KafkaError."""
+async def _connect(target: Target, config: dict[str, str | int | bool]) -> Cluster:
+    """Connect to the cluster, failing immediately if it is unreachable. Raises KafkaError."""
     cluster = Cluster(consumer_config(config))
     try:
         await cluster.open(target.timeout_ms)
@@ -98,27 +98,27 @@ async def _opened(target: Target, config: dict[str, str | int | bool]) -> Cluste
     return cluster
 
 
-async def _partitions(consumer: Consumer, wanted: Wanted) -> list[TopicPartition]:
-    """Those to be read. Raises KafkaError where there is no such topic or partition."""
+async def _partitions(consumer: Consumer, options: Wanted) -> list[TopicPartition]:
+    """Return the partitions to read. Raises KafkaError for an unknown topic or partition."""
     found: list[TopicPartition] = []
-    for topic in wanted.topics:
-        there = (await consumer.partitions_for(topic)).partitions
-        for number in wanted.partitions:
-            if number not in there:
+    for topic in options.topics:
+        existing = (await consumer.partitions_for(topic)).partitions
+        for number in options.partitions:
+            if number not in existing:
                 raise failure(
                     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
                     f"{topic}/{number}",
-                    f"the topic has {count(len(there), 'partition')}, numbered from 0",
+                    f"the topic has {count(len(existing), 'partition')}, numbered from 0",
                 )
-        found += [TopicPartition(topic, number) for number in wanted.partitions or there]
+        found += [TopicPartition(topic, number) for number in options.partitions or existing]
     return found
 
 
-async def _is_done(consumer: Consumer, printed: int, wanted: Wanted, ends: Mapping[TopicPartition, int]) -> bool:
-    """Whether the limit is reached, or with -e the end of everything that this consumer reads."""
-    if wanted.limit is not None and printed >= wanted.limit:
+async def _is_done(consumer: Consumer, printed: int, options: Wanted, ends: Mapping[TopicPartition, int]) -> bool:
+    """Return whether the count limit is reached or, with -e, all assigned partitions have been read to their end."""
+    if options.limit is not None and printed >= options.limit:
         return True
-    if not wanted.exit_at_end or not consumer.assignment:
+    if not options.exit_at_end or not consumer.assignment:
         return False
     for partition in sorted(consumer.assignment):
         if await consumer.position(partition) < ends.get(partition, 0):
@@ -127,14 +127,15 @@ async def _is_done(consumer: Consumer, printed: int, wanted: Wanted, ends: Mappi
 
 
 async def _print_some(
-    consumer: Consumer, room: int | None, wanted: Wanted, ends: Mapping[TopicPartition, int], render: Render
+    consumer: Consumer, remaining: int | None, options: Wanted, ends: Mapping[TopicPartition, int], render: Render
 ) -> int:
-    """How many were printed: those up to the limit and, with -e, those that were there at the beginning.
+    """Poll once, print up to `remaining` records and return how many were printed.
 
-    What was read beyond that is not consumed: a group goes on there.
+    With -e, records past the initial end offsets are not printed, and the consumer seeks back so they are not
+    committed.
     """
-    records = await consumer.poll(_POLL_MS, max_records=None if room is None else min(room, _RECORDS_MAX))
-    if wanted.exit_at_end:
+    records = await consumer.poll(_POLL_MS, max_records=None if remaining is None else min(remaining, _RECORDS_MAX))
+    if options.exit_at_end:
         beyond = [record for record in records if record.offset >= ends[TopicPartition(*record[:2])]]
         for record in reversed(beyond):
             consumer.seek(TopicPartition(record.topic, record.partition), record.offset)

@@ -1,4 +1,4 @@
-"""What `produce` does: lines in, acknowledgements counted. Imported when it runs."""
+"""Implements `produce`: sends input lines as records and counts the acknowledgements. Imported only when it runs."""
 
 import asyncio
 import sys
@@ -22,19 +22,19 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 
 _PROGRESS_MS: Final = 500
-_LOOK_S: Final = 0.5
-#: How long records must wait before it is told why.
-_TROUBLE_MS: Final = 2000
-#: Below, a rate says more about who types than about what sends.
+_CHECK_INTERVAL_S: Final = 0.5
+#: How long records must be delayed before the reason is printed.
+_WARN_AFTER_MS: Final = 2000
+#: With fewer records no rate is printed, as it would only measure typing speed.
 _RATE_RECORDS_MIN: Final = 1000
-#: How long an interrupted command waits for what it has sent.
+#: How long an interrupted command waits for outstanding acknowledgements.
 _LAST_FLUSH_MS: Final = 2000
-_WHO_HAS_IT: Final = {-1: "every in-sync replica", 1: "the leader", 0: "nobody (acks=0)"}
+_ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "nobody (acks=0)"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:
-    """How a line becomes a record."""
+    """The rules for converting an input line to a record."""
 
     topic: str
     separator: bytes | None
@@ -42,17 +42,18 @@ class Shape:
     headers: tuple[tuple[str, bytes | None], ...]
     partition: int | None
     tombstones: bool
-    #: A line without the separator is a value, an empty one is nothing, and with `tombstones` an empty key is null.
+    #: kcat's rules: a line without the separator is a value, an empty line is skipped, and with `tombstones` an empty
+    #: key is null.
     like_kcat: bool = False
 
-    def is_nothing(self, line: bytes) -> bool:
-        """Whether a line is there for the eye alone: between keys and values, that is one without either."""
+    def should_skip(self, line: bytes) -> bool:
+        """Return whether to skip a line: a blank line in keyed input, or with `like_kcat` any empty line."""
         if self.like_kcat:
             return not line
         return self.separator is not None and not line.strip() and self.separator not in line
 
     def split(self, line: bytes, number: int) -> tuple[bytes | None, bytes | None]:
-        """(key, value) of a line. Raises CommandFailed for one without the separator."""
+        """Split a line into (key, value). Raises CommandFailed if a required separator is missing."""
         key, value = self.key, line
         if self.separator is not None:
             before, found, after = line.partition(self.separator)
@@ -67,20 +68,20 @@ class Shape:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Input:
-    """Where records come from: `files`, each of which is a record, or else the pieces of `source`."""
+    """The input: `files`, each sent as one record, or else `source` split at `delimiter`."""
 
     source: IO[bytes]
-    #: What ends a piece. Behind a line the carriage return of Windows goes too, unless `exact`.
+    #: The record delimiter. A trailing carriage return is also removed, unless `exact` is set.
     delimiter: bytes = b"\n"
     exact: bool = False
     files: tuple[str, ...] = ()
     #: None for no limit.
     records_max: int | None = None
-    #: Hears every value that was sent.
+    #: If set, every sent value is also written here.
     tee: IO[bytes] | None = None
 
     async def batches(self, size_bytes_max: int) -> AsyncIterator[list[bytes]]:
-        """Raises ValueError for a piece that is too large, and OSError."""
+        """Yield lists of raw records. Raises ValueError for an oversized record, and OSError."""
         if not self.files:
             async for pieces in read_lines(self.source, size_bytes_max, self.delimiter, exact=self.exact):
                 yield pieces
@@ -97,7 +98,7 @@ def _content(name: str, size_bytes_max: int) -> bytes:
 
 
 class _Progress:
-    """Tells on the standard error how far it is: again and again on a terminal, at the end in any case."""
+    """Reports progress on standard error: continuously on a terminal, and as a summary at the end."""
 
     def __init__(self, producer: Producer, topic: str, acks: int, *, quiet: bool, transactional: bool) -> None:
         self._counters = producer.counters
@@ -106,29 +107,29 @@ class _Progress:
         self._quiet = quiet
         self._is_terminal = sys.stderr.isatty() and not quiet
         self._clock = SystemClock()
-        self._began_ms = self._told_ms = self._clock.now_ms()
+        self._began_ms = self._reported_ms = self._clock.now_ms()
         self.sent = 0
-        #: How many records are in committed transactions; None where they count when they are acknowledged.
+        #: The number of records in committed transactions, or None without transactions.
         self.committed = 0 if transactional else None
 
-    def tell(self) -> None:
+    def report(self) -> None:
         now_ms = self._clock.now_ms()
-        if self._is_terminal and now_ms - self._told_ms >= _PROGRESS_MS:
-            self._told_ms = now_ms
-            told = f"{self.sent:,} sent, {self._counters.acknowledged:,} acknowledged{self._rate(now_ms)}"
-            click.echo(f"\r{told:<70}", nl=False, err=True)
+        if self._is_terminal and now_ms - self._reported_ms >= _PROGRESS_MS:
+            self._reported_ms = now_ms
+            line = f"{self.sent:,} sent, {self._counters.acknowledged:,} acknowledged{self._rate(now_ms)}"
+            click.echo(f"\r{line:<70}", nl=False, err=True)
 
     def warn(self, text: str) -> None:
         if not self._quiet:
             say(text, err=True)
 
     def conclude(self, ending: str = "") -> None:
-        if self._is_terminal and self._told_ms != self._began_ms:
+        if self._is_terminal and self._reported_ms != self._began_ms:
             click.echo("\r" + " " * 70 + "\r", nl=False, err=True)
         if self._quiet and not ending:
             return
         written = self._counters.acknowledged if self.committed is None else self.committed
-        how = f"acknowledged by {_WHO_HAS_IT[self._acks]}" if self.committed is None else "committed"
+        how = f"acknowledged by {_ACKNOWLEDGED_BY[self._acks]}" if self.committed is None else "committed"
         missing = f", {self.sent - written:,} not" if written < self.sent else ""
         click.echo(
             f"{ending}{count(self.sent, 'record')} to {self.topic}: {written:,} {how}{missing}"
@@ -144,10 +145,10 @@ class _Progress:
 
 
 class _Commits:
-    """When records count: as soon as they are acknowledged, or with a transactional id when they are committed."""
+    """Groups the records into transactions if there is a transactional id. Otherwise it only flushes at the end."""
 
     def __init__(self, producer: Producer, progress: _Progress, every: int | None) -> None:
-        """Transactions have `every` records, or are as long as the input."""
+        """Commit after each `every` records, or only at the end of the input if `every` is None."""
         self._producer = producer
         self._progress = progress
         self._every = every
@@ -157,14 +158,14 @@ class _Commits:
             await self._producer.begin()
 
     async def on_sent(self) -> None:
-        """A record more was sent."""
+        """Commit and begin a new transaction if the current one has reached its size."""
         committed = self._progress.committed
         if committed is not None and self._every is not None and self._progress.sent - committed >= self._every:
             await self.end()
             await self.begin()
 
     async def end(self) -> None:
-        """Raises CommandFailed when the transaction cannot be committed."""
+        """Commit the transaction, or flush if there is none. Raises CommandFailed if the commit fails."""
         if self._progress.committed is None:
             await self._producer.flush()
             return
@@ -178,7 +179,7 @@ class _Commits:
 
 async def produce(
     target: Target,
-    shape: Shape,
+    line_format: Shape,
     given_input: Input,
     settings: dict[str, str],
     *,
@@ -186,27 +187,33 @@ async def produce(
     quiet: bool,
     commit_every: int | None = None,
 ) -> None:
-    # The topic is looked up first; what blocks later is an election, and that is waited out as deliveries are.
-    patience = str(target.timeout_ms) if target.is_timeout_given else PRODUCER_KEYS["delivery.timeout.ms"].default or ""
-    given = target.config(PRODUCER_KEYS, delivery_timeout_ms=patience, max_block_ms=patience, **settings)
+    # The topic is looked up first, so `send` can later block only on an election. Allow it the delivery timeout.
+    delivery_timeout = (
+        str(target.timeout_ms) if target.is_timeout_given else PRODUCER_KEYS["delivery.timeout.ms"].default or ""
+    )
+    given = target.config(
+        PRODUCER_KEYS, delivery_timeout_ms=delivery_timeout, max_block_ms=delivery_timeout, **settings
+    )
     config = producer_config(given)
     cluster = Cluster(config, auto_create=create_topic)
     producer = Producer(given, cluster=cluster)
-    progress = _Progress(producer, shape.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id))
+    progress = _Progress(
+        producer, line_format.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id)
+    )
     commits = _Commits(producer, progress, commit_every)
     try:
         await cluster.open(target.timeout_ms)
-        await _find_topic(cluster, shape.topic, target.timeout_ms, create_topic=create_topic)
+        await _find_topic(cluster, line_format.topic, target.timeout_ms, create_topic=create_topic)
         if sys.stdin.isatty() and not given_input.files and given_input.source.fileno() == 0 and not quiet:
             click.echo("a record a line; end with Ctrl-D", err=True)
-        await _watched(
-            _send_all(producer, shape, given_input, progress, commits, config.max_request_size),
+        await _supervise(
+            _send_all(producer, line_format, given_input, progress, commits, config.max_request_size),
             producer,
             cluster,
             progress,
         )
     except asyncio.CancelledError:
-        await _give_up(producer, progress)
+        await _on_interrupt(producer, progress)
         raise
     except BaseException:
         await producer.close(timeout_ms=_LAST_FLUSH_MS)
@@ -217,38 +224,38 @@ async def produce(
     error = producer.counters.first_error
     progress.conclude("failed: " if error is not None else "")
     if error is not None:
-        # Who waited in vain wants to hear for what, and not only that more time can be allowed.
+        # After a timeout, show the underlying cause instead of only advising a longer timeout.
         raise CommandFailed(describe(error) if error.__cause__ is None else str(error), exit_code_of(error))
 
 
-async def _watched(
+async def _supervise(
     sending: Coroutine[Any, Any, None], producer: Producer, cluster: Cluster, progress: _Progress
 ) -> None:
-    """See `sending` to its end, say what holds it up, and end it when the topic is no longer there.
+    """Run `sending` to completion, and warn if records are delayed.
 
-    Raises CommandFailed.
+    Raises CommandFailed if the topic is deleted meanwhile.
     """
     work = asyncio.ensure_future(sending)
     clock = SystemClock()
-    since_ms, told = clock.now_ms(), False
-    absence = Absence(cluster, (progress.topic,))
+    since_ms, has_warned = clock.now_ms(), False
+    deletion_check = Absence(cluster, (progress.topic,))
     try:
-        while not (await asyncio.wait((work,), timeout=_LOOK_S))[0]:
+        while not (await asyncio.wait((work,), timeout=_CHECK_INTERVAL_S))[0]:
             now_ms = clock.now_ms()
             trouble = producer.trouble
             if trouble is None:
-                since_ms, told = now_ms, False
-            elif not told and now_ms - since_ms >= _TROUBLE_MS:
-                told = True
+                since_ms, has_warned = now_ms, False
+            elif not has_warned and now_ms - since_ms >= _WARN_AFTER_MS:
+                has_warned = True
                 progress.warn(f"still trying: {describe(trouble)}")
-            absence.check()
+            deletion_check.check()
         await work
     finally:
         work.cancel()
 
 
 async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_topic: bool) -> None:
-    """A topic that is not there is told at once, and not when a record has waited for it."""
+    """Look up the topic before sending, so that a missing topic is reported immediately."""
     deadline = cluster.deadline(timeout_ms)
     if create_topic:
         await cluster.wait_for_topic(topic, deadline)
@@ -258,30 +265,32 @@ async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_t
     except KafkaError as error:
         if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise
-        told = describe(failure(error.code, topic)).partition(" -> ")[0]
+        reason = describe(failure(error.code, topic)).partition(" -> ")[0]
         raise CommandFailed(
-            f"{told} -> make it: blumfeld topic create {topic}; or let the cluster make it: --create-topic",
+            f"{reason} -> make it: blumfeld topic create {topic}; or let the cluster make it: --create-topic",
             exit_code_of(error),
         ) from None
 
 
 async def _send_all(
     producer: Producer,
-    shape: Shape,
+    line_format: Shape,
     given_input: Input,
     progress: _Progress,
     commits: _Commits,
     record_size_max: int,
 ) -> None:
-    """Until the input ends, or a record has failed."""
+    """Send records until the input ends or a record fails."""
     await commits.begin()
     try:
         async for lines in given_input.batches(record_size_max):
             for line in lines:
-                if shape.is_nothing(line):
+                if line_format.should_skip(line):
                     continue
-                key, value = shape.split(line, progress.sent + 1)
-                await producer.send(shape.topic, value, key=key, partition=shape.partition, headers=shape.headers)
+                key, value = line_format.split(line, progress.sent + 1)
+                await producer.send(
+                    line_format.topic, value, key=key, partition=line_format.partition, headers=line_format.headers
+                )
                 progress.sent += 1
                 await commits.on_sent()
                 if given_input.tee is not None:
@@ -289,7 +298,7 @@ async def _send_all(
                 if progress.sent == given_input.records_max:
                     await commits.end()
                     return
-            progress.tell()
+            progress.report()
             if producer.counters.first_error is not None:
                 return
         await commits.end()
@@ -299,7 +308,7 @@ async def _send_all(
         raise CommandFailed(f"the input cannot be read: {error.strerror}: {error.filename or 'it'}") from None
 
 
-async def _give_up(producer: Producer, progress: _Progress) -> None:
-    """Interrupted: what was read is sent if that is a matter of moments, and what became of it is told."""
+async def _on_interrupt(producer: Producer, progress: _Progress) -> None:
+    """After an interrupt, flush briefly and print the summary."""
     await producer.close(timeout_ms=_LAST_FLUSH_MS)
     progress.conclude("interrupted: ")

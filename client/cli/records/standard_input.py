@@ -1,7 +1,7 @@
-"""Lines of standard input, or of a file, while an event loop goes on.
+"""Reads standard input or a file without blocking the event loop.
 
-Owns the thread that waits for input: a terminal or a pipe may be silent for hours, and neither may hold up the sending
-of records or the end of the command. At most a few pieces are read ahead.
+A thread does the reading, because a terminal or pipe can stay idle for hours and must not delay sending or exiting. It
+reads at most a few chunks ahead.
 """
 
 import asyncio
@@ -20,13 +20,13 @@ _PIECES_AHEAD: Final = 4
 
 
 async def read_pieces(source: IO[bytes]) -> AsyncIterator[bytes]:
-    """What `source` brings, as it comes, until its end. Raises OSError."""
+    """Yield chunks from `source` as they arrive, until end of file. Raises OSError."""
     loop = asyncio.get_running_loop()
     pieces: asyncio.Queue[bytes | OSError] = asyncio.Queue(_PIECES_AHEAD)
     read = _reader(source)
 
     def pump() -> None:
-        # The loop may end meanwhile: then nobody listens any more.
+        # The event loop may be closed while this thread is reading.
         with suppress(RuntimeError, CancelledError):
             while True:
                 piece: bytes | OSError
@@ -38,7 +38,7 @@ async def read_pieces(source: IO[bytes]) -> AsyncIterator[bytes]:
                 if not piece or isinstance(piece, OSError):
                     return
 
-    # A daemon: at the end of the command it may be waiting for input that never comes.
+    # A daemon thread, because it may still be blocked in a read when the command ends.
     threading.Thread(target=pump, name="standard input", daemon=True).start()
     while True:
         piece = await pieces.get()
@@ -52,11 +52,10 @@ async def read_pieces(source: IO[bytes]) -> AsyncIterator[bytes]:
 async def read_lines(
     source: IO[bytes], line_size_max: int, delimiter: bytes = b"\n", *, exact: bool = False
 ) -> AsyncIterator[list[bytes]]:
-    """Lines without their ends, as many at a time as came together; the last may lack its end.
+    """Yield lists of lines without their delimiters, as they arrive. The last line need not end with a delimiter.
 
-    Lines are those of a text: a byte-order mark and carriage returns at their ends are no part of them, and UTF-16
-    becomes UTF-8. With `exact` they are bytes. Raises ValueError for a line of more than `line_size_max` bytes, and
-    OSError.
+    Unless `exact` is set, a byte-order mark and trailing carriage returns are removed and UTF-16 is converted to UTF-8.
+    Raises ValueError for a line longer than `line_size_max` bytes, and OSError.
     """
     end = b"" if exact else b"\r"
     rest = b""
@@ -72,7 +71,7 @@ async def read_lines(
 
 
 async def _as_utf8(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """What programs of Windows write may begin with a mark that tells its encoding. Raises ValueError."""
+    """Strip a byte-order mark, which Windows programs often write, and convert UTF-16 to UTF-8. Raises ValueError."""
     begin = b""
     decoder: codecs.IncrementalDecoder | None = None
     is_begun = False
@@ -87,13 +86,15 @@ async def _as_utf8(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         try:
             yield piece if decoder is None else decoder.decode(piece).encode()
         except UnicodeError:
-            raise ValueError("it begins as UTF-16 and goes on as something else") from None
+            raise ValueError("it begins as UTF-16 but is not valid UTF-16") from None
     if not is_begun and begin:
         yield begin
 
 
 class _Reader:
-    """Reads what there is, without Python's buffers: their lock would be held by the thread when the process ends."""
+    """Reads a file descriptor directly. A buffered read would still hold Python's buffer lock when the process
+    exits.
+    """
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -103,7 +104,7 @@ class _Reader:
 
 
 class _BufferedReader:
-    """For sources that are no files of the operating system."""
+    """Reads a source that has no file descriptor."""
 
     def __init__(self, source: IO[bytes]) -> None:
         self._source = source

@@ -7,7 +7,7 @@ import click
 
 from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
 
-#: Topics that the cluster keeps for itself, and what they hold.
+#: The internal topics and a description of their contents.
 _INTERNAL: Final = {
     "__consumer_offsets": "the offsets of all groups",
     "__transaction_state": "the states of all transactions",
@@ -39,7 +39,7 @@ def topic() -> None:
     help="Copies of every partition.  [default: 3, or the number of brokers if there are fewer]",
 )
 @_CONFIG
-@click.option("--if-not-exists", is_flag=True, help="Leave a topic of this name as it is, and call that a success.")
+@click.option("--if-not-exists", is_flag=True, help="Succeed without changes if the topic already exists.")
 @format_option("table", "wide", "json")
 @target_options
 def create(
@@ -51,15 +51,15 @@ def create(
     style: str,
     target: Target,
 ) -> None:
-    """Create a topic, and say what it promises.
+    """Create a topic and print its durability guarantee.
 
-    From three copies on, min.insync.replicas=2 is set unless you set it: then acknowledged records survive the loss of
-    a disk.
+    With three or more replicas, min.insync.replicas defaults to 2, so that acknowledged records survive the loss of a
+    disk.
 
     \b
       blumfeld topic create orders
       blumfeld topic create orders -p 12 -r 3 --set retention.ms=86400000
-      blumfeld topic create ledger --set flush.messages=1      on disk before it counts
+      blumfeld topic create ledger --set flush.messages=1      flush before acknowledging
       blumfeld topic create users --set cleanup.policy=compact
     """
     from client.cli import failures
@@ -69,7 +69,7 @@ def create(
 
 
 @topic.command("list")
-@click.option("--internal", is_flag=True, help="Also the topics that the cluster keeps for itself.")
+@click.option("--internal", is_flag=True, help="Include internal topics.")
 @format_option("table", "json", "kafka")
 @target_options
 def list_topics(internal: bool, style: str, target: Target) -> None:
@@ -90,7 +90,7 @@ def list_topics(internal: bool, style: str, target: Target) -> None:
 @format_option("table", "wide", "json", "kafka")
 @target_options
 def describe(names: tuple[str, ...], style: str, target: Target) -> None:
-    """Describe topics, all of them without a NAME: what they promise, who leads, who is in sync, what they hold.
+    """Describe topics (all if no NAME is given): guarantee, leaders, in-sync replicas and offsets.
 
     \b
       blumfeld topic describe orders
@@ -131,13 +131,13 @@ def alter(name: str, configs: tuple[tuple[str, str], ...], removals: tuple[str, 
     type=click.IntRange(min=2),
     metavar="N",
     required=True,
-    help="How many there shall be then.",
+    help="The new total number of partitions.",
 )
 @target_options
 def add_partitions(name: str, total: int, target: Target) -> None:
-    """Add partitions to a topic. They cannot be taken away again.
+    """Add partitions to a topic. They cannot be removed later.
 
-    Records of a key may go to another partition afterwards than before.
+    Afterwards, a key may map to a different partition.
 
     \b
       blumfeld topic add-partitions orders -p 12
@@ -150,7 +150,7 @@ def add_partitions(name: str, total: int, target: Target) -> None:
 
 @topic.command()
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before a topic of the cluster itself is deleted.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before deleting an internal topic.")
 @target_options
 def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     """Delete topics with everything in them.
@@ -161,11 +161,11 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     from client.cli import failures
     from client.cli.topic import run
 
-    own = [name for name in names if name in _INTERNAL]
-    if own and not yes:
-        loss = f"{own[0]} holds {_INTERNAL[own[0]]}: they would be lost"
+    internal_names = [name for name in names if name in _INTERNAL]
+    if internal_names and not yes:
+        loss = f"{internal_names[0]} holds {_INTERNAL[internal_names[0]]}: they would be lost"
         if not sys.stdin.isatty():
-            raise click.UsageError(f"{loss}; say --yes if that is meant")
+            raise click.UsageError(f"{loss}; pass --yes to confirm")
         click.confirm(f"{loss}. Delete it?", abort=True)
     failures.run(run.delete(target, names))
 
@@ -177,7 +177,7 @@ _PARTITIONS: Final = click.option(
     type=click.IntRange(min=0),
     multiple=True,
     metavar="N",
-    help="Only this one; may be repeated.",
+    help="Only this partition; may be repeated.",
 )
 
 
@@ -188,12 +188,12 @@ _PARTITIONS: Final = click.option(
     "--before",
     metavar="WHERE",
     required=True,
-    help="end for all there are, an offset, -N to keep the last N, 2026-03-01T12:00:00, @MILLISECONDS, 2h for what is "
+    help="end for all records, an offset, -N to keep the last N, 2026-03-01T12:00:00, @MILLISECONDS, 2h for records "
     "older than two hours.",
 )
 @target_options
 def delete_records(name: str, partitions: tuple[int, ...], before: str, target: Target) -> None:
-    """Delete the older records of a topic. The topic stays, and offsets go on.
+    """Delete the older records of a topic. The topic and its offset numbering are kept.
 
     \b
       blumfeld topic delete-records orders --before end
@@ -220,10 +220,10 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
     metavar="ID,ID,...",
     help="The brokers that each get a replica; the first is the preferred leader.",
 )
-@click.option("--cancel", is_flag=True, help="Take back what is under way.")
+@click.option("--cancel", is_flag=True, help="Cancel the reassignment in progress.")
 @target_options
 def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None, cancel: bool, target: Target) -> None:
-    """Move partitions to other brokers while they are in use. Without a NAME, list what is on its way.
+    """Move partitions to other brokers while they are in use. Without a NAME, list the moves in progress.
 
     Every partition gets one replica on each broker of --to, so a longer or shorter list changes the number of replicas.
 
@@ -244,22 +244,22 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
         raise click.UsageError("say where to, as in --to 1,2,3, or --cancel")
     ids = None if replicas is None else [part.strip() for part in replicas.split(",")]
     if ids is not None and not all(part.isascii() and part.isdigit() for part in ids):
-        raise click.BadParameter(f"{replicas!r} is no list of brokers: it takes 1,2,3", param_hint="--to")
-    wanted = None if ids is None else list(map(int, ids))
-    failures.run(run.reassign(target, name, partitions, wanted))
+        raise click.BadParameter(f"{replicas!r} is not a list of brokers: use 1,2,3", param_hint="--to")
+    broker_ids = None if ids is None else list(map(int, ids))
+    failures.run(run.reassign(target, name, partitions, broker_ids))
 
 
 @topic.command()
 @click.argument("name")
 @_PARTITIONS
 @click.option(
-    "--unclean", is_flag=True, help="Where nobody who has all acknowledged records is left, take who has most of them."
+    "--unclean", is_flag=True, help="If no replica with all acknowledged records is left, elect the most complete one."
 )
 @target_options
 def elect(name: str, partitions: tuple[int, ...], unclean: bool, target: Target) -> None:
-    """Give partitions back to their preferred leaders, or a leader to those that have none.
+    """Elect the preferred leaders of partitions, or a leader for partitions that have none.
 
-    An unclean election can lose acknowledged records: what only the missing replicas have is gone for good.
+    An unclean election can lose acknowledged records: those that only the missing replicas have.
 
     \b
       blumfeld topic elect orders

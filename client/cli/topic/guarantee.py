@@ -1,6 +1,6 @@
-"""What a topic promises, in words: what is still there after which loss, and when writing stops.
+"""Describes a topic's durability guarantee in words: which failures its records survive and when writes stop.
 
-Pure. Speaks of producers with acks=all; with less every topic promises less.
+The text assumes producers with acks=all; weaker settings give weaker guarantees. No I/O.
 """
 
 from dataclasses import dataclass
@@ -14,19 +14,19 @@ _NEVER: Final = (1 << 63) - 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Controllers:
-    """The controllers of the cluster: without a majority of them no leader is replaced and no ISR shrinks."""
+    """The cluster's controllers. Leader elections and ISR changes need a majority of them."""
 
     ids: tuple[int, ...]
-    #: How many of them are brokers, too.
+    #: How many of the controllers are also brokers.
     combined: int
 
     @property
     def spare(self) -> int:
-        """How many may be down."""
+        """The number of controllers that can fail without losing the majority."""
         return len(self.ids) - majority(len(self.ids))
 
     def __str__(self) -> str:
-        """What has to be running."""
+        """Describe which controllers must be running."""
         if len(self.ids) == 1:
             return f"the only controller (node {self.ids[0]})"
         return f"{majority(len(self.ids))} of the {len(self.ids)} controllers (nodes {joined(self.ids)})"
@@ -34,20 +34,20 @@ class Controllers:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Durability:
-    """What a promise depends on. `flush_messages` and `flush_ms` are 2^63 - 1 where the topic does not set them."""
+    """The settings that determine a topic's guarantee. `flush_messages` and `flush_ms` are 2^63 - 1 if unset."""
 
-    #: Of the partition with the fewest replicas.
+    #: The replica count of the partition with the fewest replicas.
     replication_factor: int
     min_insync_replicas: int
     flush_messages: int = _NEVER
     flush_ms: int = _NEVER
     unclean_elections: bool = False
-    #: None if they are not known.
+    #: None if the controllers are unknown.
     controllers: Controllers | None = None
 
     @property
     def flush(self) -> str:
-        """When records reach the disk: `ack` before they count, `interval`, or `os` when the system likes."""
+        """When records are flushed: `ack` (before the acknowledgement), `interval`, or `os` (left to the OS)."""
         if self.flush_messages == 1:
             return "ack"
         return "interval" if self.flush_messages < _NEVER or self.flush_ms < _NEVER else "os"
@@ -58,7 +58,7 @@ class Durability:
 
     def _loss_of_brokers(self) -> str:
         copies = self.replication_factor
-        # Brokers ask for no more replicas than a partition has.
+        # Brokers cap min.insync.replicas at the partition's replica count.
         needed = min(self.min_insync_replicas, copies)
         if copies == 1:
             return "one copy: records are unavailable while its broker is down, and lost with its disk."

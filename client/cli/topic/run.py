@@ -1,4 +1,4 @@
-"""What the `topic` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `topic` commands. Imported only when one of them runs."""
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
@@ -36,8 +36,8 @@ from cluster.ids import TopicPartition
 
 _REPLICATION_FACTOR: Final = 3
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
-#: For questions whose answers only add to what a command shows: it does not wait long for a node that is down.
-_ASIDE_TIMEOUT_MS: Final = 1500
+#: Timeout for requests that only add optional detail, so that a node that is down does not delay the command.
+_OPTIONAL_TIMEOUT_MS: Final = 1500
 
 
 async def create(
@@ -55,21 +55,23 @@ async def create(
         copies = replication_factor or _default_replication_factor(cluster)
         note = ""
         if copies >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
-            # Kafka's default of 1 lets an acknowledged record live on the leader's disk alone.
+            # With Kafka's default of 1, an acknowledged record may exist only on the leader.
             configs = {**configs, _MIN_INSYNC_REPLICAS: "2"}
             note = " (from rf)"
         topic = NewTopic(name=name, partitions=partitions, replication_factor=copies, configs=configs)
         try:
-            made = await admin.create_topic(topic)
+            created = await admin.create_topic(topic)
         except KafkaError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS or not if_not_exists:
                 raise _explained(error, configs) from None
             say(f"{name} exists already and was left as it is", err=style == "json")
             return
         found = await admin.wait_for_topic(name)
-        entries = made.configs or tuple(ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items())
-        view = _view(found, entries, cluster, await quorum_of(admin, _ASIDE_TIMEOUT_MS))
-        view = replace(view, is_config_complete=bool(made.configs))
+        entries = created.configs or tuple(
+            ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items()
+        )
+        view = _view(found, entries, cluster, await quorum_of(admin, _OPTIONAL_TIMEOUT_MS))
+        view = replace(view, is_config_complete=bool(created.configs))
         if style == "json":
             say(as_json(topic_view.topic_json(view)))
         else:
@@ -77,7 +79,7 @@ async def create(
 
 
 def _default_replication_factor(cluster: ClusterDescription) -> int:
-    """A broker that is down for the moment counts, if the others are enough to write with min.insync.replicas=2."""
+    """Return up to 3. Fenced brokers count too if enough others are running to satisfy min.insync.replicas=2."""
     running = len(cluster.brokers)
     return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)
 
@@ -86,35 +88,35 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topics = await admin.list_topics(internal=internal)
-        troubles = await _broker_troubles(admin) if topics and style == "table" else {}
+        problems = await _broker_problems(admin) if topics and style == "table" else {}
     if style == "json":
         say(topic_view.list_json(topics))
     elif style == "kafka":
         for topic in topics:
             say(topic.name)
     elif topics:
-        say(topic_view.listed(topics, troubles))
+        say(topic_view.listed(topics, problems))
     else:
         say("no topics yet -> make one: blumfeld topic create orders", err=True)
 
 
-async def _broker_troubles(admin: Admin) -> dict[int, str]:
-    """Brokers that the metadata shows in service, but that do not answer or cannot write."""
-    troubles = {}
+async def _broker_problems(admin: Admin) -> dict[int, str]:
+    """Return a description for each broker that is in service but is unresponsive or has a full disk."""
+    problems = {}
     in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
-    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_ASIDE_TIMEOUT_MS)).items():
+    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_OPTIONAL_TIMEOUT_MS)).items():
         if not isinstance(dirs, KafkaError):
             if any(map(is_full, dirs)):
-                troubles[node_id] = "disk full on"
+                problems[node_id] = "disk full on"
         elif dirs.code in (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT):
-            troubles[node_id] = "no answer from"
-    return troubles
+            problems[node_id] = "no answer from"
+    return problems
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        quorum = await quorum_of(admin, _ASIDE_TIMEOUT_MS)
+        quorum = await quorum_of(admin, _OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
         found: list[TopicMetadata] = []
@@ -128,8 +130,8 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
             found = await admin.list_topics()
         views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in found]
         if style != "kafka":
-            # Without a controller a dead leader is not replaced, so there is nothing to wait for.
-            views = await _with_offsets(admin, views, _ASIDE_TIMEOUT_MS if is_outage(quorum) else None)
+            # Without a controller a dead leader is never replaced, so use a short timeout.
+            views = await _with_offsets(admin, views, _OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
     if is_outage(quorum):
         say("no active controller answers: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
     if style == "json":
@@ -145,16 +147,16 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 
 
 async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:
-    wanted = [ConfigChange(key, value) for key, value in changes.items()]
-    wanted += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
+    updates = [ConfigChange(key, value) for key, value in changes.items()]
+    updates += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         try:
-            await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), wanted)
+            await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), updates)
         except KafkaError as error:
             raise _explained(error, [*changes, *removals]) from None
-    told = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
-    say(f"altered {name}  {' '.join(told)}")
+    summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
+    say(f"altered {name}  {' '.join(summary)}")
 
 
 async def add_partitions(target: Target, name: str, total: int) -> None:
@@ -172,7 +174,7 @@ async def delete_records(target: Target, name: str, partitions: Sequence[int], p
         ends = {
             each: _offset_of(found) for each, found in (await admin.list_offsets(dict.fromkeys(led, LATEST))).items()
         }
-        before = await offsets_at(_Asked(admin), position, ends)
+        before = await offsets_at(_AdminOffsets(admin), position, ends)
         results = await admin.delete_records(before)
     errors = []
     for partition, result in results.items():
@@ -183,8 +185,8 @@ async def delete_records(target: Target, name: str, partitions: Sequence[int], p
     end_with(errors)
 
 
-class _Asked:
-    """An administrator who is asked for offsets like a consumer."""
+class _AdminOffsets:
+    """Adapts `Admin` to the consumer's offset lookup methods."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
@@ -210,7 +212,7 @@ def _offset_of(found: OffsetAndTimestamp | KafkaError) -> int:
 
 
 async def _find(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
-    """Raises KafkaError where there is no such topic or partition."""
+    """Return a topic's metadata. Raises KafkaError if the topic or one of `partitions` does not exist."""
     topic = (await admin.describe_topics([name]))[name]
     if isinstance(topic, KafkaError):
         raise topic
@@ -225,13 +227,13 @@ async def _find(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMeta
 
 
 async def reassign(target: Target, name: str, partitions: Sequence[int], replicas: Sequence[int] | None) -> None:
-    """Move partitions to `replicas`; None takes back a move that is under way."""
+    """Move partitions to `replicas`, or cancel their reassignment if `replicas` is None."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topic = await _find(admin, name, partitions)
-        wanted = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
-        moving = await admin.list_partition_reassignments(wanted)
-        results = await admin.alter_partition_reassignments(wanted)
+        selected = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
+        moving = await admin.list_partition_reassignments(selected)
+        results = await admin.alter_partition_reassignments(selected)
     accepted = [partition for partition, error in results.items() if error is None]
     for partition in accepted:
         # While a partition moves, the metadata lists its old and its new replicas.
@@ -244,12 +246,12 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
 
 
 async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool) -> None:
-    """The preferred leaders, or with `unclean` any leader where there is none."""
+    """Elect the preferred leaders or, with `unclean`, any replica of a leaderless partition."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topic = await _find(admin, name, partitions)
-        wanted = [TopicPartition(name, number) for number in partitions or topic.partitions]
-        results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, wanted)
+        selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
+        results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, selected)
     errors = []
     for partition, error in sorted(results.items()):
         if error is None:
@@ -308,7 +310,7 @@ async def _configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
 
 
 async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: int | None) -> list[TopicView]:
-    """The views with the first and the next offset of each partition whose leader answers."""
+    """Add the start and end offsets to the views, for each partition whose leader responds."""
     led = [
         TopicPartition(view.topic.name, partition.partition)
         for view in views
@@ -328,14 +330,16 @@ async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: in
 
 
 def _explained(error: KafkaError, keys: Collection[str]) -> Exception:
-    """`error`, with the key that was probably meant where one is unknown."""
+    """Return `error`, adding spelling suggestions if it is about unknown config keys."""
     if error.code is not ErrorCode.INVALID_CONFIG:
         return error
     from cluster.config.keys import TOPIC_KEYS
     from cluster.config.values import did_you_mean
 
     hints = [f"{key}{did_you_mean(key, TOPIC_KEYS)}" for key in keys if key not in TOPIC_KEYS]
-    told = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
-    if not hints or "did you mean" in told.message:
-        return told
-    return ClientError(error.code, told.message, subject=told.subject, advice=f"not known here: {', '.join(hints)}")
+    client_error = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
+    if not hints or "did you mean" in client_error.message:
+        return client_error
+    return ClientError(
+        error.code, client_error.message, subject=client_error.subject, advice=f"not known here: {', '.join(hints)}"
+    )

@@ -1,6 +1,6 @@
-"""Topics as people read them: lines, tables and JSON. Pure: receives what was found out, returns text.
+"""Formats topics as text, tables or JSON. No I/O.
 
-`kafka` is the text of Apache Kafka's own kafka-topics tool, for scripts that read it.
+The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for scripts that parse it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,14 +13,14 @@ from client.cli.topic.guarantee import Controllers, Durability
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.ids import format_uuid
 
-#: The keys that a promise depends on.
+#: The config keys that determine a topic's durability guarantee.
 DURABILITY_KEYS: Final = ("min.insync.replicas", "flush.messages", "flush.ms")
 _NEVER: Final = (1 << 63) - 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TopicView:
-    """What was found out about a topic. `starts` and `ends` lack the partitions that did not answer."""
+    """The data collected about a topic. `starts` and `ends` omit partitions whose offsets could not be looked up."""
 
     topic: TopicMetadata
     configs: tuple[ConfigEntry, ...]
@@ -28,7 +28,7 @@ class TopicView:
     starts: Mapping[int, int]
     ends: Mapping[int, int]
     controllers: Controllers | None = None
-    #: False if `configs` has only what this user set, as the rest may not be read.
+    #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.
     is_config_complete: bool = True
 
     @property
@@ -54,12 +54,12 @@ class TopicView:
 
     @property
     def own_configs(self) -> dict[str, str]:
-        """What the topic itself sets."""
+        """The config keys that are overridden for this topic."""
         return {entry.name: entry.value or "" for entry in self.configs if entry.source is ConfigSource.TOPIC}
 
 
 def headline(view: TopicView, note: str = "") -> str:
-    """`orders  id=...  partitions=3 rf=3 min.insync.replicas=2 flush=os`; `note` follows min.insync.replicas."""
+    """Format `orders  id=...  partitions=3 rf=3 min.insync.replicas=2 flush=os`; `note` follows min.insync.replicas."""
     durability = view.durability
     facts = (
         f"partitions={len(view.topic.partitions)} rf={view.replication_factor} "
@@ -81,13 +81,15 @@ def described(view: TopicView, *, wide: bool) -> str:
     return "\n".join(lines)
 
 
-def listed(topics: Sequence[TopicMetadata], troubles: Mapping[int, str]) -> str:
-    """`troubles` says by broker what the metadata does not show, as in "disk full on"."""
-    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, troubles) for topic in topics])
+def listed(topics: Sequence[TopicMetadata], broker_problems: Mapping[int, str]) -> str:
+    """Format the topic list. `broker_problems` maps broker ids to problems outside the metadata, like "disk full
+    on".
+    """
+    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, broker_problems) for topic in topics])
 
 
 def move(copies: int, replicas: Sequence[int] | None) -> str:
-    """What a reassignment to `replicas` does to a partition with so many copies; None cancels one."""
+    """Describe the effect of reassigning a partition with `copies` replicas to `replicas` (None cancels a move)."""
     if replicas is None:
         return "stays where it is"
     change = f": the number of replicas changes from {copies} to {len(replicas)}, and with it the topic's guarantee"
@@ -95,7 +97,7 @@ def move(copies: int, replicas: Sequence[int] | None) -> str:
 
 
 def topic_json(view: TopicView) -> dict[str, Any]:
-    """What `described` says, for programs."""
+    """Return the information of `described` as JSON data."""
     return {
         "name": view.topic.name,
         "id": format_uuid(view.topic.topic_id),
@@ -140,7 +142,7 @@ def list_json(topics: Sequence[TopicMetadata]) -> str:
 
 
 def kafka_described(view: TopicView) -> str:
-    """As Apache Kafka's tool prints it, tabs and all; eligible leader replicas are not asked for."""
+    """Format a topic exactly like kafka-topics.sh, except that eligible leader replicas are shown as N/A."""
     name = view.topic.name
     configs = ",".join(
         f"{entry.name}={entry.value}" for entry in view.configs if entry.source not in _BUILT_IN and entry.value
@@ -160,7 +162,7 @@ def kafka_described(view: TopicView) -> str:
 
 
 def state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
-    """How a partition is, in words; `ok` when there is nothing to say."""
+    """Describe a partition's health in words, or return `ok`."""
     in_sync, copies = len(partition.isr), len(partition.replicas)
     min_insync_replicas = min(min_insync_replicas, copies)
     if partition.leader_id < 0:
@@ -182,7 +184,7 @@ def _node(node_id: int) -> str:
 
 
 def _replicas(view: TopicView, *, wide: bool) -> str:
-    """The table of a topic that was just made."""
+    """Format the replica table of a newly created topic."""
     columns = ["P", "LEADER", "REPLICAS", "ISR"]
     racks = {node_id: broker.rack or "-" for node_id, broker in view.brokers.items()}
     has_racks = any(rack != "-" for rack in racks.values())
@@ -255,7 +257,7 @@ def _leaderless(topic: TopicMetadata) -> int:
     return sum(partition.leader_id < 0 for partition in topic.partitions.values())
 
 
-def _list_row(topic: TopicMetadata, troubles: Mapping[int, str]) -> tuple[str, str, str, str]:
+def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str]) -> tuple[str, str, str, str]:
     problems = [
         f"{number} {what}"
         for number, what in ((_leaderless(topic), "without a leader"), (_under_replicated(topic), "under-replicated"))
@@ -263,8 +265,8 @@ def _list_row(topic: TopicMetadata, troubles: Mapping[int, str]) -> tuple[str, s
     ]
     replicas = {replica for partition in topic.partitions.values() for replica in partition.replicas}
     affected: dict[str, list[str]] = {}
-    for node_id in sorted(replicas & troubles.keys()):
-        affected.setdefault(troubles[node_id], []).append(_node(node_id))
-    problems += [f"{trouble} {', '.join(nodes)}" for trouble, nodes in affected.items()]
+    for node_id in sorted(replicas & broker_problems.keys()):
+        affected.setdefault(broker_problems[node_id], []).append(_node(node_id))
+    problems += [f"{problem} {', '.join(nodes)}" for problem, nodes in affected.items()]
     words = ", ".join(problems) or "ok"
     return topic.name, str(len(topic.partitions)), str(_replication_factor(topic)), words

@@ -11,17 +11,19 @@ _STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", 
 
 @click.group(context_settings=HELP_OPTIONS)
 def transaction() -> None:
-    """List, describe and abort transactions; find those that hang.
+    """List, describe and abort transactions, and find hanging ones.
 
-    A producer with a transactional id writes records to any partitions that count all together, when it commits, or
-    never. Until then whoever reads committed records waits: an open transaction that nobody ends holds up its topics.
+    A transaction's records become visible together when it commits, or never. Consumers with read_committed wait for an
+    open transaction, so one that never ends blocks its partitions.
     """
 
 
 @transaction.command("list")
-@click.option("--state", "states", type=click.Choice(_STATES, case_sensitive=False), multiple=True, help="Only these.")
-@click.option("--open-for", metavar="DURATION", help="Only those that have been open for longer, as in 10m.")
-@click.option("--like", "pattern", metavar="REGEX", help="Only those whose whole id matches.")
+@click.option(
+    "--state", "states", type=click.Choice(_STATES, case_sensitive=False), multiple=True, help="Only in this state."
+)
+@click.option("--open-for", metavar="DURATION", help="Only transactions open for longer than this, such as 10m.")
+@click.option("--like", "pattern", metavar="REGEX", help="Only transactional ids that match in full.")
 @format_option("table", "json", "kafka")
 @target_options
 def list_transactions(
@@ -31,7 +33,7 @@ def list_transactions(
 
     \b
       blumfeld transaction list
-      blumfeld transaction list --open-for 1m             what readers may be waiting for
+      blumfeld transaction list --open-for 1m             transactions that may block consumers
       blumfeld transaction list --like 'billing-.*' --format json
     """
     from client.cli import failures
@@ -39,7 +41,7 @@ def list_transactions(
 
     longer_ms = None if open_for is None else duration_ms(open_for)
     if open_for is not None and longer_ms is None:
-        raise click.BadParameter(f"{open_for!r} is no duration: it takes 500ms, 2s, 10m, 1h", param_hint="--open-for")
+        raise click.BadParameter(f"{open_for!r} is not a duration: use 500ms, 2s, 10m, 1h", param_hint="--open-for")
     failures.run(run.list_transactions(target, states, longer_ms, pattern, style))
 
 
@@ -48,7 +50,7 @@ def list_transactions(
 @format_option("table", "json")
 @target_options
 def describe(names: tuple[str, ...], style: str, target: Target) -> None:
-    """Describe transactions: what they do at this moment, for how long, and which partitions wait for their end.
+    """Describe transactions: their state, age and partitions.
 
     \b
       blumfeld transaction describe billing-1
@@ -61,19 +63,17 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 
 @transaction.command()
 @click.argument("names", nargs=-1, metavar="[ID...]")
-@click.option("-t", "--topic", metavar="TOPIC", help="Of a transaction that hangs: the topic,")
-@click.option("-p", "--partition", type=click.IntRange(min=0), metavar="N", help="the partition,")
-@click.option(
-    "--start-offset", type=click.IntRange(min=0), metavar="N", help="and the offset at which the transaction begins."
-)
+@click.option("-t", "--topic", metavar="TOPIC", help="The topic of a hanging transaction.")
+@click.option("-p", "--partition", type=click.IntRange(min=0), metavar="N", help="Its partition.")
+@click.option("--start-offset", type=click.IntRange(min=0), metavar="N", help="The offset at which it begins.")
 @target_options
 def abort(
     names: tuple[str, ...], topic: str | None, partition: int | None, start_offset: int | None, target: Target
 ) -> None:
     """Abort open transactions: none of their records will ever be read as committed.
 
-    By id, that also ends the producer: it is told so, and can write no more. A new one may begin under the same id. A
-    transaction that hangs has nobody left who would end it; `blumfeld transaction hanging` says what to give here.
+    Aborting by id also fences the current producer; a new producer can use the same id. A hanging transaction is
+    aborted by topic, partition and offset instead, which `blumfeld transaction hanging` prints.
 
     \b
       blumfeld transaction abort billing-1
@@ -100,14 +100,14 @@ def abort(
     show_default=True,
     callback=parse_duration,
     metavar="DURATION",
-    help="Leave out transactions that were written to since: they may be about to end.",
+    help="Skip transactions with a write within this time, as they may be about to end.",
 )
 @format_option("table", "json")
 @target_options
 def hanging(topics: tuple[str, ...], silent_ms: int, style: str, target: Target) -> None:
-    """Find transactions that hold up readers and that nobody will end. Ends with 10 when there are any.
+    """Find transactions that block consumers and that no coordinator will end. Exits with 10 if there are any.
 
-    Looks into the given topics, or into all.
+    Checks the given topics, or all topics.
 
     \b
       blumfeld transaction hanging

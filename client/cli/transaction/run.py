@@ -1,4 +1,4 @@
-"""What the `transaction` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `transaction` commands. Imported only when one of them runs."""
 
 import sys
 from collections.abc import Sequence
@@ -38,7 +38,7 @@ async def list_transactions(
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _described(admin, names)
+        found, errors = await _describe_all(admin, names)
     if style == "json":
         say(as_json([view.transaction_json(each) for each in found]))
     else:
@@ -50,10 +50,10 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 async def abort(target: Target, names: Sequence[str]) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        # To fence an id that nobody knows would make it.
-        found, errors = await _described(admin, names)
-        open_ones = [each.transactional_id for each in found if each.state in OPEN_STATES]
-        fenced = await admin.fence_producers(open_ones)
+        # Describe first, because fencing an unknown id would create it.
+        found, errors = await _describe_all(admin, names)
+        open_ids = [each.transactional_id for each in found if each.state in OPEN_STATES]
+        fenced = await admin.fence_producers(open_ids)
     for each in found:
         result = fenced.get(each.transactional_id)
         if isinstance(result, KafkaError):
@@ -61,7 +61,7 @@ async def abort(target: Target, names: Sequence[str]) -> None:
         elif result is None:
             say(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
         else:
-            # One that was being committed is committed.
+            # A commit that was already in progress completes despite the fencing.
             ended = "committed, as it had been asked to be" if each.state == "PrepareCommit" else "aborted"
             say(f"{one_line(each.transactional_id)} is {ended}; its producer can write no more")
     end_with(errors)
@@ -89,7 +89,7 @@ async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: 
         sys.exit(EXIT_UNHEALTHY)
 
 
-async def _described(admin: Admin, names: Sequence[str]) -> tuple[list[TransactionDescription], list[KafkaError]]:
+async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[TransactionDescription], list[KafkaError]]:
     results = (await admin.describe_transactions(names)).values()
     found = [each for each in results if isinstance(each, TransactionDescription)]
     return found, [each for each in results if isinstance(each, KafkaError)]

@@ -1,4 +1,4 @@
-"""What transactions look like: tables, sentences, JSON. Pure: everything returns text."""
+"""Formats transactions as tables, sentences or JSON. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
@@ -10,12 +10,12 @@ from client.group.protocol import by_topic
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
 
-#: What the states of a transaction mean.
+#: An explanation of each transaction state.
 _STATES: Final = {
     "Empty": "its producer has begun none yet, or was replaced since",
     "Ongoing": "it is open",
-    "PrepareCommit": "it is committed; its partitions are being told",
-    "PrepareAbort": "it is aborted; its partitions are being told",
+    "PrepareCommit": "it is committed; its markers are being written",
+    "PrepareAbort": "it is aborted; its markers are being written",
     "CompleteCommit": "the latest one was committed",
     "CompleteAbort": "the latest one was aborted",
     "PrepareEpochFence": "its producer is being replaced",
@@ -74,7 +74,7 @@ def transaction_json(transaction: TransactionDescription) -> dict[str, Any]:
 
 
 def hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
-    """With the commands that end them."""
+    """Format hanging transactions, followed by the commands that abort them."""
     rows = [
         (
             each.partition.topic,
@@ -110,5 +110,5 @@ def hanging_json(found: Sequence[HangingTransaction]) -> str:
 
 
 def _partitions(partitions: Iterable[TopicPartition]) -> str:
-    """`orders/0,1 users/3`."""
+    """Format partitions as `orders/0,1 users/3`."""
     return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions))

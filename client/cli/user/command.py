@@ -13,7 +13,7 @@ _MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 def user() -> None:
     """Create, list and delete users who log in with a password.
 
-    What they may do is said by `blumfeld acl`, how much of it by `blumfeld quota`.
+    Use `blumfeld acl` to set their permissions and `blumfeld quota` to set their limits.
     """
 
 
@@ -24,22 +24,22 @@ def user() -> None:
     "file",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Read the password there; - for the standard input.",
+    help="Read the password from this file; - for the standard input.",
 )
 @click.option(
     "--password",
     metavar="TEXT",
-    help="The password itself. Others on this machine can see it in the list of processes, and the shell keeps it.",
+    help="The password itself. Others on this machine can see it in the list of processes, and in shell history.",
 )
 @click.option(
     "--mechanism",
     "mechanisms",
     type=click.Choice(_MECHANISMS, case_sensitive=False),
     multiple=True,
-    help="Let the user log in by this one alone.  [default: both]",
+    help="Create the credential for this mechanism only.  [default: both]",
 )
 @click.option(
-    "--iterations", type=click.IntRange(4096, 16384), default=4096, show_default=True, help="How often it is hashed."
+    "--iterations", type=click.IntRange(4096, 16384), default=4096, show_default=True, help="Number of hash iterations."
 )
 @target_options
 def create(
@@ -50,9 +50,9 @@ def create(
     iterations: int,
     target: Target,
 ) -> None:
-    """Create a user, or give one that exists another password.
+    """Create a user, or change an existing user's password.
 
-    You are asked for the password, or it is read from what is piped in. It is hashed here: the cluster never sees it.
+    The password is prompted for or read from a pipe. It is hashed locally, so the cluster never sees it.
 
     \b
       blumfeld user create alice
@@ -86,9 +86,9 @@ def list_users(style: str, target: Target) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @target_options
 def delete(names: tuple[str, ...], target: Target) -> None:
-    """Delete users, so that nobody can log in as one of them any more.
+    """Delete users, so that they can no longer log in.
 
-    Entries of access control lists and quotas that name them stay.
+    Their ACL entries and quotas are kept.
 
     \b
       blumfeld user delete alice bob

@@ -1,4 +1,4 @@
-"""What the `user` commands do: ask the cluster, print what it says. Imported when one of them runs."""
+"""Implements the `user` commands. Imported only when one of them runs."""
 
 import shlex
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ async def create(target: Target, name: str, password: str, mechanisms: Sequence[
         before = (await admin.describe_user_scram_credentials([name]))[name]
         if isinstance(before, KafkaError) and before.code is not ErrorCode.RESOURCE_NOT_FOUND:
             raise before
-        # A cluster takes one password of a user at a time.
+        # A request may change only one credential per user.
         for mechanism in mechanisms:
             new = NewScramCredential(
                 user=name,
@@ -81,16 +81,16 @@ async def delete(target: Target, names: Sequence[str]) -> None:
                     break
             else:
                 say(f"deleted user {one_line(name)}")
-                await _tell_what_is_left(admin, name)
+                await _warn_about_remaining_acls(admin, name)
     end_with(errors)
 
 
-async def _tell_what_is_left(admin: Admin, name: str) -> None:
-    """Whoever gets the name next would get the rights with it."""
+async def _warn_about_remaining_acls(admin: Admin, name: str) -> None:
+    """Warn if ACLs for a deleted user remain, because a new user with the same name would inherit them."""
     try:
         left = await admin.describe_acls(AclFilter(principal=user(name)))
     except KafkaError:
-        # There is no authorizer, or somebody else has to look.
+        # There is no authorizer, or this user may not describe ACLs.
         return
     if left:
         command = f"blumfeld acl remove --principal {shlex.quote(one_line(name))}"
