@@ -1,6 +1,6 @@
-"""Blumfeld for Python programs: `Producer`, `Consumer` and `Admin` on asyncio, for any Kafka-compatible cluster.
+"""The public Python API: `Producer`, `Consumer` and `Admin` on asyncio, for any Kafka-compatible cluster.
 
-`blumfeld.sync` has the same three for programs without an event loop, `blumfeld.testing` a cluster for a test.
+`blumfeld.sync` has blocking versions of these classes, and `blumfeld.testing` starts a cluster for a test.
 """
 
 from typing import TYPE_CHECKING
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name):
-        """Everything is imported when it is first used."""
+        """Import each public name on first use."""
         from client import VERSION, __all__
         from client import __getattr__ as find
 

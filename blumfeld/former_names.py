@@ -1,8 +1,8 @@
-"""Programs that import `client`, `cluster` and so on, as the packages were called before `blumfeld` held them, go on.
+"""Keeps the old top-level imports (`client`, `cluster` and so on) working now that the packages are in `blumfeld`.
 
-A line that Python runs at its start (setup.py writes it) asks here, after everybody else: whoever has a module of such
-a name keeps it. What is found is the same module under a second name, never a copy, so that classes and errors are the
-same whichever way they were imported.
+A startup hook, written by setup.py, adds a finder to the end of `sys.meta_path`, so any real module with such a name
+takes precedence. An old name is an alias of the same module, not a copy, so classes and exceptions are identical under
+both names.
 """
 
 import sys
@@ -15,42 +15,44 @@ from importlib.util import find_spec, spec_from_loader
 from types import CodeType, ModuleType
 from typing import Any
 
-_ABOVE = f"{__package__}."
+_PREFIX = f"{__package__}."
 
 
-def find(asked: Any, name: str) -> ModuleSpec | None:
-    """What `name` means, None when it is not ours to say. `asked` stands for this module in `sys.meta_path`."""
+def find(hook: Any, name: str) -> ModuleSpec | None:
+    """Return the spec for an old module name, or None if it is not one. `hook` is this finder's `sys.meta_path`
+    entry.
+    """
     package, _, inner = name.partition(".")
     if inner:
         spec = getattr(sys.modules.get(package), "__spec__", None)
-        if spec is None or not isinstance(spec.loader, _SecondName):
+        if spec is None or not isinstance(spec.loader, _AliasLoader):
             return None
-    elif any(finder.find_spec(name, None) for finder in sys.meta_path[sys.meta_path.index(asked) + 1 :]):
-        # An editable install, for example, whose line came later.
+    elif any(finder.find_spec(name, None) for finder in sys.meta_path[sys.meta_path.index(hook) + 1 :]):
+        # A later finder provides the name, for example that of an editable install.
         return None
-    real = find_spec(_ABOVE + name)
+    real = find_spec(_PREFIX + name)
     if real is None:
         return None
-    return spec_from_loader(name, _SecondName(), is_package=real.submodule_search_locations is not None)
+    return spec_from_loader(name, _AliasLoader(), is_package=real.submodule_search_locations is not None)
 
 
-class _SecondName(Loader):
+class _AliasLoader(Loader):
     def exec_module(self, module: ModuleType) -> None:
         name = module.__name__
         if "." not in name:
-            instead = "from blumfeld import ..." if name == "client" else f"{_ABOVE}{name}"
+            instead = "from blumfeld import ..." if name == "client" else f"{_PREFIX}{name}"
             warnings.warn(f"the package {name!r} has a new name: {instead}", DeprecationWarning, stacklevel=2)
-        real = import_module(_ABOVE + name)
+        real = import_module(_PREFIX + name)
         if hasattr(real, "__path__"):
-            # Not the package itself: Python would look for its modules by itself, and load them a second time.
+            # Use a proxy. With the real package, Python would search its path and load each submodule a second time.
             module.__doc__ = real.__doc__
             module.__dict__["__getattr__"] = partial(getattr, real)
         else:
             sys.modules[name] = real
 
     def get_code(self, name: str) -> CodeType | None:
-        """For `python -m`."""
-        real = find_spec(_ABOVE + name)
+        """Return the real module's code, so that `python -m` works with the old name."""
+        real = find_spec(_PREFIX + name)
         assert real is not None, "it was found before"
         code: CodeType | None = getattr(real.loader, "get_code")(real.name)  # noqa: B009
         return code

@@ -1,7 +1,7 @@
-"""The fixtures `blumfeld_cluster`, `blumfeld_topic` and `blumfeld_chaos` of pytest: real nodes for a test suite.
+"""The pytest fixtures `blumfeld_cluster`, `blumfeld_topic` and `blumfeld_chaos`, which run real nodes.
 
-pytest imports this module wherever Blumfeld is installed, so it imports nothing of it until a test asks for a fixture.
-See docs/testing.md.
+pytest loads this plugin wherever Blumfeld is installed, so the rest of Blumfeld is imported only when a test uses a
+fixture. See docs/testing.md.
 """
 
 import os
@@ -18,18 +18,18 @@ _NODES = 3
 _MARKER = """\
 blumfeld(nodes=3, settings={}, partitions=1): the nodes of blumfeld_cluster, their keys of server.properties, and the \
 partitions of blumfeld_topic"""
-#: The longest name of a topic that Kafka allows, without what tells runs of the same test apart.
+#: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
-#: Lines about the controllers in the report of one test.
+#: Maximum number of controller decisions shown in a test's failure report.
 _DECISIONS_MAX = 50
 
 _clusters = pytest.StashKey[list["Cluster"]]()
-_shapes = pytest.StashKey[dict[str, "_Shape"]]()
+_specs = pytest.StashKey[dict[str, "_ClusterSpec"]]()
 _began = pytest.StashKey[float]()
 
 
-class _Shape:
-    """What a marker asks of the cluster."""
+class _ClusterSpec:
+    """The node count and settings that a marker requests."""
 
     def __init__(self, nodes: int, settings: dict[str, str]) -> None:
         self.nodes = nodes
@@ -53,23 +53,23 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"--blumfeld-bootstrap={external}: it takes HOST:PORT, or several with commas between")
     config.addinivalue_line("markers", _MARKER)
     config.stash[_clusters] = []
-    config.stash[_shapes] = {}
+    config.stash[_specs] = {}
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """A marked test has its own cluster by way of a parameter, so that pytest puts tests with the same one together."""
+    """Parametrize the cluster fixture from the marker, so that pytest groups tests that need the same cluster."""
     if "blumfeld_cluster" not in metafunc.fixturenames:
         return
-    wanted = _wishes(metafunc.definition)
-    if "nodes" in wanted or "settings" in wanted:
-        shape = _Shape(wanted.get("nodes", _NODES), wanted.get("settings", {}))
-        # Tests share a fixture when its parameters are the same object.
-        shape = metafunc.config.stash[_shapes].setdefault(repr(shape), shape)
-        metafunc.parametrize("blumfeld_cluster", [shape], ids=[repr(shape)], indirect=True, scope="session")
+    options = _marker_options(metafunc.definition)
+    if "nodes" in options or "settings" in options:
+        spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}))
+        # pytest reuses a fixture only if the parameter is the same object.
+        spec = metafunc.config.stash[_specs].setdefault(repr(spec), spec)
+        metafunc.parametrize("blumfeld_cluster", [spec], ids=[repr(spec)], indirect=True, scope="session")
 
 
-def _wishes(test: pytest.Item) -> dict[str, Any]:
-    """What the markers of a test, its class and its module say; the closest one counts."""
+def _marker_options(test: pytest.Item) -> dict[str, Any]:
+    """Merge the marker arguments of a test, its class and its module. The closest marker wins."""
     found: dict[str, Any] = {}
     for marker in reversed(list(test.iter_markers("blumfeld"))):
         if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions"}:
@@ -78,58 +78,58 @@ def _wishes(test: pytest.Item) -> dict[str, Any]:
     return found
 
 
-def _running(config: pytest.Config, shape: _Shape) -> Iterator["Cluster"]:
+def _running(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
     from blumfeld.testing import local_cluster
 
-    with local_cluster(shape.nodes, settings=shape.settings) as cluster:
+    with local_cluster(spec.nodes, settings=spec.settings) as cluster:
         config.stash[_clusters].append(cluster)
         yield cluster
         config.stash[_clusters].remove(cluster)
 
 
 @pytest.fixture(scope="session")
-def _blumfeld_usual_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
-    """Stays for the session, also while others run beside it."""
-    yield from _running(request.config, _Shape(_NODES, {}))
+def _blumfeld_default_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
+    """The default cluster. It runs for the whole session, even while clusters for marked tests run."""
+    yield from _running(request.config, _ClusterSpec(_NODES, {}))
 
 
 @pytest.fixture(scope="session")
 def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
-    """Three real nodes, for the whole session; see `blumfeld.testing.Cluster`."""
+    """A three-node cluster shared by the whole session; see `blumfeld.testing.Cluster`."""
     external = request.config.getoption("--blumfeld-bootstrap")
-    shape = getattr(request, "param", None)
-    if external and shape is not None:
-        pytest.skip(f"it wants {shape}, and --blumfeld-bootstrap={external} is what it is")
+    spec = getattr(request, "param", None)
+    if external and spec is not None:
+        pytest.skip(f"it needs {spec}, but --blumfeld-bootstrap={external} cannot be reconfigured")
     elif external:
         from blumfeld.testing import Cluster
 
         yield Cluster(external)
-    elif shape is not None:
-        yield from _running(request.config, shape)
+    elif spec is not None:
+        yield from _running(request.config, spec)
     else:
-        yield request.getfixturevalue("_blumfeld_usual_cluster")
+        yield request.getfixturevalue("_blumfeld_default_cluster")
 
 
 @pytest.fixture
 def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
-    """The name of a fresh topic, which tells the test; it is deleted afterwards."""
+    """The name of a new topic, derived from the test's name. The topic is deleted after the test."""
     name = f"{topic_name(request.node.name)}-{os.urandom(4).hex()}"
-    with blumfeld_cluster.topic(name, _wishes(request.node).get("partitions", 1)):
+    with blumfeld_cluster.topic(name, _marker_options(request.node).get("partitions", 1)):
         yield name
 
 
 @pytest.fixture
 def blumfeld_chaos(blumfeld_cluster: "Cluster") -> "Cluster":
-    """The same cluster, for a test that breaks it: skipped where the nodes are not ours."""
+    """The same cluster, for a test that injects faults. Skips the test if the cluster is external."""
     if not blumfeld_cluster.is_local:
         pytest.skip(f"the nodes of {blumfeld_cluster.bootstrap_servers} were not started here: they are left alone")
     return blumfeld_cluster
 
 
-# The older of the two kinds of wrappers, as earlier versions of pytest know no other.
+# An old-style hook wrapper, because older pytest versions support no other kind.
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Generator[None, Any, None]:
-    """A test that failed says what the controllers decided meanwhile, and why."""
+    """Add the controllers' decisions during a failed test, with their causes, to the test's report."""
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
         item.stash[_began] = call.start
@@ -144,7 +144,7 @@ def _decisions(cluster: "Cluster", since: float) -> str:
     try:
         lines = cluster.decisions(since)
     except ClusterError as error:
-        return f"they do not tell: {error}"
+        return f"not available: {error}"
     left_out = len(lines) - _DECISIONS_MAX
     if left_out > 0:
         lines[:left_out] = [f"... {left_out} more"]
@@ -153,12 +153,12 @@ def _decisions(cluster: "Cluster", since: float) -> str:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
-    """The next test finds a whole cluster, and so do the fixtures of this one while they end."""
+    """Heal the clusters before fixture teardown, so that teardown and the next test see healthy nodes."""
     for cluster in item.config.stash[_clusters]:
         cluster.forget_acknowledged()
         cluster.heal()
 
 
 def topic_name(test: str) -> str:
-    """The name of a test as one of a topic: letters, digits, `.`, `_` and `-`."""
+    """Convert a test name to a valid topic name: letters, digits, `.`, `_` and `-`."""
     return re.sub(r"[^A-Za-z0-9._-]+", "-", test).strip("-.")[:_NAME_LENGTH_MAX] or "test"

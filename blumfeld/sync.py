@@ -1,4 +1,4 @@
-"""`Producer`, `Consumer` and `Admin` for programs without an event loop: the same calls, which wait.
+"""Blocking versions of `Producer`, `Consumer` and `Admin`, for programs without an event loop.
 
 from blumfeld.sync import Consumer, Producer
 

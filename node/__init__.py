@@ -1,6 +1,6 @@
-"""Processes: how controllers and brokers become nodes, and nodes a cluster on this machine.
+"""Process management: runs controllers and brokers as nodes, and nodes as a local cluster.
 
-The composition root. It alone may import `controller`, `broker` and `client`; nothing imports it.
+This is the composition root, the only package that combines `controller`, `broker` and `client`.
 """
 
 from cluster import moved_modules

@@ -1,9 +1,9 @@
-"""Exit code 0 when a broker is in service, 1 when it is not: a health check for a listener without logins.
+"""A health check for a listener without authentication. Exits with 0 if the broker is in service, else with 1.
 
     python -P -m blumfeld.node.health [HOST:PORT [NODE_ID]]
 
-In service means: the broker at HOST:PORT (127.0.0.1:9092) answers and names broker NODE_ID, or any broker at all,
-among those that are alive. Its replicas may still be catching up; `blumfeld.readiness.file` tells that.
+The check passes if the broker at HOST:PORT (default 127.0.0.1:9092) responds and lists broker NODE_ID as alive, or any
+broker if NODE_ID is omitted. Its replicas may still be catching up; `blumfeld.readiness.file` reports that.
 """
 
 import sys
@@ -15,7 +15,7 @@ DEFAULT_ADDRESS = "127.0.0.1:9092"
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns the exit code; 2 when the arguments make no sense."""
+    """Run the check and return the exit code, which is 2 for invalid arguments."""
     address = arguments[0] if arguments else DEFAULT_ADDRESS
     node_ids = list(arguments[1:])
     host, _, port = address.rpartition(":")

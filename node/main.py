@@ -1,36 +1,36 @@
-"""The `blumfeld` command: finds a subcommand by name and imports nothing else."""
+"""The `blumfeld` command. It imports only the subcommand that is being run."""
 
 from typing import Any
 
 import click
 
-#: Subcommand -> its line in the overview. In the order of the overview.
+#: Subcommand -> its one-line summary, in the order shown by --help.
 COMMANDS = {
     "demo": "Three nodes, a killed leader, nothing lost: ten seconds.",
     "up": "Start a cluster on this machine.",
     "down": "Stop a local cluster.",
     "run": "Run a command with a cluster of its own.",
     "node": "Kill, stop, start, pause, resume a node of a local cluster.",
-    "salvage": "After the loss of disks: go back, or begin anew.",
+    "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
     "config": "Check a server.properties; look up its keys.",
-    "cluster": "Say how a cluster is; settings of its brokers.",
+    "cluster": "Check a cluster's health; configure its brokers.",
     "topic": "Create, list, describe, move, delete topics.",
     "produce": "Send lines of standard input as records.",
     "consume": "Print records.",
     "cat": "Produce, consume and list with the flags of kcat.",
-    "group": "List, describe, move, delete groups of consumers.",
+    "group": "List, describe, seek, delete consumer groups.",
     "transaction": "List, describe, abort transactions; find those that hang.",
     "user": "Create, list, delete users and their passwords.",
-    "acl": "Say who may do what: access control lists.",
-    "quota": "Say how much of the cluster somebody gets.",
+    "acl": "Manage access control lists.",
+    "quota": "Set and list client quotas.",
     "feature": "List features of a cluster; raise and lower their levels.",
-    "completion": "Let a shell complete these commands.",
+    "completion": "Print a shell completion script.",
 }
 
 
 def load_command(name: str) -> click.Command:
-    """Import a subcommand of `COMMANDS`, and nothing else."""
+    """Import and return one subcommand of `COMMANDS`."""
     match name:
         case "cluster":
             from client.cli.cluster.command import cluster
@@ -88,7 +88,7 @@ def load_command(name: str) -> click.Command:
 
 
 def _is_garbled(error: ValueError) -> bool:
-    """Whether it was about an argument whose bytes are no UTF-8: nothing else cannot be encoded so."""
+    """Return whether the error comes from an argument that is not valid UTF-8, the only text that fails to encode."""
     causes = (error, error.__context__)
     return any(isinstance(cause, UnicodeEncodeError) and cause.encoding == "utf-8" for cause in causes)
 
@@ -115,9 +115,9 @@ class LazyGroup(click.Group):
             formatter.write_dl(list(COMMANDS.items()))
 
 
-def _show_version(context: click.Context, _: click.Parameter, is_asked: bool) -> None:
-    if is_asked and not context.resilient_parsing:
-        # No other command needs to load these.
+def _show_version(context: click.Context, _: click.Parameter, is_set: bool) -> None:
+    if is_set and not context.resilient_parsing:
+        # Imported late because only --version needs these.
         from importlib.metadata import version
 
         from node.runtime.build import describe_build

@@ -14,12 +14,12 @@ import click
 F = TypeVar("F", bound=Callable[..., Any])
 
 SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: others can see it."
-FOLDER = click.Path(path_type=Path)
+PATH = click.Path(path_type=Path)
 
 
 @contextmanager
-def _telling(what: str) -> Iterator[None]:
-    """Turn the errors of configuration and of local clusters into a sentence and exit code 1."""
+def _reporting_errors(what: str) -> Iterator[None]:
+    """Convert config, local-cluster and OS errors to a one-line message prefixed with `what`, and exit code 1."""
     from cluster.config.values import ConfigError
     from node.local.cluster import ClusterError
     from node.runtime.node_lock import NodeRunning
@@ -27,7 +27,7 @@ def _telling(what: str) -> Iterator[None]:
     try:
         yield
     except BrokenPipeError:
-        # Whoever reads what is printed has gone; click knows what to do.
+        # The reader closed the pipe, which click handles.
         raise
     except (ClusterError, ConfigError, NodeRunning) as error:
         raise click.ClickException(f"{what}: {error}") from None
@@ -38,17 +38,17 @@ def _telling(what: str) -> Iterator[None]:
 
 
 def _settings_options(command: F) -> F:
-    """What says how a node is configured: a file, variables, assignments."""
+    """Add the options that configure a node: a properties file, --set and --no-environment."""
     for option in (
         click.option(
             "--no-environment",
-            "alone",
+            "no_environment",
             is_flag=True,
-            help="Take no notice of KAFKA_* variables, which otherwise count more than the file and less than --set.",
+            help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
         ),
         click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
-        click.option("-c", "--config", "option", type=FOLDER, metavar="FILE", help="The same as FILE."),
-        click.argument("file", type=FOLDER, required=False),
+        click.option("-c", "--config", "option", type=PATH, metavar="FILE", help="The same as FILE."),
+        click.argument("file", type=PATH, required=False),
     ):
         command = option(command)
     return command
@@ -62,7 +62,7 @@ def _one_file(file: Path | None, option: Path | None) -> Path | None:
 
 @click.command()
 @_settings_options
-def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], alone: bool) -> None:
+def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
     """Run one node in the foreground, until SIGTERM or Ctrl-C.
 
     FILE is its server.properties. Without one, the node is a cluster of its own on 127.0.0.1:9092, with its data in
@@ -74,15 +74,15 @@ def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], 
     """
     from node.runtime.serving import serve_node
 
-    with _telling("this node cannot start"):
-        sys.exit(serve_node(_one_file(file, option), assignments, {} if alone else os.environ))
+    with _reporting_errors("this node cannot start"):
+        sys.exit(serve_node(_one_file(file, option), assignments, {} if no_environment else os.environ))
 
 
 @click.command()
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 @click.pass_context
 def completion(ctx: click.Context, shell: str) -> None:
-    """Print what lets a shell complete commands and options.
+    """Print a shell completion script.
 
     \b
       blumfeld completion bash > ~/.local/share/bash-completion/completions/blumfeld
@@ -103,8 +103,8 @@ def config() -> None:
 
 @config.command()
 @_settings_options
-def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], alone: bool) -> None:
-    """Say whether a node can run with FILE, and as what, without starting it.
+def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
+    """Validate FILE and print the node's roles and ports, without starting the node.
 
     \b
       blumfeld config check server.properties
@@ -112,8 +112,8 @@ def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], 
     from node.cli.config_check import check_settings
     from node.runtime.serving import read_settings
 
-    with _telling("this node cannot start"):
-        settings = read_settings(_one_file(file, option), assignments, {} if alone else os.environ)
+    with _reporting_errors("this node cannot start"):
+        settings = read_settings(_one_file(file, option), assignments, {} if no_environment else os.environ)
         errors, lines = check_settings(settings)
     for line in (*errors, *lines):
         click.echo(line, err=bool(errors))
@@ -123,7 +123,7 @@ def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], 
 @config.command()
 @click.argument("words", nargs=-1, metavar="[WORD]...")
 def keys(words: tuple[str, ...]) -> None:
-    """List the keys of server.properties with their defaults: all, or those that all WORDs occur in."""
+    """List the keys of server.properties with their defaults: all, or those that contain every WORD."""
     from cluster.config.keys import BROKER_KEYS
 
     for name, key in sorted(BROKER_KEYS.items()):
@@ -133,18 +133,16 @@ def keys(words: tuple[str, ...]) -> None:
 
 @click.command()
 @click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Nodes of a new cluster.  [default: 3]")
-@click.option("--dir", "folder", type=FOLDER, help="Where it lives; without it a temporary folder.")
+@click.option("--dir", "folder", type=PATH, help="The cluster's directory; by default a temporary one.")
 @click.option(
     "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
 )
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
-@click.option(
-    "--tls", is_flag=True, help="Nodes prove themselves to each other, by certificates made for this cluster."
-)
+@click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
 @click.option(
     "--secure",
     is_flag=True,
-    help="That, and clients log in over TLS: a user is made, with configurations to start from.",
+    help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
 )
 @click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
 def up(
@@ -158,23 +156,23 @@ def up(
 ) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.
 
-    Every node is a controller and a broker. On a folder that holds a cluster already, that cluster is started again
+    Every node is a controller and a broker. If the directory already holds a cluster, that cluster is restarted
     with all of its data.
 
     \b
       blumfeld up                        three nodes on 127.0.0.1:19092-19094, gone afterwards
       blumfeld up --dir lab --detach     three nodes that stay, until: blumfeld down --dir lab
       blumfeld up -n 1 --set num.partitions=6
-      blumfeld up --secure               one to try TLS, users and access control lists with
+      blumfeld up --secure               a cluster with TLS, users and ACLs
     """
     from node.local.up import bring_up
 
-    with _telling("the cluster cannot start"):
+    with _reporting_errors("the cluster cannot start"):
         sys.exit(bring_up(nodes, folder, port, assignments, tls=tls, detach=detach, logins=secure))
 
 
 class _NoCluster(click.ClickException):
-    """Told apart from failures of the command, as `timeout` and `docker run` do."""
+    """A cluster startup failure. As in `timeout` and `docker run`, exit code 125 sets it apart from the command's."""
 
     exit_code = 125
 
@@ -184,10 +182,10 @@ class _NoCluster(click.ClickException):
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> None:
-    """Run COMMAND with a cluster of its own, which is gone afterwards.
+    """Run COMMAND with its own temporary cluster.
 
-    COMMAND finds it in KAFKA_BOOTSTRAP_SERVERS, and in BOOTSTRAP_SERVERS. Signals reach it, and its exit code becomes
-    the exit code; 127 means that there is no such command, 125 that the cluster cannot start.
+    The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS. Signals are forwarded to COMMAND, and its
+    exit code is returned; 127 means that there is no such command, 125 that the cluster cannot start.
 
     \b
       blumfeld run -- npm test
@@ -200,7 +198,7 @@ def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> N
         click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
         sys.exit(127)
     try:
-        with _telling("the cluster cannot start"):
+        with _reporting_errors("the cluster cannot start"):
             sys.exit(run_with_cluster(command, nodes, parse_assignments(assignments)))
     except click.ClickException as error:
         raise _NoCluster(error.message) from None
@@ -211,10 +209,10 @@ def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> N
     "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
 )
 def demo(port: int | None) -> None:
-    """Show a failover: three nodes, a load, the leader killed with kill -9, and an account of what was lost."""
+    """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""
     from node.cli.demo import DemoFailed, run_demo
 
-    with _telling("the demo failed"):
+    with _reporting_errors("the demo failed"):
         try:
             sys.exit(run_demo(port))
         except (DemoFailed, TimeoutError) as error:
@@ -222,12 +220,12 @@ def demo(port: int | None) -> None:
 
 
 @click.command()
-@click.option("--dir", "folder", type=FOLDER, required=True, help="The cluster's folder.")
+@click.option("--dir", "folder", type=PATH, required=True, help="The cluster's directory.")
 def down(folder: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from node.local.cluster import load, stop_all
 
-    with _telling("the cluster cannot be stopped"):
+    with _reporting_errors("the cluster cannot be stopped"):
         cluster = load(folder)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)
@@ -244,14 +242,14 @@ def node() -> None:
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
-_DIR = click.option("--dir", "folder", type=FOLDER, required=True, help="The cluster's folder.")
+_DIR = click.option("--dir", "folder", type=PATH, required=True, help="The cluster's directory.")
 
 
 @node.command()
 @_NODE_ID
 @_DIR
 def kill(node_id: int, folder: Path) -> None:
-    """Kill node N with SIGKILL, all of its processes: what a crash does."""
+    """Kill all processes of node N with SIGKILL, to simulate a crash."""
     _signal(node_id, folder, signal.SIGKILL, "killed", wait=True)
 
 
@@ -259,7 +257,7 @@ def kill(node_id: int, folder: Path) -> None:
 @_NODE_ID
 @_DIR
 def stop(node_id: int, folder: Path) -> None:
-    """Stop node N the orderly way: its leaderships move first."""
+    """Stop node N gracefully, moving its partition leaderships first."""
     _signal(node_id, folder, signal.SIGTERM, "stopped", wait=True)
 
 
@@ -267,7 +265,7 @@ def stop(node_id: int, folder: Path) -> None:
 @_NODE_ID
 @_DIR
 def pause(node_id: int, folder: Path) -> None:
-    """Freeze node N with SIGSTOP: it keeps its connections and answers nothing."""
+    """Freeze node N with SIGSTOP: its connections stay open, but it does not respond."""
     _signal(node_id, folder, signal.SIGSTOP, "paused", wait=False)
 
 
@@ -275,7 +273,7 @@ def pause(node_id: int, folder: Path) -> None:
 @_NODE_ID
 @_DIR
 def resume(node_id: int, folder: Path) -> None:
-    """Let a paused node N go on."""
+    """Resume the paused node N."""
     _signal(node_id, folder, signal.SIGCONT, "resumed", wait=False)
 
 
@@ -283,11 +281,11 @@ def resume(node_id: int, folder: Path) -> None:
 @_NODE_ID
 @_DIR
 def start(node_id: int, folder: Path) -> None:
-    """Start node N again, with the data that it had."""
+    """Restart node N with its existing data."""
     from node.local.cluster import load
     from node.local.up import start_nodes
 
-    with _telling(f"node {node_id} cannot start"):
+    with _reporting_errors(f"node {node_id} cannot start"):
         cluster = load(folder)
         seconds = start_nodes(cluster, [cluster.node(node_id)])
         cluster.save()
@@ -297,7 +295,7 @@ def start(node_id: int, folder: Path) -> None:
 def _signal(node_id: int, folder: Path, number: signal.Signals, done: str, *, wait: bool) -> None:
     from node.local.cluster import ClusterError, load, signal_node, wait_until_down
 
-    with _telling(f"node {node_id} was not {done}"):
+    with _reporting_errors(f"node {node_id} was not {done}"):
         cluster = load(folder)
         found = cluster.node(node_id)
         signal_node(found, number, whole_group=number is not signal.SIGTERM)

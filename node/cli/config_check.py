@@ -1,4 +1,4 @@
-"""What `config check` finds out about the settings of a node, without starting it."""
+"""Implements `config check`, which validates a node's settings without starting it."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from node.runtime.serving import Settings
 
 
 def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
-    """(errors, the rest of what there is to say), a sentence each. All bad values are told, not only the first one."""
+    """Return (errors, other output lines). Every invalid value is reported, not only the first."""
     errors = [f"error: {settings.wrong_file}"] if settings.wrong_file else []
     for name, text in settings.values.items():
         try:
@@ -35,7 +35,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
 def _check_certificates(config: NodeConfig) -> None:
     for link in (config.controller_link, config.broker_link):
         if link.tls is not None:
-            # Imports a library that most nodes do not need.
+            # Imported late because most nodes do not need the TLS library.
             from cluster.net.node_tls import NodeTls
 
             NodeTls(link, config.node_id)
@@ -49,7 +49,9 @@ def _check_certificates(config: NodeConfig) -> None:
 
 
 def _description(config: NodeConfig) -> Iterator[str]:
-    roles = [role for role, is_it in (("controller", config.is_controller), ("broker", config.is_broker)) if is_it]
+    roles = [
+        role for role, has_role in (("controller", config.is_controller), ("broker", config.is_broker)) if has_role
+    ]
     yield f"ok: node {config.node_id}, {' and '.join(roles)}, with its data in {config.log_dir}"
     yield from describe_ports(config)
     voters = ", ".join(f"{node_id} at {endpoint}" for node_id, endpoint in sorted(config.voters.items()))

@@ -1,4 +1,4 @@
-"""`blumfeld run`: a cluster for as long as a command runs, whatever language it is written in."""
+"""`blumfeld run`: runs any command with a temporary cluster that lasts until the command exits."""
 
 import os
 import signal
@@ -9,19 +9,21 @@ from typing import Final
 
 from node.testing.cluster_handle import kept_cluster
 
-#: Variables in which the command finds the cluster.
+#: The environment variables that pass the cluster's address to the command.
 ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS")
 
-#: What shells add to the number of the signal that ended a command.
+#: Shells report a command killed by a signal as this plus the signal number.
 _SIGNALLED: Final = 128
 
-#: A terminal sends these to all of its foreground processes, so the command has them already.
+#: A terminal sends these to the whole foreground process group, so they need no forwarding.
 _FROM_TERMINAL: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 _WATCHED: Final = (*_FROM_TERMINAL, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
 def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, str]) -> int:
-    """Run `command`, and return its exit code as a shell would tell it. Raises ClusterError and OSError."""
+    """Run `command` and return its exit code, using the shell's convention for signals. Raises ClusterError,
+    OSError.
+    """
     signals = _Signals()
     try:
         with kept_cluster(nodes, settings) as cluster:
@@ -30,7 +32,7 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
             process = subprocess.Popen(command, env={**os.environ, **dict.fromkeys(ADDRESS_VARIABLES, address)})
             signals.forward_to(process)
             code = process.wait()
-            # From here on there is nobody to tell, and the cluster must end in peace.
+            # The command has exited. Keep signals from interrupting the cluster's cleanup.
             signals.hold()
     except _Interrupted as interrupted:
         return _SIGNALLED + interrupted.number
@@ -38,7 +40,7 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
 
 
 class _Interrupted(BaseException):
-    """A signal came before the command ran."""
+    """A signal arrived before the command started."""
 
     def __init__(self, number: int) -> None:
         super().__init__(number)
@@ -46,19 +48,19 @@ class _Interrupted(BaseException):
 
 
 class _Signals:
-    """Takes over the signals of this process: they end the start of the cluster, then they are the command's."""
+    """Handles this process's signals: they abort the cluster's startup, and are later forwarded to the command."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
-        #: None while a signal may interrupt.
+        #: The deferred signals, or None while a signal should abort the startup.
         self._held: list[int] | None = None
         for number in _WATCHED:
-            # What nohup and shells without job control ignore stays ignored, by the command too.
+            # A signal ignored by nohup or the shell stays ignored, also for the command.
             if signal.getsignal(number) is not signal.SIG_IGN:
                 signal.signal(number, self._on_signal)
 
     def hold(self) -> None:
-        """Signals wait until there is a process for them."""
+        """Defer signals until `forward_to` is called."""
         self._process, self._held = None, []
 
     def forward_to(self, process: "subprocess.Popen[bytes]") -> None:
@@ -77,7 +79,7 @@ class _Signals:
 
 
 def _is_in_foreground() -> bool:
-    """Whether what is typed at a terminal reaches this process group."""
+    """Return whether this process group is the terminal's foreground group."""
     try:
         terminal = os.open("/dev/tty", os.O_RDONLY | os.O_NOCTTY)
     except OSError:

@@ -1,7 +1,6 @@
-"""The first process of a container: `python -P -m blumfeld.node.container [COMMAND...]`
+"""The container's entry point: `python -P -m blumfeld.node.container [COMMAND...]`
 
-Without a command it runs a node with what the container was given (`container_settings`). With one it is the `blumfeld`
-command.
+Without arguments it runs a node configured by `read_container`. With arguments it acts as the `blumfeld` command.
 """
 
 import os
@@ -9,15 +8,16 @@ import signal
 import sys
 from collections.abc import Sequence
 
-#: Four lines for the image's health check: host and port of the node, its id if it is a broker that can be asked, and
-#: its readiness file if it is a broker. In memory, so that the file system may be read-only.
+#: The input of the image's health check. Its four lines are the host, the port, the node id (if the broker can be
+#: queried without a login) and the readiness file (for a broker). It is in /dev/shm so that the root file system can be
+#: read-only.
 HEALTH_FILE = "/dev/shm/blumfeld-node"
 _READINESS_KEY = "blumfeld.readiness.file"
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns the exit code."""
-    # First of all: until a process asks for them, the system keeps these signals from the first one of a container.
+    """Run a node or a command and return the exit code."""
+    # Do this first: PID 1 ignores these signals until it installs a handler.
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: os._exit(0))
     if not arguments:
@@ -29,7 +29,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def run_node() -> int:
-    """Returns the exit code."""
+    """Run the container's node and return the exit code."""
     import subprocess
     from dataclasses import replace
 
@@ -42,22 +42,24 @@ def run_node() -> int:
     try:
         settings = read_container(os.environ)
         config = node_config(BrokerProperties.of(settings.node.values))
-        open_place = open_listener(config)
-        if settings.topics and config.is_broker and open_place is None:
+        open_endpoint = open_listener(config)
+        if settings.topics and config.is_broker and open_endpoint is None:
             raise ConfigError(
                 "KAFKA_CREATE_TOPICS is carried out by a client that cannot log in: give this node a listener for it, "
                 "such as LOCAL://127.0.0.1:29092 with LOCAL:PLAINTEXT in listener.security.protocol.map"
             )
         bind = config.listeners[0].bind if config.listeners else config.controller_bind
-        assert bind is not None, "what is no broker is a controller"
-        place = open_place or near(bind)
+        assert bind is not None, "a node without a broker has a controller"
+        endpoint = open_endpoint or near(bind)
         readiness_file = settings.node.values.get(_READINESS_KEY) or f"{HEALTH_FILE}-readiness"
-        # Where every listener wants a login, the check only connects.
-        asked_id = "" if open_place is None else config.node_id
+        # If every listener requires a login, the health check only tests that it can connect.
+        checked_id = "" if open_endpoint is None else config.node_id
         with open(HEALTH_FILE, "w") as file:
-            file.write(f"{place.host}\n{place.port}\n{asked_id}\n{readiness_file if config.is_broker else ''}\n")
+            file.write(
+                f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"
+            )
         if settings.topics:
-            # Ends by itself. Who is the first process of a container is told of all that end, and waits for them.
+            # This child exits on its own. The node's supervisor reaps it along with its other children.
             subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.topics"])
         return serve_settings(replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file}))
     except (ConfigError, OSError) as error:

@@ -1,6 +1,6 @@
-"""What the node of a container runs with: variables, a mounted file and volumes, as the images of Kafka take them.
+"""Collects a container node's settings from variables, a mounted file and volumes, as Kafka's images do.
 
-Looks at what is there; what is made of it is decided in `cluster.config.container`.
+This module only reads the environment. `cluster.config.container` derives the settings from it.
 """
 
 import os
@@ -33,14 +33,14 @@ _ANY: Final = ("", "0.0.0.0", "::")
 
 @value_class(frozen=True, slots=True)
 class ContainerSettings:
-    """What a container's node runs with, and the topics that are to be there."""
+    """The settings of a container's node and the topics to create."""
 
     node: Settings
     topics: tuple[WantedTopic, ...]
 
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
-    """`root` is where the container's files begin. Raises ConfigError."""
+    """Read the settings from the environment and the file system under `root`. Raises ConfigError."""
     topics = wanted_topics(environment.get(CREATE_TOPICS, ""))
     environment = {name: value for name, value in environment.items() if name != CREATE_TOPICS}
     name = config_file([name for name in (*MOUNTED_FILES, OWN_FILE) if _at(root, name).is_file()])
@@ -72,7 +72,7 @@ def _at(root: Path, name: str) -> Path:
 
 
 def open_listener(config: NodeConfig) -> Endpoint | None:
-    """Where this container itself can ask its broker without a login; None when clients have to log in everywhere."""
+    """Return the local address of a PLAINTEXT listener, or None if every listener requires TLS or a login."""
     for listener in config.listeners:
         if listener.advertised.security_protocol == "PLAINTEXT":
             return near(listener.bind)
@@ -80,5 +80,5 @@ def open_listener(config: NodeConfig) -> Endpoint | None:
 
 
 def near(bind: Endpoint) -> Endpoint:
-    """Where the container itself reaches a listener."""
+    """Return the address at which a listener is reachable from inside the container."""
     return Endpoint("127.0.0.1", bind.port) if bind.host in _ANY else bind

@@ -1,7 +1,7 @@
-"""A throw-away certificate authority for a local cluster (`blumfeld up --tls`).
+"""A throwaway certificate authority (CA) for a local cluster (`blumfeld up --tls`).
 
-The authority's key exists in memory only, for as long as the certificates are made: nobody can add a node later, and
-nobody can steal what would. Files that hold a private key are readable by their owner alone.
+The CA's private key exists only in memory while the certificates are issued, so it cannot be stolen and no node can be
+added later. Files that contain a private key are readable only by their owner.
 """
 
 import ipaddress
@@ -18,14 +18,14 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from cluster.net.identity import node_name
 
 VALID_DAYS = 3650
-#: Clocks of machines differ.
+#: Certificates are backdated to tolerate clock skew.
 _BACKDATED = timedelta(hours=1)
 
 
 def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: str) -> None:
-    """Write one key store for each node (node id -> file) that is dialled at the address `host`.
+    """Write a key store for each node (`key_stores` maps node id to file), valid for the IP address `host`.
 
-    `trust_store` is the file for the authority, which all of them trust.
+    The CA certificate, which all nodes trust, is written to `trust_store`.
     """
     authority_key = ec.generate_private_key(ec.SECP256R1())
     name = _name("throw-away authority of a local cluster")
@@ -50,7 +50,7 @@ def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: s
                 critical=False,
             )
             .add_extension(alternatives, critical=False)
-            # Python 3.13 does not believe certificates without it.
+            # Python 3.13 rejects certificates without an authority key identifier.
             .add_extension(
                 x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key.public_key()), critical=False
             )

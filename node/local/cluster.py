@@ -1,8 +1,10 @@
-"""A cluster of nodes on this machine, below one folder: its files, its ports, and what one can do to a node.
+"""A local cluster in one directory: its files and ports, and starting, signalling and stopping its nodes.
 
-DIR/cluster.json            cluster_id, bootstrap_servers, nodes
-DIR/node-N/server.properties, node.log, data/, and node.pem (key and certificate) beside DIR/ca.pem with --tls
-and --secure, which has more files: see `secure_clients`
+    DIR/cluster.json    cluster_id, bootstrap_servers, nodes
+    DIR/ca.pem          the CA certificate, with --tls or --secure
+    DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
+
+--secure adds client config files; see `secure_clients`.
 """
 
 import json
@@ -24,17 +26,17 @@ from node.runtime.paths import PATH_KEYS, absolute, relative
 
 CLUSTER_FILE = "cluster.json"
 HOST = "127.0.0.1"
-#: Client port of the first node of a cluster that names none.
+#: The default client port of the first node.
 DEFAULT_PORT = 19092
-#: A controller listens this far above its node's client port.
+#: A node's controller port is its client port plus this offset.
 CONTROLLER_PORT_OFFSET = 100
 NODES_MAX = 99
-#: How long the system may take to end a process that was killed.
+#: Timeout for a killed process to exit.
 _KILL_S = 30.0
 
 
 class ClusterError(Exception):
-    """What the user asked for cannot be done; the text says what, why and what to do."""
+    """An operation on a local cluster failed. The message gives the cause and a fix."""
 
 
 @value_class(frozen=True, slots=True)
@@ -55,19 +57,19 @@ class LocalNode:
 
     @property
     def cut_file(self) -> Path:
-        """While it exists, a node that was started for a test reaches no other, and none reaches it."""
+        """While this file exists, a node started for a test is partitioned from the other nodes."""
         return self.folder / "cut-off"
 
     @property
     def pid(self) -> int | None:
-        """Process group of the running node, None when it does not run."""
+        """The node's pid, which is also its process group id, or None if it is not running."""
         return node_lock.owner(self.folder / "data")
 
     def config(self) -> NodeConfig:
         return node_config(BrokerProperties.of(self.settings()))
 
     def settings(self) -> dict[str, str]:
-        """What server.properties says, with absolute paths."""
+        """Return the contents of server.properties, with paths made absolute."""
         values = parse_properties(self.properties_file.read_bytes(), str(self.properties_file))
         return absolute(values, self.properties_file)
 
@@ -89,7 +91,7 @@ class LocalCluster:
         raise ClusterError(f"there is no node {node_id} in {self.folder}; it has nodes 1 to {len(self.nodes)}")
 
     def save(self) -> None:
-        """Write cluster.json with the pids of this moment."""
+        """Write cluster.json with the current pids."""
         content = {
             "cluster_id": self.cluster_id,
             "bootstrap_servers": self.bootstrap_servers,
@@ -110,7 +112,7 @@ class LocalCluster:
 
 
 def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mapping[str, str]) -> LocalCluster:
-    """Lay out the files of a new cluster. Raises ClusterError when `settings` or the ports cannot be."""
+    """Create the files of a new cluster. Raises ClusterError for an invalid node count or port."""
     if not 1 <= nodes <= NODES_MAX or port + CONTROLLER_PORT_OFFSET + nodes > 65535:
         raise ClusterError(f"a cluster has 1 to {NODES_MAX} nodes, on ports up to 65535")
     cluster = LocalCluster(
@@ -122,7 +124,7 @@ def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mappi
         (node.folder / "data").mkdir(parents=True, exist_ok=True)
         values = _base_properties(cluster, node)
         if "listeners" in settings:
-            # What is advertised here belongs to the listeners that the settings replace.
+            # The default advertised.listeners only fits the default listeners.
             del values["advertised.listeners"]
         _write_properties(node, values | dict(settings))
     cluster.save()
@@ -130,14 +132,14 @@ def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mappi
 
 
 def load(folder: Path) -> LocalCluster:
-    """The cluster that `folder` holds. Raises ClusterError when there is none."""
+    """Load the cluster in `folder`. Raises ClusterError if there is none."""
     path = folder / CLUSTER_FILE
     try:
         content = json.loads(decode_text(path.read_bytes(), str(path)))
         folder = folder.absolute()
         nodes = tuple(LocalNode(node["id"], node["port"], folder / f"node-{node['id']}") for node in content["nodes"])
-        for node, told in zip(nodes, content["nodes"], strict=True):
-            _forget_place(node, Path(told["dir"]))
+        for node, entry in zip(nodes, content["nodes"], strict=True):
+            _migrate_absolute_paths(node, Path(entry["dir"]))
         return LocalCluster(folder, content["cluster_id"], nodes)
     except FileNotFoundError:
         raise ClusterError(f"{folder} holds no cluster; make one with: blumfeld up --dir {folder}") from None
@@ -152,16 +154,16 @@ def reconfigure(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
 
 
 def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
-    """Set keys in its server.properties. Raises ConfigError when a value cannot be used."""
+    """Set keys in one node's server.properties. Raises ConfigError for an invalid value."""
     _write_properties(node, node.settings() | dict(settings))
 
 
 def secure(cluster: LocalCluster) -> None:
-    """Let the nodes prove themselves to each other. Certificates that are there already stay."""
+    """Enable mutual TLS between the nodes, generating certificates unless they already exist."""
     key_stores = {node.node_id: node.folder / "node.pem" for node in cluster.nodes}
     trust_store = cluster.folder / "ca.pem"
     if not (trust_store.exists() and all(file.exists() for file in key_stores.values())):
-        # Making certificates takes a library that nothing else here needs.
+        # Imported late because only certificate generation needs this library.
         from node.local.certificate_authority import make_certificates
 
         make_certificates(trust_store, key_stores, HOST)
@@ -191,15 +193,15 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
 
 
 def _write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
-    """Raises ConfigError when a value cannot be used."""
+    """Validate and write server.properties. Raises ConfigError for an invalid value."""
     node_config(BrokerProperties.of(values))
-    # The folder of a cluster can be moved and copied, so no file in it says where it is.
-    told = relative(values, node.properties_file, node.folder.parent)
-    node.properties_file.write_text(render_properties(told))
+    # Write relative paths, so that the cluster's directory can be moved or copied.
+    portable = relative(values, node.properties_file, node.folder.parent)
+    node.properties_file.write_text(render_properties(portable))
 
 
-def _forget_place(node: LocalNode, folder: Path) -> None:
-    """Earlier releases wrote absolute paths: `folder` is where this node was. Its settings follow it here."""
+def _migrate_absolute_paths(node: LocalNode, folder: Path) -> None:
+    """Convert the absolute paths that earlier releases wrote. `folder` is the node's directory as recorded then."""
     if not folder.is_absolute():
         return
     values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))
@@ -211,13 +213,13 @@ def _forget_place(node: LocalNode, folder: Path) -> None:
     _write_properties(node, values | moved)
 
 
-# What one can do to a node.
+# Starting and stopping nodes.
 
 
 def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
-    """Start a node as a process of its own that outlives this one; returns before it is ready.
+    """Start a node as a detached process, without waiting until it is ready.
 
-    Raises ClusterError when it runs already.
+    Raises ClusterError if it is already running.
     """
     if node.pid is not None:
         raise ClusterError(f"node {node.node_id} runs already (pid {node.pid})")
@@ -233,7 +235,7 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
 
 
 def signal_node(node: LocalNode, number: signal.Signals, *, whole_group: bool) -> None:
-    """Raises ClusterError when the node does not run."""
+    """Send a signal to a node's parent process or its whole process group. Raises ClusterError if it is not running."""
     pid = node.pid
     if pid is None:
         raise ClusterError(f"node {node.node_id} does not run; start it with: blumfeld node start {node.node_id}")
@@ -244,7 +246,7 @@ def signal_node(node: LocalNode, number: signal.Signals, *, whole_group: bool) -
 
 
 def wait_until_down(node: LocalNode, timeout_s: float) -> bool:
-    """Whether every process of the node ended in time."""
+    """Wait for all of a node's processes to exit. Return False on timeout."""
     deadline = time.monotonic() + timeout_s
     while node.pid is not None:
         if time.monotonic() > deadline:
@@ -254,11 +256,11 @@ def wait_until_down(node: LocalNode, timeout_s: float) -> bool:
 
 
 def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
-    """Ask every running node to stop, together, and wait; returns the ids of those that had to be killed."""
+    """Stop all running nodes concurrently and wait. Return the ids of those that timed out and were killed."""
     running = [node for node in cluster.nodes if node.pid is not None]
     for node in running:
         with suppress(ClusterError, ProcessLookupError):
-            # A paused node cannot stop.
+            # A paused node must be resumed before it can handle SIGTERM.
             signal_node(node, signal.SIGCONT, whole_group=True)
             signal_node(node, signal.SIGTERM, whole_group=False)
     deadline = time.monotonic() + timeout_s
@@ -268,7 +270,7 @@ def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
 
 
 def kill_all(cluster: LocalCluster, timeout_s: float = _KILL_S) -> None:
-    """End every running node at once: nothing of the cluster is needed any more."""
+    """Kill all running nodes with SIGKILL and wait for them to exit."""
     _kill(cluster.nodes, timeout_s)
 
 

@@ -1,4 +1,4 @@
-"""Ports of this machine for clusters that are started beside each other, as tests do."""
+"""Allocates local ports for clusters that run concurrently, such as those of parallel tests."""
 
 import socket
 from collections import deque
@@ -6,37 +6,36 @@ from functools import cache
 
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError
 
-#: They lie below those that systems give to connections.
+#: The port range to use. It lies below the OS's ephemeral ports.
 _FIRST = 20_000
 _END = 32_000
-#: Only one process gives out the ports of a block.
+#: Each process claims its own block of ports.
 _BLOCK = 2 * CONTROLLER_PORT_OFFSET
-#: Open until the process ends.
+#: The sockets that hold the claims. They stay open until the process exits.
 _CLAIMS: list[socket.socket] = []
-#: The brokers' ports, counted from the start of the block, in the order in which they are tried.
-_TURNS = deque(range(CONTROLLER_PORT_OFFSET))
+#: Offsets of broker ports within the block, in the order in which they are tried.
+_OFFSETS = deque(range(CONTROLLER_PORT_OFFSET))
 
 
 def free_ports(nodes: int) -> int:
-    """A port for the first of `nodes` nodes: the others, and the controllers' ports, are free too.
+    """Return the first of `nodes` consecutive free ports whose controller ports are also free.
 
-    Ports are given out in turn, because a node that is starting, or was killed, does not listen on its own.
-    Raises ClusterError.
+    Ports are handed out in rotation, because the port of a starting or killed node looks free. Raises ClusterError.
     """
     block = _own_block()
-    for skipped, turn in enumerate(list(_TURNS)):
-        if turn + nodes >= CONTROLLER_PORT_OFFSET:
+    for skipped, offset in enumerate(list(_OFFSETS)):
+        if offset + nodes >= CONTROLLER_PORT_OFFSET:
             continue
-        ports = range(block + turn, block + turn + nodes)
+        ports = range(block + offset, block + offset + nodes)
         if all(_is_free(port) and _is_free(port + CONTROLLER_PORT_OFFSET) for port in ports):
-            _TURNS.rotate(-(skipped + nodes))
+            _OFFSETS.rotate(-(skipped + nodes))
             return ports.start
     raise ClusterError(f"no {nodes} ports in a row are free from {block} on; end clusters that are not needed any more")
 
 
 @cache
 def _own_block() -> int:
-    """The first port of a block that is this process's own, as it holds the last one."""
+    """Claim a block for this process by binding its last port, and return its first port."""
     for first in range(_FIRST, _END, _BLOCK):
         claim = socket.socket()
         try:

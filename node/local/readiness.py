@@ -1,4 +1,4 @@
-"""Whether a node is in service, asked over its client port; and if it is not, why, by its log."""
+"""Checks through the client port whether a node is in service, and searches its log for the reason if it is not."""
 
 import re
 import socket
@@ -15,24 +15,24 @@ from cluster.wire.schema import Request, Response
 ResponseT = TypeVar("ResponseT", bound=Response)
 
 _TIMEOUT_S = 1.0
-_ANSWER_BYTES_MAX = 1 << 24
+_RESPONSE_BYTES_MAX = 1 << 24
 
-#: How much of the end of a log is searched.
+#: The number of bytes searched at the end of a log.
 _LOG_BYTES_MAX: Final = 1 << 18
-#: A line that tells of trouble: when, and what. See `node.runtime.logs`.
-_TROUBLE: Final = re.compile(r"(\S{19})\.\d{3} (?:WARNING|ERROR|CRITICAL) +\S+ \S+: (.*)")
+#: Matches a log line of level WARNING or above, capturing its time and message. See `set_up_logging`.
+_WARNING_LINE: Final = re.compile(r"(\S{19})\.\d{3} (?:WARNING|ERROR|CRITICAL) +\S+ \S+: (.*)")
 
 
 def brokers_seen_by(host: str, port: int, cluster_id: str | None = None) -> frozenset[int]:
-    """Ids of the brokers that the broker at `host`:`port` tells its clients of.
+    """Return the ids of the live brokers according to the broker at `host`:`port`.
 
-    Empty while it does not answer, and when it is of another cluster than `cluster_id`.
+    The result is empty if the broker does not respond or belongs to a cluster other than `cluster_id`.
     """
     return _brokers_in(ask(host, port, DescribeClusterRequest(), DescribeClusterResponse, 0), cluster_id)
 
 
 def brokers_told_to(settings: Mapping[str, str], host: str, port: int, cluster_id: str | None = None) -> frozenset[int]:
-    """The same for a client with these settings, as it takes one where clients log in."""
+    """Like `brokers_seen_by`, but connect with these client settings, for a listener that requires TLS or SASL."""
     import asyncio
 
     from client.config import client_config
@@ -42,7 +42,7 @@ def brokers_told_to(settings: Mapping[str, str], host: str, port: int, cluster_i
     timeout_ms = round(_TIMEOUT_S * 1000)
     own = {"bootstrap.servers": f"{host}:{port}", "socket.connection.setup.timeout.ms": str(timeout_ms)}
 
-    async def ask_once() -> DescribeClusterResponse | None:
+    async def describe_cluster() -> DescribeClusterResponse | None:
         cluster = Cluster(client_config({**settings, **own}))
         try:
             connection = await cluster.any_connection()
@@ -52,7 +52,7 @@ def brokers_told_to(settings: Mapping[str, str], host: str, port: int, cluster_i
         finally:
             await cluster.close()
 
-    return _brokers_in(asyncio.run(ask_once()), cluster_id)
+    return _brokers_in(asyncio.run(describe_cluster()), cluster_id)
 
 
 def _brokers_in(response: DescribeClusterResponse | None, cluster_id: str | None) -> frozenset[int]:
@@ -62,12 +62,12 @@ def _brokers_in(response: DescribeClusterResponse | None, cluster_id: str | None
 
 
 def ask(host: str, port: int, request: Request[ResponseT], response: type[ResponseT], version: int) -> ResponseT | None:
-    """The answer of the broker at `host`:`port` to a request of this version; None when none comes."""
+    """Send one blocking request to the broker at `host`:`port`. Return its response, or None on any failure."""
     try:
         with socket.create_connection((host, port), _TIMEOUT_S) as connection:
             connection.sendall(b"".join(encode_request(request, version, 1, "blumfeld-up")))
             size = int.from_bytes(_read(connection, 4), "big")
-            if size > _ANSWER_BYTES_MAX:
+            if size > _RESPONSE_BYTES_MAX:
                 return None
             return decode_response(response, version, _read(connection, size))
     except (OSError, ValueError):
@@ -75,9 +75,9 @@ def ask(host: str, port: int, request: Request[ResponseT], response: type[Respon
 
 
 def trouble_in(log_file: Path, since_s: float) -> str | None:
-    """What a node's log says of the latest `since_s` seconds that keeps the node out of service; None if nothing does.
+    """Return the latest warning or error from the last `since_s` seconds of a node's log, or None.
 
-    That it finds no majority explains all else.
+    A message about a missing controller majority or leader takes priority, as it explains the others.
     """
     try:
         with log_file.open("rb") as file:
@@ -86,10 +86,10 @@ def trouble_in(log_file: Path, since_s: float) -> str | None:
     except OSError:
         return None
     start = datetime.now() - timedelta(seconds=since_s)
-    found = [match for line in lines if (match := _TROUBLE.fullmatch(line)) and _is_since(match[1], start)]
-    told = [match[2] for match in found]
-    outages = [text[text.index(words) :] for text in told for words in (NO_MAJORITY, NO_LEADER) if words in text]
-    return next(reversed(outages or told), None)
+    found = [match for line in lines if (match := _WARNING_LINE.fullmatch(line)) and _is_since(match[1], start)]
+    messages = [match[2] for match in found]
+    outages = [text[text.index(words) :] for text in messages for words in (NO_MAJORITY, NO_LEADER) if words in text]
+    return next(reversed(outages or messages), None)
 
 
 def _is_since(text: str, start: datetime) -> bool:
@@ -100,7 +100,7 @@ def _is_since(text: str, start: datetime) -> bool:
 
 
 def _read(connection: socket.socket, size: int) -> bytes:
-    """Raises ConnectionError when fewer bytes come."""
+    """Read exactly `size` bytes. Raises ConnectionError if the connection closes first."""
     data = bytearray()
     while len(data) < size:
         piece = connection.recv(size - len(data))

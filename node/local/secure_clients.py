@@ -1,10 +1,10 @@
-"""A local cluster whose clients log in over TLS (`blumfeld up --secure`): its first user, and what clients are told.
+"""Configures a local cluster for SASL over TLS (`blumfeld up --secure`), with a first user and client config files.
 
-DIR/client.properties       for Java, Kafka's own tools and the commands here; it names no place, so that DIR may move
-DIR/librdkafka.conf         for librdkafka and what is built on it, as `kcat -F`
-DIR/client.json             the same, for Python and other languages
+    DIR/client.properties    for Java, Kafka's tools and `blumfeld`; it contains no paths, so DIR can be moved
+    DIR/librdkafka.conf      for librdkafka and tools built on it, such as `kcat -F`
+    DIR/client.json          the same settings as JSON, for Python and other languages
 
-All hold the password, and only their owner can read them.
+All three files contain the password and are readable only by their owner.
 """
 
 import json
@@ -25,8 +25,8 @@ USER: Final = "admin"
 _MECHANISM: Final = "SCRAM-SHA-512"
 _PASSWORD_BYTES: Final = 18
 _FIRST_USERS: Final = "blumfeld.first.users"
-#: What `secure_clients` decides about.
-_OURS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map", _FIRST_USERS)
+#: The keys that --secure sets and that the user may not override.
+_RESERVED_KEYS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map", _FIRST_USERS)
 
 
 def has_secure_clients(folder: Path) -> bool:
@@ -34,7 +34,7 @@ def has_secure_clients(folder: Path) -> bool:
 
 
 def client_settings(folder: Path) -> dict[str, str] | None:
-    """What a client of the cluster in `folder` has to be told; None for nothing."""
+    """Return the client settings for the cluster in `folder`, or None if it needs none."""
     try:
         content = (folder / CLIENT_FILE).read_bytes()
     except FileNotFoundError:
@@ -43,8 +43,8 @@ def client_settings(folder: Path) -> dict[str, str] | None:
 
 
 def check_possible(folder: Path, settings: Mapping[str, str]) -> None:
-    """Whether `folder` can hold such a cluster, with these keys of the user. Raises ClusterError."""
-    taken = [key for key in _OURS if key in settings]
+    """Raise ClusterError if --secure conflicts with the user's `settings` or with an existing cluster in `folder`."""
+    taken = [key for key in _RESERVED_KEYS if key in settings]
     if taken:
         raise ClusterError(f"--secure decides about {', '.join(taken)}; leave that out, or --secure")
     if (folder / CLUSTER_FILE).exists() and not has_secure_clients(folder):
@@ -52,11 +52,11 @@ def check_possible(folder: Path, settings: Mapping[str, str]) -> None:
 
 
 def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
-    """Have a cluster that has never run take logins over TLS alone. `settings` are the user's, and count more."""
+    """Configure a new cluster to accept only SASL over TLS. The user's `settings` override the generated ones."""
     secure(cluster)
     password = secrets.token_urlsafe(_PASSWORD_BYTES)
     for node in cluster.nodes:
-        # It says the password until the cluster is founded.
+        # The file contains the password until the cluster is bootstrapped.
         node.properties_file.chmod(0o600)
         own = {
             "listeners": f"SASL_SSL://{HOST}:{node.port},CONTROLLER://{HOST}:{node.port + CONTROLLER_PORT_OFFSET}",
@@ -71,25 +71,25 @@ def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
 
 
 def on_founded(cluster: LocalCluster) -> None:
-    """The cluster runs, and knows its first user: no node needs the password any more."""
+    """Remove the first user's password from the node configs, now that the user is in the metadata."""
     for node in cluster.nodes:
         if node.settings().get(_FIRST_USERS):
             reconfigure_node(node, {_FIRST_USERS: ""})
 
 
 def renew_client_files(cluster: LocalCluster) -> dict[str, str]:
-    """Have them say where the cluster is now. What stands in `LIBRDKAFKA_FILE`."""
+    """Rewrite the client files for the cluster's current location. Return the settings of `LIBRDKAFKA_FILE`."""
     known = json.loads((cluster.folder / JSON_FILE).read_bytes())
     return _write_client_files(cluster, known["sasl.password"])
 
 
 def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
-    authority = cluster.folder / "ca.pem"
+    ca_file = cluster.folder / "ca.pem"
     login = {"sasl.username": USER, "sasl.password": password}
     plain = {
         "bootstrap.servers": cluster.bootstrap_servers,
         "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(authority),
+        "ssl.ca.location": str(ca_file),
         "sasl.mechanisms": _MECHANISM,
         **login,
     }
@@ -98,7 +98,7 @@ def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
         "bootstrap.servers": cluster.bootstrap_servers,
         "security.protocol": "SASL_SSL",
         "ssl.truststore.type": "PEM",
-        "ssl.truststore.certificates": authority.read_text(),
+        "ssl.truststore.certificates": ca_file.read_text(),
         "sasl.mechanism": _MECHANISM,
         "sasl.jaas.config": f'{module} required username="{USER}" password="{password}";',
     }
@@ -109,7 +109,7 @@ def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
 
 
 def _write(file: Path, content: str) -> None:
-    """For its owner alone, and never half of it."""
+    """Write a file atomically, readable only by its owner."""
     temporary = file.with_name(f".{file.name}.{os.getpid()}")
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as output:
         output.write(content)

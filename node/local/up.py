@@ -1,4 +1,4 @@
-"""`blumfeld up`: makes or finds a local cluster, forks its nodes, waits until clients can use it, and watches it."""
+"""`blumfeld up`: creates or loads a local cluster, forks its nodes, waits until it is ready and then monitors it."""
 
 import os
 import shutil
@@ -49,9 +49,9 @@ from node.runtime.processes import SignalQueue, describe_exit, fork, prepare_to_
 from node.runtime.serving import check_ports, load_roles, run_node
 
 DEFAULT_NODES = 3
-#: How long a cluster may take until clients can use it.
+#: Timeout for the cluster to become ready for clients.
 READY_S = 30.0
-#: Lines at the end of a node's log in which the reason of its end is looked for.
+#: The number of lines at the end of a node's log that are searched for the reason it exited.
 LOG_LINES_MAX = 50
 
 
@@ -65,10 +65,10 @@ def bring_up(
     detach: bool,
     logins: bool = False,
 ) -> int:
-    """The whole command; returns its exit code. Raises ClusterError and ConfigError."""
+    """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     began = time.monotonic()
     if detach and folder is None:
-        raise ClusterError("a cluster that is left running needs a folder to be found again: add --dir DIR")
+        raise ClusterError("a cluster that is left running needs a directory to be found again: add --dir DIR")
     with ExitStack() as stack:
         if folder is None:
             folder = Path(tempfile.mkdtemp(prefix="blumfeld-"))
@@ -82,7 +82,7 @@ def bring_up(
                 check_ports(node.config())
         except OSError:
             if is_new:
-                # It may be made again on other ports.
+                # Remove the cluster file, so that the cluster can be created again on other ports.
                 (folder / CLUSTER_FILE).unlink()
             raise
         if tls:
@@ -102,7 +102,7 @@ def bring_up(
         click.echo(describe_build())
         if has_secure_clients(folder):
             on_founded(cluster)
-            _tell_clients(folder, renew_client_files(cluster))
+            _print_client_settings(folder, renew_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
         if detach:
@@ -116,9 +116,9 @@ def bring_up(
 def wait_until_served(
     cluster: LocalCluster, nodes: Sequence[LocalNode], has_ended: Callable[[LocalNode], bool]
 ) -> float:
-    """Return when each of `nodes` is in service and knows it; the seconds that it took. Raises ClusterError.
+    """Wait until each of `nodes` lists all of them as in service. Return the elapsed seconds.
 
-    `has_ended` says whether the process that was started for a node is gone already.
+    `has_ended` returns whether a node's process has exited. Raises ClusterError if one has, or on timeout.
     """
     began = time.monotonic()
     waiting = list(nodes)
@@ -131,8 +131,8 @@ def wait_until_served(
                 raise ClusterError(f"node {node.node_id} ended at once; {node.log_file} says\n{_tail(node)}")
         if time.monotonic() - began > READY_S:
             ids = ", ".join(str(node.node_id) for node in waiting)
-            trouble = trouble_in(waiting[0].log_file, READY_S)
-            reason = f": {trouble}" if trouble else ""
+            problem = trouble_in(waiting[0].log_file, READY_S)
+            reason = f": {problem}" if problem else ""
             see = f"see {waiting[0].log_file}"
             raise ClusterError(f"node {ids} is not in service after {READY_S:.0f} s{reason}; {see}")
         time.sleep(0.01)
@@ -140,22 +140,22 @@ def wait_until_served(
 
 
 def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
-    """Start nodes that are down and wait until they are in service; the seconds that it took. Raises ClusterError."""
+    """Start stopped nodes, wait until they are in service and return the elapsed seconds. Raises ClusterError."""
     processes = {node: start_node(node) for node in nodes}
     return wait_until_served(cluster, nodes, lambda node: processes[node].poll() is not None)
 
 
 def fork_node(node: LocalNode, *, parent_death_signal: int | None, through: Callable[[Net], Net] | None = None) -> int:
-    """Start a node as a child of this process, which must be prepared to fork; returns its pid.
+    """Fork a node as a child of this process and return its pid. Call `prepare_to_fork` first.
 
-    See `fork` and `run_node`.
+    See `fork` and `run_node` for the parameters.
     """
     main = partial(_node_main, node, through)
     return fork(f"node-{node.node_id}", main, parent_death_signal=parent_death_signal, new_group=True)
 
 
 def _tail(node: LocalNode) -> str:
-    """The last lines of the node's log that say why it ended; if none does, the last lines."""
+    """Return the lines of the node's log that explain its exit, or else the last few lines."""
     try:
         lines = node.log_file.read_text(errors="replace").splitlines()[-LOG_LINES_MAX:]
     except OSError:
@@ -182,8 +182,8 @@ def _find_or_create(folder: Path, nodes: int | None, port: int | None, settings:
     return cluster
 
 
-def _tell_clients(folder: Path, settings: Mapping[str, str]) -> None:
-    """What the clients of a cluster with logins need; the password is for this cluster alone."""
+def _print_client_settings(folder: Path, settings: Mapping[str, str]) -> None:
+    """Print the client settings of a secured cluster. The password was generated for this cluster only."""
     click.echo("clients log in over TLS:\n")
     for key, value in settings.items():
         click.echo(f"  {key}={value}")
@@ -196,7 +196,7 @@ def _tell_clients(folder: Path, settings: Mapping[str, str]) -> None:
 
 
 def _fork_nodes(cluster: LocalCluster, *, detach: bool) -> dict[LocalNode, int]:
-    """The pids."""
+    """Fork all nodes and return their pids."""
     load_roles()
     prepare_to_fork()
     death_signal = None if detach else signal.SIGTERM
@@ -204,7 +204,7 @@ def _fork_nodes(cluster: LocalCluster, *, detach: bool) -> dict[LocalNode, int]:
 
 
 def _node_main(node: LocalNode, through: Callable[[Net], Net] | None) -> int:
-    """What the forked process of one node does."""
+    """The main function of a forked node: redirect output to its log file and run the node."""
     output = os.open(node.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     nothing = os.open(os.devnull, os.O_RDONLY)
     for source, target in ((nothing, 0), (output, 1), (output, 2)):
@@ -220,7 +220,7 @@ def _node_main(node: LocalNode, through: Callable[[Net], Net] | None) -> int:
 
 
 def _watch(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQueue) -> None:
-    """Tell of nodes that end, until a signal asks to stop."""
+    """Report nodes that exit, and stop the cluster when a termination signal arrives."""
     nodes = {pid: node for node, pid in pids.items()}
     while True:
         received = signals.wait(60.0)

@@ -1,4 +1,4 @@
-"""Which build of Blumfeld this is, in words for people. See docs/adr/0005-compiled.md."""
+"""Describes which build of Blumfeld is installed. See docs/adr/0005-compiled.md."""
 
 from cluster.records import batch, survey
 

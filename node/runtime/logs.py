@@ -1,19 +1,19 @@
-"""What the processes of a node write about themselves: one line an event, to standard error."""
+"""Logging setup for a node's processes: one line per event on standard error."""
 
 import logging
 import sys
 
 from cluster.printable import one_line, printable
 
-#: What stands before the names of our packages where they are installed. The log leaves it out.
-_ABOVE = __name__.removesuffix("node.runtime.logs")
+#: The package prefix of an installed build, which is stripped from logger names.
+_PACKAGE_PREFIX = __name__.removesuffix("node.runtime.logs")
 
 
-class _Lines(logging.Formatter):
-    """Clients choose some of the words in a log, and it is read on terminals."""
+class _SafeFormatter(logging.Formatter):
+    """Escapes newlines and control characters, because log messages include client-supplied text."""
 
     def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802
-        record.name = record.name.removeprefix(_ABOVE)
+        record.name = record.name.removeprefix(_PACKAGE_PREFIX)
         return one_line(super().formatMessage(record))
 
     def format(self, record: logging.LogRecord) -> str:
@@ -21,13 +21,15 @@ class _Lines(logging.Formatter):
 
 
 def set_up_logging(name: str, level: int = logging.INFO) -> None:
-    """Every line says when, how important, which process and which module."""
+    """Log to standard error with the time, level, process name and module on each line."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(
-        _Lines(f"%(asctime)s.%(msecs)03d %(levelname)-8s {name} %(name)s: %(message)s", datefmt="%Y-%m-%dT%H:%M:%S")
+        _SafeFormatter(
+            f"%(asctime)s.%(msecs)03d %(levelname)-8s {name} %(name)s: %(message)s", datefmt="%Y-%m-%dT%H:%M:%S"
+        )
     )
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level)
-    # pysyncobj tells of its own doings at every tick of an election; the overlay reports what matters.
+    # pysyncobj logs on every tick of an election. Our overlay logs the relevant events instead.
     logging.getLogger("pysyncobj").setLevel(logging.CRITICAL)

@@ -1,15 +1,17 @@
-"""How a role proves itself to other nodes, and which callers it accepts as nodes: its `NodeSecurity`.
+"""Authentication between nodes: the credentials that a role presents, and the callers that it accepts as nodes.
 
-The link's protocol decides what a caller must show:
+The link's protocol determines what a caller must present:
 
-    SSL               a certificate. If this node's own one is named node-N, the caller's must name the caller.
+    SSL               a certificate. If this node's certificate is named node-N, the caller's must name the caller.
     SASL_*            a login
-    PLAINTEXT         to a controller nothing; to a broker its key, if clients could not do everything there anyway
+    PLAINTEXT         nothing to a controller; the broker's key to a broker that restricts its clients
 
-A principal from a login, or from a certificate without node names, must be entitled as in Kafka: it is this node's own,
-or it has ClusterAction, or there is no authorizer. A broker's key is derived from its registration. Only nodes that may
-read the controllers' metadata know it, and it changes with every start. Controllers often lack the credentials of the
-inter-broker listener, so the key is always enough for their one request to brokers, the liveness probe.
+As in Kafka, a principal from a login or from a certificate without node names must be authorized: it must be this
+node's own principal or have ClusterAction, unless at_endpoint is no authorizer.
+
+A broker's key is derived from its registration, so it changes at every start and is known only to nodes that can read
+the controllers' metadata. Controllers often lack credentials for the inter-broker listener, so the key is always
+sufficient for the liveness probe, their only request to brokers.
 """
 
 import asyncio
@@ -38,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class _Link:
-    """A `NodeLink` with its certificates and credentials loaded. Few nodes need these libraries."""
+    """A `NodeLink` with its certificates and credentials loaded. The TLS and SASL modules are imported only if used."""
 
     def __init__(self, settings: NodeLink, config: NodeConfig) -> None:
         self.protocol = settings.protocol
@@ -62,9 +64,9 @@ class _Link:
 
 
 class NodeAuth:
-    """For the role "broker" or "controller". Raises ConfigError and CertificateRefused.
+    """The `NodeSecurity` of the role "broker" or "controller". Raises ConfigError and CertificateRefused.
 
-    Set `image` to the source of the role's metadata before it serves.
+    Before serving, set `image` to a function that returns the role's metadata.
     """
 
     def __init__(self, config: NodeConfig, role: str) -> None:
@@ -78,7 +80,7 @@ class NodeAuth:
         self._served = self._to_brokers if self._is_broker else self._to_controllers
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
-        """What runs as long as the role does, with a name for each."""
+        """Yield (name, coroutine) for each background task that must run while the role does."""
         for link in dict.fromkeys((self._to_controllers, self._to_brokers)):
             if link.tls is not None:
                 yield "certificate-expiry", link.tls.watch_expiry()
@@ -86,27 +88,28 @@ class NodeAuth:
     def credentials(self, peer: Endpoint) -> Credentials | None:
         if peer in self._config.voters.values():
             return None if self._to_controllers.protocol == "PLAINTEXT" else self._to_controllers.credentials(None)
-        there = (broker for broker in self.image().brokers.values() if broker.node_endpoint == peer)
-        broker = max(there, key=lambda broker: broker.broker_epoch, default=None)
+        at_endpoint = (broker for broker in self.image().brokers.values() if broker.node_endpoint == peer)
+        broker = max(at_endpoint, key=lambda broker: broker.broker_epoch, default=None)
         return self._to_brokers.credentials(None if broker is None else node_key(broker))
 
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
         return _Caller(self, self._served, host, tls)
 
-    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def accept_tls(self, connection: socket.socket, connect: Connect, on_error: Callable[[str], None]) -> bool:
         accept = NoSecurity().accept_tls if self._served.tls is None else self._served.tls.accept
-        return await accept(connection, connect, complain)
+        return await accept(connection, connect, on_error)
 
     def port(self, nodes: NodeServer) -> Port:
         name = "blumfeld.node.port" if self._is_broker else "the controller's listener"
         return Port(name, nodes) if self._served.tls is None else self._served.tls.port(name, nodes)
 
-    # What `_Caller` asks.
+    # Checks used by `_Caller`.
 
     def scram_source(self) -> MetadataImage:
-        """The metadata against which SCRAM logins are checked.
+        """Return the metadata against which SCRAM logins are checked.
 
-        A controller uses none: its own may be outdated until the very connections that it checks are made.
+        A controller uses an empty image, because its metadata may be stale until these very connections are
+        established.
         """
         return self.image() if self._is_broker else MetadataImage()
 
@@ -115,20 +118,20 @@ class NodeAuth:
         return own is not None and key is not None and hmac.compare_digest(key.encode(), node_key(own).encode())
 
     def is_entitled(self, principal: str, host: str) -> bool:
-        """Whether Kafka would let `principal` send inter-broker requests."""
+        """Return whether Kafka would let `principal` send inter-broker requests."""
         if self._rules is None:
             return True
         image = self.image()
-        # Without metadata there are no ACLs yet, which must not read as "allow everyone".
+        # Before the metadata arrives at_endpoint are no ACLs, which must not be treated as "allow everyone".
         rules = self._rules if image.cluster_id else self._rules._replace(open_by_default=False)
         subject = Authorizer(image.acls, rules).subject(principal, host)
         return subject.may(AclOperation.CLUSTER_ACTION, CLUSTER)
 
     def needs_no_key(self, name: str, method: str) -> bool:
-        """Whether a plaintext caller is accepted without a key.
+        """Return whether a plaintext caller is accepted without a key.
 
-        Brokers of earlier releases send none. Each is accepted for as long as it is in service, and probes are while
-        any is: that broker's own port is no better protected.
+        Brokers of earlier releases send no key. Such a broker is accepted while it is in service, and keyless probes
+        are accepted while any such broker is. This exposes nothing new, as that broker's own port is unprotected.
         """
         if not self._is_broker or not self._config.requires_node_key:
             return True
@@ -141,36 +144,36 @@ class NodeAuth:
 
 
 class _Caller:
-    """See `Caller`."""
+    """The authentication state of one incoming connection. Implements `Caller`."""
 
     def __init__(self, auth: NodeAuth, link: _Link, host: str, tls: asyncio.BaseTransport | None) -> None:
         self._auth = auth
         self._link = link
         self._host = host
-        #: The DNS names of a certificate that must name its node.
+        #: The DNS names in the caller's certificate, if the certificate must name the calling node.
         self._node_names: list[str] | None = None
-        #: Why the connection itself proves nothing; None once it does.
-        self._lack: str | None = f"this node expects {link.protocol} from other nodes"
+        #: Why the connection is not authenticated as a node, or None once it is.
+        self._rejection: str | None = f"this node expects {link.protocol} from other nodes"
         self._lacks_tls = link.tls is not None and tls is None
         if link.tls is not None and tls is not None and link.sasl is None:
             principal, names = link.tls.peer(tls)
             if link.tls.names_nodes:
                 self._node_names = names
             elif principal is None:
-                self._lack = "no rule of ssl.principal.mapping.rules fits the name in its certificate"
+                self._rejection = "no rule of ssl.principal.mapping.rules fits the name in its certificate"
             else:
-                self._on_proven(principal, link.tls.principal)
+                self._on_authenticated(principal, link.tls.principal)
 
     def refusal(self, name: str, method: str, key: str | None) -> str | None:
         auth = self._auth
-        if self._lack is None or (method == PROBE and auth.is_own_key(key)):
+        if self._rejection is None or (method == PROBE and auth.is_own_key(key)):
             return None
         if self._node_names is not None:
             if proves(self._node_names, name):
                 return None
             return f"the certificate of {', '.join(self._node_names) or 'nobody'} is not {name}'s"
         if self._link.protocol != "PLAINTEXT":
-            return self._lack
+            return self._rejection
         if auth.is_own_key(key) or auth.needs_no_key(name, method):
             return None
         return "it does not show this broker's key, which the nodes of the cluster get from the controllers"
@@ -180,16 +183,19 @@ class _Caller:
         if sasl is None or self._lacks_tls:
             raise LoginFailed(f"this node expects {self._link.protocol} from other nodes")
         await sasl.serve_login(
-            stream, self._host, self._auth.scram_source(), lambda principal: self._on_proven(principal, sasl.principal)
+            stream,
+            self._host,
+            self._auth.scram_source(),
+            lambda principal: self._on_authenticated(principal, sasl.principal),
         )
 
-    def _on_proven(self, principal: str, own_principal: str | None) -> None:
+    def _on_authenticated(self, principal: str, own_principal: str | None) -> None:
         if principal == own_principal or self._auth.is_entitled(principal, self._host):
-            self._lack = None
+            self._rejection = None
         else:
-            self._lack = f"{principal} may not act as a node: add it to super.users, or allow it ClusterAction"
+            self._rejection = f"{principal} may not act as a node: add it to super.users, or allow it ClusterAction"
 
 
 def node_key(broker: BrokerImage) -> str:
-    """What callers show to `broker`. The incarnation id alone would not do: a probe's response contains it."""
+    """Return the key that callers present to `broker`. The incarnation id alone is not secret: probes return it."""
     return hashlib.sha256(broker.incarnation_id + (broker.directory_id or b"")).hexdigest()

@@ -1,4 +1,4 @@
-"""The lock by which a running node owns its folder; it also tells others the node's process group."""
+"""The lock file that gives a running node exclusive use of its directory and records its pid."""
 
 import fcntl
 import os
@@ -7,17 +7,17 @@ from pathlib import Path
 
 LOCK_FILE = "node.lock"
 
-#: Somebody who asks `owner` holds the lock for an instant.
+#: Locking is retried, because a call of `owner` holds the lock briefly.
 _ATTEMPTS = 20
 _PAUSE_S = 0.01
 
 
 class NodeRunning(Exception):
-    """Another process runs a node on this folder."""
+    """Another process is running a node in this directory."""
 
 
 def take(folder: Path) -> int:
-    """Own `folder` until this process and every child of it have ended; returns the descriptor that must stay open.
+    """Lock `folder` until this process and all its children exit. Return the descriptor, which must stay open.
 
     Raises NodeRunning.
     """
@@ -37,7 +37,7 @@ def take(folder: Path) -> int:
 
 
 def owner(folder: Path) -> int | None:
-    """Pid, which is also the process group, of the node that runs on `folder`; None when none does."""
+    """Return the pid (also the process group id) of the node running in `folder`, or None if there is none."""
     try:
         descriptor = os.open(folder / LOCK_FILE, os.O_RDWR)
     except FileNotFoundError:

@@ -1,7 +1,7 @@
-"""SASL logins between nodes, with the mechanisms that clients and brokers use for theirs.
+"""SASL authentication between nodes, reusing the client's and the broker's mechanism implementations.
 
-A login is the first stream of a connection, and holds for the whole connection. The caller sends the name of its
-mechanism and then its tokens, one message each. The server responds to each token, or ends the stream with an error.
+The login is the first stream of a connection and authenticates the whole connection. The caller sends the mechanism
+name and then its tokens, one per message. The server responds to each token or ends the stream with an error.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ _SALT_SIZE = 16
 
 
 class NodeSasl:
-    """Both sides of the logins on one link."""
+    """The client and server sides of SASL for one link."""
 
     def __init__(self, login: NodeLogin, properties: BrokerProperties) -> None:
         self.principal = user(login.username)
@@ -55,9 +55,9 @@ class NodeSasl:
     async def serve_login(
         self, stream: Stream, host: str, image: MetadataImage, on_proven: Callable[[str], None]
     ) -> None:
-        """Check the login of a caller at `host`; `on_proven` receives its principal before the caller hears of it.
+        """Authenticate a caller at `host`. `on_proven` receives its principal before the final response is sent.
 
-        Raises StreamBroken, and LoginFailed with the text for the caller; its cause has the text for the log.
+        Raises StreamBroken, or LoginFailed with a message for the caller and, as its cause, a message for the log.
         """
         login = self._login
         if await stream.recv() != login.mechanism.encode():
@@ -81,7 +81,7 @@ class NodeSasl:
 
 
 class _Scram:
-    """Makes the SCRAM exchanges of one link."""
+    """Creates the SCRAM exchanges of one link."""
 
     def __init__(self, login: NodeLogin, properties: BrokerProperties) -> None:
         self._login = login
@@ -91,7 +91,7 @@ class _Scram:
         first = first_users(properties.string("blumfeld.first.users") or "", lambda: secrets.token_bytes(_SALT_SIZE))
         salt = secrets.token_bytes(_SALT_SIZE)
         salted = salted_password(mechanism, login.password, salt, ITERATIONS_MIN)
-        #: The users that this node's configuration names. They can log in before there is any metadata.
+        #: The users in this node's config, who can log in before there is any metadata.
         self._configured = {
             **{each.name: each.credential for each in first if each.mechanism is mechanism},
             login.username: credential(mechanism, salted, salt, ITERATIONS_MIN),
@@ -109,7 +109,7 @@ class _Scram:
 
 
 class _KnownUsers:
-    """`scram.Credentials`: the users in the metadata, then those in `configured`."""
+    """Implements `scram.Credentials`. Looks up a user in the metadata first, then in `configured`."""
 
     def __init__(self, image: MetadataImage, configured: dict[str, ScramCredential], decoy_key: bytes) -> None:
         self._image = image

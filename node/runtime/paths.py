@@ -1,4 +1,6 @@
-"""Paths in a file of settings that belong to the file's own folder, so that both can be moved and copied together."""
+"""Resolves paths in a properties file relative to the file's directory, so that the directory can be moved or
+copied.
+"""
 
 import os
 import re
@@ -7,19 +9,19 @@ from pathlib import Path
 from typing import Final
 
 BASE: Final = "blumfeld.base.dir"
-#: Keys whose values are paths, or lists of them.
+#: Keys whose values are paths or lists of paths.
 PATH_KEYS: Final = ("log.dir", "log.dirs", "metadata.log.dir", "ssl.keystore.location", "ssl.truststore.location")
-#: The same for one listener alone.
-_OF_LISTENER: Final = re.compile(r"listener\.name\..+\.ssl\.(?:key|trust)store\.location")
+#: The per-listener variants of these keys.
+_LISTENER_PATH_KEY: Final = re.compile(r"listener\.name\..+\.ssl\.(?:key|trust)store\.location")
 
 
 def is_path(key: str) -> bool:
-    """Whether the value of a key is a path, or a list of them."""
-    return key in PATH_KEYS or _OF_LISTENER.fullmatch(key) is not None
+    """Return whether a key's value is a path or a list of paths."""
+    return key in PATH_KEYS or _LISTENER_PATH_KEY.fullmatch(key) is not None
 
 
 def absolute(values: Mapping[str, str], file: Path) -> dict[str, str]:
-    """The settings that `file` holds, with paths as the base that it names wants them; as they are if it names none."""
+    """Resolve the paths in `file`'s settings against blumfeld.base.dir. Without that key, nothing changes."""
     if BASE not in values:
         return dict(values)
     base = os.path.join(os.path.abspath(file.parent), values[BASE])
@@ -32,7 +34,7 @@ def absolute(values: Mapping[str, str], file: Path) -> dict[str, str]:
 
 
 def relative(values: Mapping[str, str], file: Path, root: Path) -> dict[str, str]:
-    """The opposite: `values` for `file`, with every path below `root` as seen from the file's folder."""
+    """Rewrite the absolute paths under `root` as relative to `file`'s directory. The inverse of `absolute`."""
     paths = {
         key: os.path.relpath(values[key], file.parent)
         for key in values

@@ -1,8 +1,8 @@
-"""Child processes made by fork, after everything was imported once.
+"""Helpers for forking child processes after all modules have been imported.
 
-A fork shares the parent's memory until it writes to it, so a node's processes cost a few megabytes each instead of
-forty, and start in milliseconds. For that to be sound nothing may have started a thread, an event loop or a gRPC object
-before the fork: parents here are single-threaded and do nothing but start, watch and stop their children.
+Forked children share the parent's memory copy-on-write, so each costs a few megabytes instead of forty and starts in
+milliseconds. This is safe only if no thread, event loop or gRPC object exists before the fork, so parent processes are
+single-threaded and only start, watch and stop their children.
 """
 
 import ctypes
@@ -20,25 +20,27 @@ log = logging.getLogger(__name__)
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 
-#: How a role ends that must not run, having said why.
+#: Exit code of a role that refuses to run and has logged the reason.
 EXIT_REFUSED = 3
-#: How a role ends that goes on when there is room on its disk.
+#: Exit code of a role whose disk is full. It is restarted when space is free.
 EXIT_NO_ROOM = 4
 
-#: Signals that a parent takes over; a child gets the default action back.
+#: Signals that a parent handles. A child resets them to the default action.
 _WATCHED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 
 
 def prepare_to_fork() -> None:
-    """Call once, after the imports and before the first fork: what exists now is never collected, and stays shared."""
+    """Freeze the heap so that it stays shared, and raise the file limit. Call once, after imports and before
+    forking.
+    """
     gc.freeze()
     _allow_open_files()
 
 
 def _allow_open_files() -> None:
-    """Take as many open files as the system grants: the usual limit of 1,024 is for programs that use `select`."""
+    """Raise the open-file limit to the maximum. The usual 1,024 exists only for programs that use `select`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    # macOS says that there is no limit, and refuses more than this.
+    # macOS reports an unlimited hard limit but rejects values above 10,240.
     for limit in (hard, 10_240):
         if soft != resource.RLIM_INFINITY and (limit > soft or limit == resource.RLIM_INFINITY):
             try:
@@ -49,13 +51,14 @@ def _allow_open_files() -> None:
 
 
 def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None, new_group: bool = False) -> int:
-    """Run `main` in a child and exit with its result; returns the child's pid.
+    """Run `main` in a child process, which exits with its result. Return the child's pid.
 
-    `parent_death_signal` is sent to the child when this process dies, however it dies (Linux; elsewhere nothing is).
-    `new_group` makes the child the leader of a process group of its own, so that it and its children are signalled
-    together. If it is to outlive this process, it gets a session of its own, too: Linux shares the processors between
-    sessions first, so the busy threads of a client in ours would crowd it out. Any other child stays in our session,
-    because only there does the system wake a paused process when its parent dies.
+    On Linux, the child receives `parent_death_signal` when this process dies for any reason. `new_group` makes the
+    child a process group leader, so that it and its children can be signalled together.
+
+    A group leader that must outlive this process also gets its own session: Linux divides CPU time between sessions
+    first, so a busy client in our session could starve it. Other children stay in our session, because only there does
+    the kernel resume a stopped process when its parent dies.
     """
     parent = os.getpid()
     sys.stdout.flush()
@@ -83,12 +86,12 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
     finally:
         sys.stdout.flush()
         sys.stderr.flush()
-        # Not sys.exit: nothing of the parent that the child inherited may be unwound here.
+        # Not sys.exit, which would run cleanup code inherited from the parent.
         os._exit(code)
 
 
 class SignalQueue:
-    """Takes over this process's termination and child signals and hands them out one at a time."""
+    """Catches this process's termination signals and SIGCHLD, and returns them one at a time."""
 
     def __init__(self) -> None:
         self._read, self._write = os.pipe()
@@ -99,13 +102,15 @@ class SignalQueue:
             signal.signal(watched, lambda number, frame: None)
 
     def wait(self, timeout_s: float) -> int | None:
-        """The next signal, None after `timeout_s`."""
+        """Return the next signal number, or None after `timeout_s`."""
         ready, _, _ = select.select([self._read], [], [], max(0.0, timeout_s))
         return os.read(self._read, 1)[0] if ready else None
 
 
 def reap() -> list[tuple[int, int]]:
-    """(pid, exit code) of children that ended since the last call; a negative code is the signal that killed it."""
+    """Reap the exited children and return their (pid, exit code). A negative code is the signal that killed the
+    child.
+    """
     ended: list[tuple[int, int]] = []
     while True:
         try:
@@ -118,12 +123,12 @@ def reap() -> list[tuple[int, int]]:
 
 
 def describe_exit(code: int) -> str:
-    """ "exit code 3", "killed by SIGKILL"."""
+    """Format an exit code, such as `exit code 3` or `killed by SIGKILL`."""
     return f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
 
 
 def _set_name(name: str) -> None:
-    """What `ps` and `top` show, at most 15 bytes."""
+    """Set the process name shown by `ps` and `top`, truncated to 15 bytes."""
     _prctl(_PR_SET_NAME, name.encode()[:15])
 
 

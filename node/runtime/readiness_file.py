@@ -1,6 +1,6 @@
-"""Keeps the file of `blumfeld.readiness.file` up to date, which probes read.
+"""Keeps the file named by `blumfeld.readiness.file` up to date for readiness probes.
 
-A probe cannot ask through a listener: there it might need a certificate or a login, and the right to see all topics.
+A probe cannot rely on a listener, which may require a certificate or login and permission to see all topics.
 """
 
 import asyncio
@@ -17,7 +17,9 @@ INTERVAL_S: Final = 1.0
 
 
 async def report_readiness(path: str, why_not_ready: Callable[[], str | None]) -> None:
-    """Write READY or the reason, also when it is unchanged: the age of the file shows that the broker still runs."""
+    """Periodically write READY or the reason for not being ready. A recent modification time shows the broker is
+    alive.
+    """
     has_warned = False
     try:
         while True:

@@ -1,4 +1,7 @@
-"""The processes of a node: each builds the real adapters, runs one role on an event loop, and stops it on SIGTERM."""
+"""The entry points of a node's controller and broker processes.
+
+Each builds the real adapters, runs its role on an event loop, and stops it on SIGTERM.
+"""
 
 import asyncio
 import ctypes
@@ -41,29 +44,29 @@ from node.runtime.readiness_file import report_readiness
 
 log = logging.getLogger(__name__)
 
-#: Folder of the controller's journal below the log directory.
+#: The subdirectory of the log directory that holds the controller's journal.
 CONTROLLER_FOLDER = "__cluster_metadata"
 
-#: What requests leave behind is freed by reference counts; the collector is there for cycles, which they must not make.
-#: By default it looks at the young after 700 net allocations: with a thousand requests in flight that took a tenth of a
-#: broker's processor time.
+#: Request handling must not create reference cycles, so the garbage collector can run rarely. With the default
+#: threshold of 700 and a thousand requests in flight, it used a tenth of a broker's CPU time.
 GC_THRESHOLDS = (20_000, 20, 20)
-#: Heaps of the C library. By default each of gRPC's threads may have one, which keeps the pages of the largest messages
-#: that passed through it: fewer are smaller, and warmer.
+#: Maximum number of malloc arenas. By default each gRPC thread can get its own, which retains the pages of its largest
+#: messages. Fewer arenas use less memory and are reused more.
 HEAPS_MAX = 2
-#: Freed memory up to this size stays with the process. By default the buffers for checking one large batch go back to
-#: the system at once, and each of their pages has to be mapped and cleared again for the next batch.
+#: The process keeps up to this much freed memory. By default the buffers for validating a large batch go back to the OS
+#: immediately, and the next batch must map and zero those pages again.
 KEPT_BYTES_MAX = 8 * 2**20
-#: The numbers of these settings for glibc's `mallopt`.
+#: The parameter numbers of these settings in glibc's `mallopt`.
 _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 
 EXIT_FAIL_STOP = 70
 
-#: Streams run on the event loop. grpcio cannot tell a slow peer from a dead one: its pings wait behind its data.
+#: The streams that are handled on the event loop instead of by grpcio, which cannot tell a slow peer from a dead one
+#: because its pings queue behind data.
 _STREAMS = (FOLLOW_METHOD, SESSION, WATCH, transport.METHOD)
 
 
-#: Changes the network of a role for a test.
+#: A test hook that wraps a role's network.
 Through = Callable[[Net], Net]
 
 
@@ -74,10 +77,10 @@ class Server(Protocol):
 
 
 def run_controller(config: NodeConfig, through: Through | None = None) -> int:
-    """Run this node's controller until SIGTERM; returns the exit code."""
+    """Run this node's controller until SIGTERM and return the exit code."""
 
     def build() -> Server:
-        # A broker names its cluster here, after the first controllers have founded it.
+        # The broker writes its cluster id to the directory only after the cluster has been bootstrapped.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
         net, auth = _net("controller", config, spawner)
@@ -97,7 +100,7 @@ def run_controller(config: NodeConfig, through: Through | None = None) -> int:
 
 
 def run_broker(config: NodeConfig, through: Through | None = None) -> int:
-    """Run this node's broker until SIGTERM; returns the exit code."""
+    """Run this node's broker until SIGTERM and return the exit code."""
 
     def build() -> Server:
         spawner = TaskSpawner(_fail_stop)
@@ -110,7 +113,7 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
             rng=SystemRng(),
             spawner=spawner,
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
-            await_room=lambda reason: _end("broker", reason, EXIT_NO_ROOM),
+            await_room=lambda reason: _exit_now("broker", reason, EXIT_NO_ROOM),
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             secure_port=_ports(config, net),
             fetch=web.fetch,
@@ -125,10 +128,10 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
 
 
 def _ports(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
-    """Makes the ports of a broker's listeners. One of them also serves `net`, unless that has its own."""
+    """Return a factory for the listeners' ports. The inter-broker one also serves `net`, unless `net` has its own."""
     tls_ports = None
     if any(listener.tls for listener in config.listeners):
-        # Imports a library that other nodes do not need.
+        # Imported late because nodes without TLS do not need the library.
         from cluster.net.tls_port import TlsPorts
 
         tls_ports = TlsPorts()
@@ -143,7 +146,7 @@ def _ports(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], Secure
 
 
 def _read_stores(stores: CertificateStores) -> None:
-    # A library that nodes without TLS do not load.
+    # Imported late because nodes without TLS do not need the library.
     from cluster.net.certificates import read_stores
 
     read_stores(stores)
@@ -177,12 +180,12 @@ def _set_up_memory() -> None:
 async def _serve(name: str, build: Callable[[], Server]) -> int:
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
-    # Ctrl-C and a closed terminal reach all processes at once; the parent tells its roles when it is their turn.
+    # Ctrl-C and hangups reach the whole process group. Ignore them, as the supervisor stops the roles in order.
     for number in (signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     try:
         server = build()
-        started = await _unless(stop, server.start())
+        started = await _start_unless_stopped(stop, server.start())
     except (StartRefused, StorageCorrupt, StorageFailed, OSError, ValueError) as error:
         log.critical("%s does not start: %s", name, error)
         return EXIT_NO_ROOM if _is_full_disk(error) else EXIT_REFUSED
@@ -192,15 +195,15 @@ async def _serve(name: str, build: Callable[[], Server]) -> int:
     try:
         await server.stop()
     except (StorageFailed, OSError) as error:
-        # What is on the disk is what a crash would have left, and recovery starts from there.
+        # The disk is in the same state as after a crash, so the next start recovers it.
         log.error("%s stopped and could not write everything out: %s", name, error)
         return EXIT_FAIL_STOP
     log.info("%s stopped", name)
     return 0
 
 
-async def _unless(stop: asyncio.Event, start: Awaitable[None]) -> bool:
-    """Whether `start` finished before `stop` was asked for; raises what it raises."""
+async def _start_unless_stopped(stop: asyncio.Event, start: Awaitable[None]) -> bool:
+    """Run `start` until it finishes (return True) or `stop` is set (return False). Propagates its exceptions."""
     starting = asyncio.ensure_future(start)
     stopping = asyncio.ensure_future(stop.wait())
     await asyncio.wait([starting, stopping], return_when=asyncio.FIRST_COMPLETED)
@@ -214,19 +217,19 @@ async def _unless(stop: asyncio.Event, start: Awaitable[None]) -> bool:
 
 
 def _fail_stop(task: str, error: BaseException) -> None:
-    """End the process at once: after an error that nobody foresaw, nothing that it would still do can be trusted."""
+    """Exit immediately, because the process's state cannot be trusted after an unexpected error."""
     if isinstance(error, StorageCorrupt | RegistrationRefused):
-        _end(task, str(error), EXIT_REFUSED)
-    _end(task, repr(error), EXIT_NO_ROOM if _is_full_disk(error) else EXIT_FAIL_STOP)
+        _exit_now(task, str(error), EXIT_REFUSED)
+    _exit_now(task, repr(error), EXIT_NO_ROOM if _is_full_disk(error) else EXIT_FAIL_STOP)
 
 
-def _end(task: str, reason: str, code: int) -> None:
+def _exit_now(task: str, reason: str, code: int) -> None:
     log.critical("%s failed, the process ends: %s", task, reason)
     logging.shutdown()
     os._exit(code)
 
 
 def _is_full_disk(error: BaseException) -> bool:
-    """Whether it is the error of a write to a disk that is full, or the one that came of it."""
+    """Return whether the error or its direct cause is a disk-full error."""
     found = error if isinstance(error, OSError) else error.__cause__
     return isinstance(found, OSError) and found.errno in FULL

@@ -1,4 +1,4 @@
-"""Runs one node: reads its configuration, takes its folder, imports everything once, and forks its roles."""
+"""Runs one node: reads its config, locks its directory, imports all modules once and forks its roles."""
 
 import errno
 import gc
@@ -28,20 +28,20 @@ from node.runtime.settings import read_settings as read_settings
 
 log = logging.getLogger(__name__)
 
-#: What to do when a port cannot be had. For all other reasons the address is wrong.
-_PORT_CURES: Final = {
+#: Advice by errno for a port that cannot be bound. Any other errno means that the address is wrong.
+_PORT_ADVICE: Final = {
     errno.EADDRINUSE: "stop what listens there, or choose another port",
     errno.EACCES: "choose a port above 1023",
 }
 
 
 def serve_node(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> int:
-    """Run the node until it is told to stop; returns its exit code. Raises ConfigError, NodeRunning and OSError."""
+    """Run the node until it is stopped and return its exit code. Raises ConfigError, NodeRunning and OSError."""
     return serve_settings(read_settings(file, assignments, environment))
 
 
 def serve_settings(settings: Settings) -> int:
-    """Like `serve_node`, with what was read."""
+    """Like `serve_node`, but with settings that have already been read."""
     config = node_config(BrokerProperties.of(settings.values))
     set_up_logging(f"node-{config.node_id}")
     for origin in settings.origins:
@@ -54,22 +54,22 @@ def serve_settings(settings: Settings) -> int:
 
 
 def load_roles() -> None:
-    """Import what the children will need, so that they share it."""
-    # Imports leave little garbage, and looking for it takes a sixth of their time. What is frozen is not looked at.
+    """Import the modules that the child processes need, so that they share the memory."""
+    # Imports create little garbage, but collecting takes a sixth of their time. Frozen objects are never scanned.
     gc.disable()
     try:
         importlib.import_module(f"{__package__}.roles")
     finally:
         gc.freeze()
         gc.enable()
-    # Python loads it when an address is looked up for the first time, and that takes as long as half a broker's start.
+    # Python would load this at the first address lookup, which costs half of a broker's startup time.
     importlib.import_module("encodings.idna")
 
 
 def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) -> int:
-    """Be the parent process of one node; the roles must have been loaded. Raises ConfigError, NodeRunning, OSError.
+    """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
-    `through` may change the network between this node and others, for a test.
+    `through` is a test hook that wraps the network between nodes.
     """
     from node.runtime.roles import run_broker, run_controller
     from node.runtime.supervisor import Supervisor
@@ -79,7 +79,7 @@ def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) ->
         log.info("%s", line)
     for warning in config.properties.warnings:
         log.warning("%s", warning)
-    lock = _take_folder(config)
+    lock = _lock_log_dir(config)
     try:
         check_ports(config)
         controller, broker = partial(run_controller, through=through), partial(run_broker, through=through)
@@ -88,10 +88,10 @@ def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) ->
         os.close(lock)
 
 
-def _take_folder(config: NodeConfig) -> int:
-    """Own the log directory; returns the lock. Raises ConfigError and NodeRunning.
+def _lock_log_dir(config: NodeConfig) -> int:
+    """Lock the log directory, check its owner and return the lock. Raises ConfigError and NodeRunning.
 
-    Whose it is must be known before any role starts: a controller with the journal of another cluster would vote.
+    The check must precede the start of any role, or a controller could vote with another cluster's journal.
     """
     from broker.log.log_dir import WrongDirectory, check_owner
 
@@ -111,23 +111,25 @@ def _take_folder(config: NodeConfig) -> int:
 
 
 def check_ports(config: NodeConfig) -> None:
-    """Raises OSError that names the first port that is taken, before anything is started."""
-    wanted = [(listener.advertised.name, listener.bind) for listener in config.listeners]
+    """Check that all the node's ports can be bound. Raises OSError for the first that cannot."""
+    ports = [(listener.advertised.name, listener.bind) for listener in config.listeners]
     if config.controller_bind is not None:
-        wanted.append(("CONTROLLER", config.controller_bind))
+        ports.append(("CONTROLLER", config.controller_bind))
     if config.node_bind is not None:
-        wanted.append(("blumfeld.node.port", config.node_bind))
-    for name, endpoint in wanted:
+        ports.append(("blumfeld.node.port", config.node_bind))
+    for name, endpoint in ports:
         check_port(name, endpoint)
 
 
 def check_port(name: str, endpoint: Endpoint) -> None:
-    """Raises OSError when listener `name` cannot have `endpoint`."""
+    """Raise OSError if listener `name` cannot bind to `endpoint`."""
     family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
     with socket.socket(family, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((endpoint.host, endpoint.port))
         except OSError as error:
-            cure = _PORT_CURES.get(error.errno or 0, "choose an address of this machine; without one it is all of them")
-            raise OSError(error.errno, f"listener {name} cannot have {endpoint}: {error.strerror}; {cure}") from None
+            advice = _PORT_ADVICE.get(
+                error.errno or 0, "choose an address of this machine; without one it is all of them"
+            )
+            raise OSError(error.errno, f"listener {name} cannot have {endpoint}: {error.strerror}; {advice}") from None

@@ -1,4 +1,4 @@
-"""The keys that a node is given, by a file, by variables and by flags, and which of them count."""
+"""Reads a node's settings from a file, environment variables and flags, and merges them by precedence."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,20 +15,20 @@ from node.runtime.paths import absolute
 
 @value_class(frozen=True, slots=True)
 class Settings:
-    """The keys that a node was given, each with the value that counts."""
+    """A node's merged settings."""
 
     values: Mapping[str, str]
-    #: Sentences: which keys came from where.
+    #: Log lines that say which keys came from which source.
     origins: tuple[str, ...]
-    #: Sentences: what looks like a setting and is none.
+    #: Warnings, such as about entries that look like settings but are not.
     warnings: tuple[str, ...]
-    #: Why the file cannot be the configuration of a node. It is among `warnings` too, as a node starts all the same.
+    #: Why the file is not a valid node config, if so. The node still starts, so this is also in `warnings`.
     wrong_file: str | None = None
 
 
 def read_settings(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> Settings:
-    """An assignment counts more than the environment, the environment more than the file. Raises ConfigError."""
-    told = read_environment(environment)
+    """Merge the settings: --set overrides the environment, which overrides the file. Raises ConfigError."""
+    from_env = read_environment(environment)
     given = parse_assignments(assignments)
     values: dict[str, str] = {}
     wrong_file = None
@@ -42,13 +42,13 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
     origins = [
         f"from {source}: {', '.join(keys)}"
         for source, keys in (
-            (str(file), [key for key in values if key not in told.values and key not in given]),
-            ("the environment", [f"{key} ({told.variables[key]})" for key in told.values if key not in given]),
+            (str(file), [key for key in values if key not in from_env.values and key not in given]),
+            ("the environment", [f"{key} ({from_env.variables[key]})" for key in from_env.values if key not in given]),
             ("--set", list(given)),
         )
         if keys
     ]
-    merged = {**values, **told.values, **given}
-    warnings = (*told.warnings, *value_warnings(merged), *([wrong_file] if wrong_file else []))
-    # An empty file is no mistake where variables or flags hold the configuration.
+    merged = {**values, **from_env.values, **given}
+    warnings = (*from_env.warnings, *value_warnings(merged), *([wrong_file] if wrong_file else []))
+    # An empty file is fine if variables or flags provide the configuration.
     return Settings(merged, tuple(origins), warnings, wrong_file if values or not merged else None)

@@ -1,9 +1,8 @@
-"""One node: a parent process that starts its roles as children and keeps them together.
+"""A node's parent process, which starts the controller and the broker as children and supervises them.
 
-The controller and the broker are processes of their own so that neither's work delays the other's heartbeats. None of
-them outlives the parent. A controller that dies is started again, from its journal; a broker that dies takes the node
-down with it, as it may have died because its disk failed, and says why in its log. Who ends for want of space is
-started again when there is some.
+The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
+parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
+have failed. A role that exits because the disk is full is restarted once there is free space.
 """
 
 import logging
@@ -19,11 +18,11 @@ from node.runtime.processes import EXIT_NO_ROOM, EXIT_REFUSED, SignalQueue, desc
 
 log = logging.getLogger(__name__)
 
-#: A controller that dies more often than this within a minute stops the node.
+#: If the controller crashes more often than this within a minute, the node stops.
 CONTROLLER_RESTARTS_PER_MINUTE = 5
-#: Pause before a controller is started again.
+#: Delay before the controller is restarted.
 CONTROLLER_RESTART_S = 0.1
-#: How long each role may take to stop by itself.
+#: Time allowed for each role to shut down before it is killed.
 BROKER_STOP_S = 20.0
 CONTROLLER_STOP_S = 5.0
 
@@ -31,7 +30,7 @@ RoleMain = Callable[[NodeConfig], int]
 
 
 class Supervisor:
-    """`controller_main` and `broker_main` run in the children; they return the exit code of their process."""
+    """Supervises one node. `controller_main` and `broker_main` run in the children and return their exit codes."""
 
     def __init__(self, config: NodeConfig, controller_main: RoleMain, broker_main: RoleMain) -> None:
         self._config = config
@@ -40,12 +39,12 @@ class Supervisor:
         self._controller: int | None = None
         self._broker: int | None = None
         self._restarts: list[float] = []
-        #: How the roles are started that wait for room on the disk.
+        #: The start functions of the roles that are waiting for disk space.
         self._waiting: list[Callable[[], None]] = []
         self._signals = SignalQueue()
 
     def run(self) -> int:
-        """Start the roles and watch them until a signal or a failure; returns the node's exit code."""
+        """Start the roles and supervise them until a signal or a failure. Return the node's exit code."""
         if self._config.is_controller:
             self._start_controller()
         if self._config.is_broker:
@@ -56,7 +55,7 @@ class Supervisor:
                 log.info("node %d stops: %s", self._config.node_id, signal.Signals(received).name)
                 self._stop()
                 return 0
-            # All of them first: who was reaped is not there to be stopped.
+            # Handle all exited children first, so that `_stop` does not signal a reaped pid.
             failures = [failure for pid, code in reap() if (failure := self._on_exit(pid, code)) is not None]
             if failures:
                 log.critical("node %d stops: %s", self._config.node_id, failures[0])
@@ -80,11 +79,11 @@ class Supervisor:
         self._broker = self._fork("broker", self._broker_main)
 
     def _on_exit(self, pid: int, code: int) -> str | None:
-        """Why the node must stop, None when it goes on."""
+        """Handle a child's exit. Return the reason if the node must stop, else None."""
         if pid == self._broker:
             self._broker = None
             if code == EXIT_NO_ROOM:
-                self._wait_for_room(self._start_broker, "broker")
+                self._wait_for_space(self._start_broker, "broker")
                 return None
             if code == EXIT_REFUSED:
                 return "its broker must not run, for the reason that it gave above"
@@ -93,7 +92,7 @@ class Supervisor:
             return None
         self._controller = None
         if code == EXIT_NO_ROOM:
-            self._wait_for_room(self._start_controller, "controller")
+            self._wait_for_space(self._start_controller, "controller")
             return None
         if code == EXIT_REFUSED:
             return "its controller must not run, for the reason that it gave above"
@@ -109,27 +108,27 @@ class Supervisor:
         self._start_controller()
         return None
 
-    def _wait_for_room(self, start: Callable[[], None], role: str) -> None:
-        room = ROOM_BYTES >> 20
+    def _wait_for_space(self, start: Callable[[], None], role: str) -> None:
+        required_mib = ROOM_BYTES >> 20
         log.error(
             "the %s of node %d waits until its disk takes %d MiB: free space, quotas and inodes count",
             role,
             self._config.node_id,
-            room,
+            required_mib,
         )
         self._waiting.append(start)
 
     def _stop(self) -> None:
-        """The broker first: it needs the controllers to hand its leaderships over."""
-        self._end(self._broker, BROKER_STOP_S, "broker")
-        self._end(self._controller, CONTROLLER_STOP_S, "controller")
+        """Stop the broker first, because it needs the controllers to move its partition leaderships."""
+        self._terminate(self._broker, BROKER_STOP_S, "broker")
+        self._terminate(self._controller, CONTROLLER_STOP_S, "controller")
         self._broker = self._controller = None
 
-    def _end(self, pid: int | None, patience_s: float, role: str) -> None:
+    def _terminate(self, pid: int | None, timeout_s: float, role: str) -> None:
         if pid is None:
             return
         os.kill(pid, signal.SIGTERM)
-        deadline = monotonic() + patience_s
+        deadline = monotonic() + timeout_s
         while monotonic() < deadline:
             ended = [found for found, _ in reap()]
             if self._controller in ended:
@@ -137,6 +136,6 @@ class Supervisor:
             if pid in ended:
                 return
             self._signals.wait(min(0.5, deadline - monotonic()))
-        log.error("the %s did not stop in %.0f s and is killed", role, patience_s)
+        log.error("the %s did not stop in %.0f s and is killed", role, timeout_s)
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)

@@ -1,4 +1,4 @@
-"""`blumfeld salvage`: the way back when disks were lost."""
+"""`blumfeld salvage`: commands for recovery after disk loss."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,12 +8,12 @@ import click
 
 from client.cli.options import Target, target_options
 
-FOLDER = click.Path(path_type=Path, exists=True, file_okay=False)
+DIRECTORY = click.Path(path_type=Path, exists=True, file_okay=False)
 
 
 @contextmanager
 def _salvaging() -> Iterator[None]:
-    """Turn what cannot be done into a sentence."""
+    """Convert salvage and disk errors to a one-line message."""
     from broker.log.log_dir import WrongDirectory
     from client.cli.failures import describe_os_error
     from controller.raft.barrier import StorageFailed
@@ -34,29 +34,29 @@ def _salvaging() -> Iterator[None]:
 
 @click.group()
 def salvage() -> None:
-    """When disks were lost: what a node still holds, and how to use it.
+    """Inspect and recover a node's data after disks were lost.
 
     DATA is the log.dir of a stopped node, such as lab/node-1/data. Nothing is ever deleted.
 
     \b
-    Most controllers lost their disks, and one still remembers the cluster: go back to what it remembers. Stop all
-    nodes, and give the others its metadata. What only the lost disks held is gone.
+    Most controllers lost their disks, but one still has the metadata: stop all nodes and copy
+    its metadata to the others. Data that was only on the lost disks is gone.
       blumfeld salvage metadata lab/node-1/data lab/node-2/data --node 2
-      blumfeld topic elect orders --unclean               where no replica in sync is left
+      blumfeld topic elect orders --unclean               if no in-sync replica is left
     \b
-    The others began a new cluster meanwhile, and it shall stay: let the node join it, with its logs set aside.
+    The other nodes have formed a new cluster that you want to keep: set this node's logs aside so it can join.
       blumfeld salvage aside lab/node-1/data
     \b
-    Nobody remembers the metadata of some logs: begin anew, make the topics, and write the records into them.
+    No node has the metadata for some logs: reset the node, create the topics and write the records back.
       blumfeld salvage aside data
       blumfeld salvage records data
     """
 
 
 @salvage.command()
-@click.argument("data", type=FOLDER)
+@click.argument("data", type=DIRECTORY)
 def show(data: Path) -> None:
-    """Whose data it is, and which logs it holds."""
+    """Show the node, cluster and logs of a data directory."""
     from cluster.host.disk import HostDisk
     from node.salvage.recovery import describe
 
@@ -66,24 +66,24 @@ def show(data: Path) -> None:
 
 
 @salvage.command()
-@click.argument("source", type=FOLDER, metavar="FROM")
+@click.argument("source", type=DIRECTORY, metavar="FROM")
 @click.argument("target", type=click.Path(path_type=Path, file_okay=False), metavar="TO")
-@click.option("--node", "node_id", type=int, required=True, help="The node.id of the node whose data TO is.")
+@click.option("--node", "node_id", type=int, required=True, help="The node.id of the node that owns TO.")
 def metadata(source: Path, target: Path, node_id: int) -> None:
     """Give node N, which lost its metadata, a copy of another node's."""
     from node.salvage.recovery import copy_metadata, stopped_node
 
     with _salvaging():
         target.mkdir(parents=True, exist_ok=True)
-        with stopped_node(source) as remembering, stopped_node(target) as forgetting:
-            copy_metadata(remembering, forgetting, node_id)
+        with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
+            copy_metadata(source_disk, target_disk, node_id)
     click.echo(f"node {node_id} remembers what {source} does; start both, and any other node")
 
 
 @salvage.command()
-@click.argument("data", type=FOLDER)
+@click.argument("data", type=DIRECTORY)
 def aside(data: Path) -> None:
-    """Let a node begin anew. What it holds stays beside its new data."""
+    """Reset a node so that it starts as new. Its logs and metadata are renamed and kept."""
     from node.salvage.recovery import begin_anew, stopped_node
 
     with _salvaging(), stopped_node(data) as disk:
@@ -93,14 +93,14 @@ def aside(data: Path) -> None:
 
 
 @salvage.command()
-@click.argument("data", type=FOLDER)
+@click.argument("data", type=DIRECTORY)
 @click.option("-t", "--topic", "topics", multiple=True, help="Only logs of this topic; may be repeated.")
 @target_options
 def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
     """Write the records of logs that were set aside into topics again.
 
-    Each partition gets its own records, with keys, headers and timestamps; one that has records already is left out,
-    so that the copies of several nodes can be tried one after the other.
+    Each partition gets its own records, with keys, headers and timestamps; a partition that already has records is
+    skipped, so the copies from several nodes can be tried in turn.
     """
     from client.cli.failures import run
     from cluster.host.disk import HostDisk

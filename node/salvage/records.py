@@ -1,4 +1,4 @@
-"""Writing the records of logs that were set aside into the topics of a living cluster."""
+"""Writes the records of stray logs back into the topics of a running cluster."""
 
 from collections.abc import Collection
 
@@ -14,7 +14,7 @@ from node.salvage.recovery import SalvageError, StoredLog, records_of, stored_lo
 
 
 async def write_back(target: Target, disk: Disk, topics: Collection[str]) -> None:
-    """Every log that was set aside, partition by partition; `topics` chooses some. Raises CommandFailed."""
+    """Write back each stray log, or only those of `topics` if given. Raises CommandFailed."""
     logs = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
     if not logs:
         raise CommandFailed("no logs were set aside here" + (" of these topics" if topics else ""))
@@ -29,7 +29,7 @@ async def write_back(target: Target, disk: Disk, topics: Collection[str]) -> Non
 
 
 async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool:
-    """Whether nothing was ever written to the partition."""
+    """Return whether the partition has never been written to. Raises CommandFailed if it does not exist."""
     topic = log.partition.topic
     found = (await admin.describe_topics([topic]))[topic]
     if isinstance(found, KafkaError) or log.partition.partition >= len(found.partitions):
@@ -39,10 +39,10 @@ async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool
             f"blumfeld topic create {topic} -p {needed}"
         )
     for end in (EARLIEST, LATEST):
-        answer = (await admin.list_offsets({log.partition: end}))[log.partition]
-        if isinstance(answer, KafkaError):
-            raise CommandFailed(describe(answer), exit_code_of(answer))
-        if answer.offset > 0:
+        result = (await admin.list_offsets({log.partition: end}))[log.partition]
+        if isinstance(result, KafkaError):
+            raise CommandFailed(describe(result), exit_code_of(result))
+        if result.offset > 0:
             return False
     return True
 

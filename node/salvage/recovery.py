@@ -1,6 +1,6 @@
-"""What can be done with the data of a node when disks were lost: look at it, go back to it, or begin anew beside it.
+"""Offline recovery after disk loss: inspect a node's data, copy its metadata to another node, or reset the node.
 
-Everything here happens while the node is stopped, and nothing is ever deleted.
+These operations run while the node is stopped. Logs and metadata are renamed, never deleted.
 """
 
 import os
@@ -35,7 +35,7 @@ _CHECKPOINTS: Final = (
 
 
 class SalvageError(Exception):
-    """It cannot be done; the text says why and what to do."""
+    """A salvage operation failed. The message gives the cause and a fix."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -45,13 +45,13 @@ class StoredLog:
     partition: TopicPartition
     folder: str
     size_bytes: int
-    #: Whether it was set aside, as the metadata does not know it.
+    #: True if the log was set aside (renamed to `-stray`) because it is not in the metadata.
     is_stray: bool
 
 
 @contextmanager
 def stopped_node(data: Path) -> Iterator[HostDisk]:
-    """The data directory of a node, which cannot start meanwhile. Raises NodeRunning."""
+    """Lock a node's data directory, so that the node cannot start, and yield it. Raises NodeRunning."""
     lock = node_lock.take(data)
     try:
         yield HostDisk(str(data))
@@ -60,7 +60,7 @@ def stopped_node(data: Path) -> Iterator[HostDisk]:
 
 
 def stored_logs(disk: Disk) -> list[StoredLog]:
-    """Every log in a data directory, by partition; those that were set aside come last."""
+    """Return all logs in a data directory, sorted by partition, with stray logs last."""
     logs = []
     for name in disk.listdir(""):
         partition, stray = names.parse_partition_folder(name), names.parse_stray_folder(name)
@@ -73,7 +73,7 @@ def stored_logs(disk: Disk) -> list[StoredLog]:
 
 
 def describe(disk: Disk) -> Iterator[str]:
-    """Whose data it is, and what is there, in lines."""
+    """Yield lines that describe the directory's node, cluster, metadata and logs."""
     owner = read_file(disk, names.META_PROPERTIES, 4096)
     yield from () if owner is None else owner.decode(errors="replace").splitlines()
     voter = voter_on(_metadata(disk))
@@ -86,7 +86,10 @@ def describe(disk: Disk) -> Iterator[str]:
 
 
 def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
-    """Let node `node_id` remember what the node of `source` does. What it has of another founding is set aside."""
+    """Copy the controller metadata in `source` to `target`, the directory of node `node_id`.
+
+    The target's old metadata is set aside, and so are its logs if they belong to a separately bootstrapped cluster.
+    """
     if voter_on(_metadata(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
     owner = check_owner(target, cluster_id=None, node_id=node_id)
@@ -101,7 +104,7 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
 
 
 def begin_anew(disk: Disk) -> list[str]:
-    """Make the directory that of a node that never was in a cluster; returns the new names of what it held."""
+    """Reset the directory to that of a new node by setting its logs and metadata aside. Return their new names."""
     renamed = _set_metadata_aside(disk)
     for log in stored_logs(disk):
         if not log.is_stray:
@@ -118,7 +121,7 @@ def begin_anew(disk: Disk) -> list[str]:
 
 
 def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
-    """The records of a log, a batch at a time, up to where it is damaged: there it raises SalvageError."""
+    """Yield a log's records, one batch at a time. Raises SalvageError at the first damaged batch."""
     end_offset = 0
     for name in _segments(disk, log.folder):
         file = disk.open(f"{log.folder}/{name}")

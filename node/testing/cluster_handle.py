@@ -1,7 +1,6 @@
-"""A cluster of this machine that ends with the process that started it; the process that holds it is
-`node/testing/cluster_process.py`.
+"""Starts a local cluster in a helper process, so that the cluster ends when the calling process exits.
 
-Imports little: a test suite pays for it, and so does a command that wants a cluster while it runs.
+This module imports little, to keep the startup of test suites and of `blumfeld run` fast.
 """
 
 import json
@@ -16,12 +15,12 @@ from typing import IO, Any
 
 from node.local.cluster import ClusterError, LocalCluster, load
 
-#: The keeper ends its nodes itself and is never waited for longer.
-_END_S = 40.0
+#: Timeout for the helper process to kill its nodes and exit.
+_EXIT_TIMEOUT_S = 40.0
 
 
 class KeptCluster:
-    """`local` is the cluster; nodes are started by its keeper, and may be signalled by anybody."""
+    """A handle on a cluster in a helper process. The helper starts nodes; callers signal them through `local`."""
 
     def __init__(self, local: LocalCluster, keeper: "subprocess.Popen[str]", errors: IO[str]) -> None:
         self.local = local
@@ -30,14 +29,14 @@ class KeptCluster:
         self._lock = threading.Lock()
 
     def start(self, node_id: int) -> float:
-        """Start a node that is down and return when it is in service; the seconds that it took. Raises ClusterError."""
-        return float(self._ask({"start": node_id})["seconds"])
+        """Start a stopped node, wait until it is in service and return the elapsed seconds. Raises ClusterError."""
+        return float(self._call({"start": node_id})["seconds"])
 
     def decisions(self, since_ms: int) -> list[str]:
-        """See `node.testing.decisions`. Raises ClusterError."""
-        return list(self._ask({"decisions_since_ms": since_ms})["decisions"])
+        """Return the controllers' topic changes since the wall-clock time `since_ms`. Raises ClusterError."""
+        return list(self._call({"decisions_since_ms": since_ms})["decisions"])
 
-    def _ask(self, command: Mapping[str, Any]) -> dict[str, Any]:
+    def _call(self, command: Mapping[str, Any]) -> dict[str, Any]:
         assert self._keeper.stdin is not None, "it was started with a pipe"
         with self._lock:
             try:
@@ -45,12 +44,12 @@ class KeptCluster:
                 self._keeper.stdin.flush()
             except (OSError, ValueError):
                 raise ClusterError("this cluster has ended") from None
-            return _answer_of(self._keeper, self._errors)
+            return _read_response(self._keeper, self._errors)
 
 
 @contextmanager
 def kept_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[KeptCluster]:
-    """`nodes` nodes with these keys of server.properties, up when the block begins and gone after it.
+    """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
 
     Raises ClusterError.
     """
@@ -65,26 +64,26 @@ def kept_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[KeptCluste
             stdout=subprocess.PIPE,
             stderr=errors,
             text=True,
-            # Ctrl-C is for the program, which may still need its cluster.
+            # Keep Ctrl-C from reaching the cluster, which the program may need during cleanup.
             start_new_session=True,
         )
         try:
-            _answer_of(keeper, errors)
+            _read_response(keeper, errors)
             yield KeptCluster(load(Path(folder)), keeper, errors)
         finally:
             _end(keeper)
 
 
-def _answer_of(keeper: "subprocess.Popen[str]", errors: IO[str]) -> dict[str, Any]:
+def _read_response(keeper: "subprocess.Popen[str]", errors: IO[str]) -> dict[str, Any]:
     assert keeper.stdout is not None, "it was started with a pipe"
     line = keeper.stdout.readline()
     if not line:
         errors.seek(0)
         raise ClusterError(f"the process that keeps the cluster has ended:\n{errors.read().strip()}")
-    answer: dict[str, Any] = json.loads(line)
-    if "error" in answer:
-        raise ClusterError(answer["error"])
-    return answer
+    response: dict[str, Any] = json.loads(line)
+    if "error" in response:
+        raise ClusterError(response["error"])
+    return response
 
 
 def _end(keeper: "subprocess.Popen[str]") -> None:
@@ -92,8 +91,8 @@ def _end(keeper: "subprocess.Popen[str]") -> None:
     with keeper:
         try:
             keeper.stdin.close()
-            keeper.wait(_END_S)
+            keeper.wait(_EXIT_TIMEOUT_S)
         except BrokenPipeError:
-            pass  # It has ended by itself.
+            pass  # The helper has already exited.
         except subprocess.TimeoutExpired:
             keeper.kill()

@@ -1,6 +1,6 @@
-"""What the controllers of a local cluster decided about its topics, and why, in words for people.
+"""Fetches the topic changes made by a local cluster's controllers and formats them with their causes.
 
-Topics of the cluster's own are left out: the offsets of groups alone have fifty partitions.
+Internal topics are omitted, because __consumer_offsets alone has fifty partitions.
 """
 
 import asyncio
@@ -29,20 +29,20 @@ _TIMEOUT_MS = 1500
 
 
 async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
-    """One line for each change since `since_ms` of the wall clock, oldest first.
+    """Return one line per change since the wall-clock time `since_ms`, oldest first.
 
-    Every controller that answers is asked, as any may be behind. Raises KafkaError when no broker does.
+    All running controllers are queried, because any of them may lag. Raises KafkaError if no broker responds.
     """
     running = [node for node in cluster.nodes if node.pid is not None]
     async with Admin(bootstrap_servers=",".join(f"{HOST}:{node.port}" for node in running)) as admin:
         topics = [topic.name for topic in await admin.list_topics(timeout_ms=_TIMEOUT_MS)]
     net = GrpcNet("test")
     try:
-        told = await asyncio.gather(*(_history(net, node, topic) for node in running for topic in topics))
+        histories = await asyncio.gather(*(_history(net, node, topic) for node in running for topic in topics))
     finally:
         await net.stop()
     lines: dict[tuple[int, str], None] = {}
-    for topic, items in told:
+    for topic, items in histories:
         for item in items:
             if item.timestamp_ms >= since_ms:
                 lines[item.offset, tell(topic, item)] = None
@@ -52,14 +52,14 @@ async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
 async def _history(net: GrpcNet, node: LocalNode, topic: str) -> tuple[str, Sequence[HistoryItem]]:
     request = codec(HistoryRequest).encode(HistoryRequest(topic=topic, partition=-1))
     try:
-        answer = await net.call(Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), HISTORY, request, _TIMEOUT_MS)
+        response = await net.call(Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), HISTORY, request, _TIMEOUT_MS)
     except Unavailable:
         return topic, ()
-    return topic, codec(HistoryResponse).decode(answer).items
+    return topic, codec(HistoryResponse).decode(response).items
 
 
 def tell(topic: str, item: HistoryItem) -> str:
-    """ "12:00:01.500 orders/0: leader 2, in sync 2 3: broker 1 was fenced (...)"."""
+    """Format a change, such as `12:00:01.500 orders/0 leader 2, in sync 2 3: broker 1 was fenced (...)`."""
     time = datetime.fromtimestamp(item.timestamp_ms / 1000).isoformat(sep=" ", timespec="milliseconds")[11:]
     return f"{time} {_change(topic, item.change.record)}: {_reason(item.change.cause)}"
 

@@ -1,8 +1,7 @@
-"""The network of a node that a test can cut off from all others, without the rights that cutting a real one takes.
+"""A `Net` wrapper with which a test can partition a node from the other nodes, without special privileges.
 
-While it is cut, what other nodes ask stays without an answer, and so does what this one asks. A stream breaks with the
-next message, which is lost. Clients reach the node as before, and its two roles each other: it is the machine that does
-not know yet that it is alone.
+While the node is cut off, calls to and from other nodes get no response, and a stream breaks and drops its next
+message. Clients still reach the node, and its broker and controller still reach each other.
 """
 
 import asyncio
@@ -12,18 +11,18 @@ from cluster.ids import Endpoint
 from cluster.seams import CallHandler, Net, Stream, StreamBroken, StreamHandler, Unavailable
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, LocalNode
 
-#: After so long others take a stream for broken that nothing is heard on.
-_SILENCE_S = 2.0
+#: How long an incoming stream stalls before it is closed while the node is cut off.
+_STREAM_STALL_S = 2.0
 
 
 def can_be_cut(node: LocalNode, net: Net) -> Net:
-    """The network of a role of `node`, which is cut off while the file `node.cut_file` exists."""
+    """Wrap a role's network so that it is partitioned while the file `node.cut_file` exists."""
     roles = frozenset(f"{role}-{node.node_id}" for role in ("controller", "broker"))
     return CutNet(net, node.cut_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles)
 
 
 class CutNet:
-    """`net`, except for what is lost while `is_cut` says so. `controller` and `roles` are this node's own."""
+    """Drops traffic with other nodes while `is_cut` returns true. `controller` and `roles` identify this node."""
 
     def __init__(self, net: Net, is_cut: Callable[[], bool], controller: Endpoint, roles: frozenset[str]) -> None:
         self._net = net
@@ -35,21 +34,21 @@ class CutNet:
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
         if peer == self._controller:
             return await self._net.call(peer, method, request, timeout_ms)
-        await self._lose(peer, timeout_ms)
-        answer = await self._net.call(peer, method, request, timeout_ms)
-        await self._lose(peer, 0)
-        return answer
+        await self._fail_if_cut(peer, timeout_ms)
+        response = await self._net.call(peer, method, request, timeout_ms)
+        await self._fail_if_cut(peer, 0)
+        return response
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
         if peer == self._controller:
             return await self._net.open(peer, method, timeout_ms)
-        await self._lose(peer, timeout_ms)
+        await self._fail_if_cut(peer, timeout_ms)
         return _CutStream(await self._net.open(peer, method, timeout_ms), self._is_cut)
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
         async def handle(peer: str, request: bytes) -> bytes:
             if peer not in self._roles and self._is_cut():
-                # Longer than anybody waits.
+                # Longer than any caller's timeout.
                 await asyncio.sleep(60.0)
                 raise Unavailable("this node was cut off")
             return await handler(peer, request)
@@ -61,7 +60,7 @@ class CutNet:
             if peer in self._roles:
                 await handler(peer, stream)
             elif self._is_cut():
-                await asyncio.sleep(_SILENCE_S)
+                await asyncio.sleep(_STREAM_STALL_S)
             else:
                 await handler(peer, _CutStream(stream, self._is_cut))
 
@@ -73,8 +72,8 @@ class CutNet:
     async def stop(self) -> None:
         await self._net.stop()
 
-    async def _lose(self, peer: Endpoint, timeout_ms: int) -> None:
-        """Raises Unavailable after `timeout_ms` while the node is cut off."""
+    async def _fail_if_cut(self, peer: Endpoint, timeout_ms: int) -> None:
+        """If the node is cut off, wait for `timeout_ms` and raise Unavailable."""
         if self._is_cut():
             await asyncio.sleep(timeout_ms / 1000)
             raise Unavailable(f"{peer}: this node is cut off")
