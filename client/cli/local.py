@@ -14,30 +14,30 @@ CLIENT_FILE: Final = "client.properties"
 LOCAL_FOLDER: Final = "blumfeld.folder"
 
 
-def way_on(directory: Path) -> str | None:
-    """Return advice for restarting the cluster in `directory`, or None if a majority runs or the state is unknown."""
+def way_on(folder: Path) -> str | None:
+    """Return advice for restarting the cluster in `folder`, or None if a majority runs or the state is unknown."""
     try:
-        nodes = json.loads(decode_text((directory / CLUSTER_FILE).read_bytes(), CLUSTER_FILE))["nodes"]
+        nodes = json.loads(decode_text((folder / CLUSTER_FILE).read_bytes(), CLUSTER_FILE))["nodes"]
         ids = [int(node["id"]) for node in nodes]
     except (OSError, ValueError, KeyError, TypeError):
         return None
-    missing = [node_id for node_id in ids if not _is_locked(directory / f"node-{node_id}" / "data" / "node.lock")]
+    missing = [node_id for node_id in ids if not _is_locked(folder / f"node-{node_id}" / "data" / "node.lock")]
     if 2 * len(missing) < len(ids):
         return None
     if len(missing) == len(ids):
-        return f"none of its nodes runs; start them: blumfeld up --dir {directory} --detach"
+        return f"none of its nodes runs; start them: blumfeld up --dir {folder} --detach"
     return (
         f"{len(ids) - len(missing)} of its {len(ids)} nodes run, and it takes more than half of them; start another "
-        f"one: blumfeld node start {missing[0]} --dir {directory}"
+        f"one: blumfeld node start {missing[0]} --dir {folder}"
     )
 
 
-def holds_own_cluster(directory: Path, user_id: int) -> bool:
-    """Return whether `directory` contains a local cluster's file that this user owns.
+def holds_own_cluster(folder: Path, user_id: int) -> bool:
+    """Return whether `folder` contains a local cluster's file that this user owns.
 
     Another user's file could send credentials to that user's broker, and other programs use the same file name.
     """
-    file = directory / CLUSTER_FILE
+    file = folder / CLUSTER_FILE
     try:
         if not file.is_file() or file.stat().st_uid != user_id:
             return False

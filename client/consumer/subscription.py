@@ -42,7 +42,7 @@ class RebalanceListener:
         return self.on_partitions_revoked(partitions)
 
 
-async def tell(result: Awaitable[None] | None) -> None:
+async def tell(answer: Awaitable[None] | None) -> None:
     """Await the result of a listener method if it is awaitable."""
-    if inspect.isawaitable(result):
-        await result
+    if inspect.isawaitable(answer):
+        await answer

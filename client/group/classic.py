@@ -269,24 +269,24 @@ class ClassicMembership:
 
     # Responses.
 
-    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
+    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        if isinstance(response, KafkaError):
-            code, is_current = response.code, True
+        if isinstance(answer, KafkaError):
+            code, is_current = answer.code, True
         else:
-            assert isinstance(response, JoinGroupResponse | SyncGroupResponse | HeartbeatResponse | LeaveGroupResponse)
-            code = ErrorCode(response.error_code)
+            assert isinstance(answer, JoinGroupResponse | SyncGroupResponse | HeartbeatResponse | LeaveGroupResponse)
+            code = ErrorCode(answer.error_code)
             # A failed commit may have ended the generation while this request was in flight.
-            is_current = self._request_generation == self._generation or isinstance(response, JoinGroupResponse)
-        if isinstance(response, LeaveGroupResponse) or isinstance(request, LeaveGroupRequest) or not is_current:
+            is_current = self._request_generation == self._generation or isinstance(answer, JoinGroupResponse)
+        if isinstance(answer, LeaveGroupResponse) or isinstance(request, LeaveGroupRequest) or not is_current:
             return code in COORDINATOR_GONE
         if code is not ErrorCode.NONE:
-            return self._on_error(request, response, code, now_ms)
-        if isinstance(response, JoinGroupResponse):
-            self._on_joined(response, now_ms)
-        elif isinstance(response, SyncGroupResponse):
-            self._on_synced(response, now_ms)
+            return self._on_error(request, answer, code, now_ms)
+        if isinstance(answer, JoinGroupResponse):
+            self._on_joined(answer, now_ms)
+        elif isinstance(answer, SyncGroupResponse):
+            self._on_synced(answer, now_ms)
         return False
 
     def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:

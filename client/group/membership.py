@@ -174,7 +174,7 @@ class Membership(Protocol):
         """Return the request to send now, if any. It counts as in flight until `on_answer`."""
         ...
 
-    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
+    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
         """Handle the request's response or error. Return whether the coordinator must be looked up again."""
         ...
 

@@ -199,19 +199,19 @@ class ReconciledMembership:
 
     # Responses.
 
-    def on_answer(self, response: Response | KafkaError, now_ms: int) -> bool:
+    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        if isinstance(response, KafkaError):
-            code, detail = response.code, response.message
+        if isinstance(answer, KafkaError):
+            code, detail = answer.code, answer.message
         else:
-            assert isinstance(response, ConsumerGroupHeartbeatResponse)
-            code, detail = error_code(response.error_code), response.error_message or ""
+            assert isinstance(answer, ConsumerGroupHeartbeatResponse)
+            code, detail = error_code(answer.error_code), answer.error_message or ""
         if request.member_epoch < _JOIN_EPOCH:
             return code in COORDINATOR_GONE
         if code is ErrorCode.NONE:
-            assert isinstance(response, ConsumerGroupHeartbeatResponse)
-            self._on_accepted(response, now_ms)
+            assert isinstance(answer, ConsumerGroupHeartbeatResponse)
+            self._on_accepted(answer, now_ms)
             return False
         # The coordinator may not have applied the changes, so send all fields next time.
         self._last_sent = None
@@ -222,7 +222,7 @@ class ReconciledMembership:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             self._reset_membership()
             return False
-        self.error = response if isinstance(response, KafkaError) else failure(code, self._settings.group_id, detail)
+        self.error = answer if isinstance(answer, KafkaError) else failure(code, self._settings.group_id, detail)
         self._reset_membership()
         return False
 

@@ -175,14 +175,14 @@ class MetadataCache:
             self._names.pop(known.topic_id, None)
 
 
-def topic_metadata(entry: MetadataResponseTopic) -> TopicMetadata:
+def topic_metadata(answer: MetadataResponseTopic) -> TopicMetadata:
     """Convert a topic from a Metadata response. The topic must have a name and no error."""
-    assert entry.name is not None
-    partitions = sorted(map(_partition_metadata, entry.partitions), key=lambda partition: partition.partition)
+    assert answer.name is not None
+    partitions = sorted(map(_partition_metadata, answer.partitions), key=lambda partition: partition.partition)
     return TopicMetadata(
-        name=entry.name,
-        topic_id=entry.topic_id,
-        is_internal=entry.is_internal,
+        name=answer.name,
+        topic_id=answer.topic_id,
+        is_internal=answer.is_internal,
         partitions={partition.partition: partition for partition in partitions},
     )
 
@@ -199,16 +199,16 @@ def _partition_metadata(entry: MetadataResponsePartition) -> PartitionMetadata:
     )
 
 
-def newest(known: TopicMetadata | None, received: TopicMetadata) -> TopicMetadata:
-    """Return `received`, but keep the partitions of `known` that have a newer leader epoch.
+def newest(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
+    """Return `told`, but keep the partitions of `known` that have a newer leader epoch.
 
-    Without topic ids, a recreated topic (whose epochs restart) cannot be detected, so `received` always wins.
+    Without topic ids, a recreated topic (whose epochs restart) cannot be detected, so `told` always wins.
     """
-    if known is None or known.topic_id != received.topic_id or received.topic_id == ZERO_UUID:
-        return received
-    partitions = dict(received.partitions)
-    for number, partition in received.partitions.items():
+    if known is None or known.topic_id != told.topic_id or told.topic_id == ZERO_UUID:
+        return told
+    partitions = dict(told.partitions)
+    for number, partition in told.partitions.items():
         before = known.partitions.get(number)
         if before is not None and partition.leader_epoch < before.leader_epoch and partition.leader_epoch >= 0:
             partitions[number] = before
-    return replace(received, partitions=partitions)
+    return replace(told, partitions=partitions)

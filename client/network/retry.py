@@ -77,13 +77,13 @@ class Deadline:
         return max(1, min(timeout_ms, self.remaining_ms()))
 
 
-def pause_ms(attempts: int, initial_ms: int, max_ms: int, jitter: float) -> float:
+def pause_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> float:
     """Return the exponential backoff after `attempts` failures, with up to 20% jitter in either direction.
 
-    `jitter` is a random number in [0, 1). It keeps clients from retrying in lockstep.
+    `chance` is a random number in [0, 1). It keeps clients from retrying in lockstep.
     """
     grown_ms = min(initial_ms * _GROWTH ** min(attempts - 1, _DOUBLINGS_MAX), max_ms)
-    return grown_ms * (1 - _JITTER + 2 * _JITTER * jitter)
+    return grown_ms * (1 - _JITTER + 2 * _JITTER * chance)
 
 
 class Backoff:

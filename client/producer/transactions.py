@@ -396,14 +396,14 @@ class Transactions:
 
     # Responses.
 
-    def on_answer(self, response: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
+    def on_answer(self, answer: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
         """Handle the request's response or error. Return whether the coordinator must be looked up again.
 
         `was_sent` is False if the request certainly never reached a coordinator.
         """
         request, self._in_flight = self._in_flight, None
         assert request is not None
-        codes = _codes(request, response)
+        codes = _codes(request, answer)
         # Use the most severe error. OPERATION_NOT_ATTEMPTED is only a side effect of another partition's error.
         worst = max(
             codes,
@@ -412,14 +412,14 @@ class Transactions:
         )
         severity = _severity(request, worst)
         if was_sent:
-            self._track_unknown_outcome(request, response, worst, severity)
-        if isinstance(response, TxnOffsetCommitResponse):
-            self._on_offsets(response)
+            self._track_unknown_outcome(request, answer, worst, severity)
+        if isinstance(answer, TxnOffsetCommitResponse):
+            self._on_offsets(answer)
         if severity is _Severity.FINE:
             self.trouble = None
-            self._on_success(request, response)
+            self._on_success(request, answer)
             return False
-        error = response if isinstance(response, KafkaError) else failure(worst, self._subject(request))
+        error = answer if isinstance(answer, KafkaError) else failure(worst, self._subject(request))
         if severity <= _Severity.TRY_ELSEWHERE:
             self.trouble = error
             is_short = worst is ErrorCode.CONCURRENT_TRANSACTIONS

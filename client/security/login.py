@@ -50,17 +50,17 @@ class SaslCall(Protocol):
     def __call__(self, request: Request[ResponseT], /) -> Awaitable[ResponseT]: ...
 
 
-async def log_in(call: SaslCall, mechanism: str, exchange: Exchange, subject: str) -> int:
+async def log_in(ask: SaslCall, mechanism: str, exchange: Exchange, subject: str) -> int:
     """Authenticate and return the session lifetime in milliseconds, or 0 if the session does not expire.
 
-    Raises AuthenticationError and any error raised by `call`.
+    Raises AuthenticationError and any error raised by `ask`.
     """
-    handshake = await call(SaslHandshakeRequest(mechanism=mechanism))
+    handshake = await ask(SaslHandshakeRequest(mechanism=mechanism))
     if handshake.error_code != ErrorCode.NONE:
         raise _handshake_error(handshake.error_code, mechanism, list(handshake.mechanisms), subject)
     message = exchange.first
     while True:
-        response = await call(SaslAuthenticateRequest(auth_bytes=message))
+        response = await ask(SaslAuthenticateRequest(auth_bytes=message))
         if response.error_code != ErrorCode.NONE:
             raise _login_error(response.error_code, response.error_message, mechanism, subject)
         try:

@@ -141,10 +141,10 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
 _OPENER: Final = urllib.request.build_opener(_NoRedirects)
 
 
-def token_in(response: bytes, url: str, now_s: float) -> tuple[str, float]:
+def token_in(answer: bytes, url: str, now_s: float) -> tuple[str, float]:
     """Return (token, lifetime in seconds) from a token endpoint's response. Raises ClientError."""
     try:
-        content = json.loads(response)
+        content = json.loads(answer)
         token = content["access_token"]
     except (ValueError, KeyError, TypeError, RecursionError):
         token = None

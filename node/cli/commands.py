@@ -160,7 +160,7 @@ def up(
     with all of its data.
 
     \b
-      blumfeld up                        three nodes on 127.0.0.1:19092-19094, gone afterwards
+      blumfeld up                        three nodes on 127.0.0.1:19092-19094, deleted on exit
       blumfeld up --dir lab --detach     three nodes that stay, until: blumfeld down --dir lab
       blumfeld up -n 1 --set num.partitions=6
       blumfeld up --secure               a cluster with TLS, users and ACLs

@@ -95,9 +95,9 @@ class NodeAuth:
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
         return _Caller(self, self._served, host, tls)
 
-    async def accept_tls(self, connection: socket.socket, connect: Connect, on_error: Callable[[str], None]) -> bool:
+    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
         accept = NoSecurity().accept_tls if self._served.tls is None else self._served.tls.accept
-        return await accept(connection, connect, on_error)
+        return await accept(connection, connect, complain)
 
     def port(self, nodes: NodeServer) -> Port:
         name = "blumfeld.node.port" if self._is_broker else "the controller's listener"

@@ -51,7 +51,7 @@ class Rules:
     allowed: Sequence[str] = ()
     denied: Sequence[str] = ()
     #: Principals to match in both allow and deny entries.
-    principals: Sequence[str] = ()
+    anyhow: Sequence[str] = ()
     allowed_hosts: Sequence[str] = ()
     denied_hosts: Sequence[str] = ()
     operations: Sequence[AclOperation] = ()
@@ -102,7 +102,7 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
     permissions = [
         *((Permission.ALLOW, principal) for principal in rules.allowed),
         *((Permission.DENY, principal) for principal in rules.denied),
-        *((Permission.ANY, principal) for principal in rules.principals),
+        *((Permission.ANY, principal) for principal in rules.anyhow),
     ] or [(Permission.ANY, "")]
     resources: list[tuple[AclResourceType, str | None]] = [
         (resource_type, name) for resource_type, names in rules.resources.items() for name in names

@@ -39,7 +39,7 @@ def rules(
         pattern=None if pattern is None else PatternType[pattern.upper()],
         allowed=allowed,
         denied=denied,
-        principals=principals,
+        anyhow=principals,
         allowed_hosts=allowed_hosts,
         denied_hosts=denied_hosts,
         operations=[operation_of(text) for text in operations],

@@ -1,4 +1,4 @@
-"""`blumfeld group`. `command.py` declares the options; `run.py` does the work and is imported only then."""
+"""`blumfeld group`. `command.py` declares the commands; `run.py` implements them and is imported lazily."""
 
 from cluster.moved_modules import former_attributes
 

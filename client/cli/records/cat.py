@@ -52,7 +52,7 @@ def _accepted(*names: str) -> click.Option:
 @click.option("-T", "tees", is_flag=True, help="Also print the values that are sent.")
 @click.option("-z", "compression", default="none", metavar="CODEC", help="gzip, snappy, lz4, zstd.")
 @click.option("-l", "by_line", is_flag=True, help="Send each line of FILE as its own record.")
-@click.option("-m", "timeout_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
+@click.option("-m", "patience_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
 @click.option("-q", "quiet", is_flag=True, help="Print only records.")
 @target_options
 def cat(
@@ -77,7 +77,7 @@ def cat(
     tees: bool,
     compression: str,
     by_line: bool,
-    timeout_s: int | None,
+    patience_s: int | None,
     quiet: bool,
     target: Target,
 ) -> None:
@@ -92,8 +92,8 @@ def cat(
     """
     if produces + consumes + lists + queries + (group is not None) > 1:
         raise click.UsageError("-P, -C, -L, -Q and -G are different modes; choose one of them")
-    if timeout_s is not None:
-        target = replace(target, timeout_ms=timeout_s * 1000)
+    if patience_s is not None:
+        target = replace(target, timeout_ms=patience_s * 1000)
     if lists:
         _list(target, topics[-1] if topics else None, as_json=as_json)
         return
@@ -146,9 +146,7 @@ def cat(
         except FormatError as error:
             raise click.BadParameter(str(error), param_hint="-D or -K") from None
         settings = {"compression.type": compression}
-        failures.run(
-            run_produce.produce(target, line_format, given_input, settings, create_topic=True, quiet=quiet)
-        )
+        failures.run(run_produce.produce(target, line_format, given_input, settings, create_topic=True, quiet=quiet))
         return
     from client.cli.records.consume import start
 

@@ -32,9 +32,9 @@ async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> 
     say("\n".join([f"Metadata for {about} (from {target.bootstrap_servers}):", *_lines(cluster, topics)]))
 
 
-async def query_offsets(target: Target, queries: Sequence[tuple[str, int, int]]) -> None:
+async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
     """Print an offset for each (topic, partition, timestamp in ms). Timestamp -1 is the end, -2 the beginning."""
-    timestamps = {TopicPartition(topic, number): time for topic, number, time in queries}
+    timestamps = {TopicPartition(topic, number): time for topic, number, time in questions}
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         found = await admin.list_offsets(timestamps)

@@ -46,14 +46,14 @@ class Wanted:
         return ", ".join(self.topics)
 
 
-async def consume(target: Target, options: Wanted, render: Render, *, quiet: bool) -> None:
+async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool) -> None:
     settings: dict[str, str | int | bool] = {"auto_offset_reset": "none"}
-    if options.group is not None:
-        reset = "earliest" if isinstance(options.position, Beginning) else "latest"
-        settings = {"auto_offset_reset": reset, "group_id": options.group}
+    if wanted.group is not None:
+        reset = "earliest" if isinstance(wanted.position, Beginning) else "latest"
+        settings = {"auto_offset_reset": reset, "group_id": wanted.group}
     config = target.config(
         CONSUMER_KEYS,
-        isolation_level="read_committed" if options.committed else "read_uncommitted",
+        isolation_level="read_committed" if wanted.committed else "read_uncommitted",
         allow_auto_create_topics=False,
         max_poll_records=_RECORDS_MAX,
         **settings,
@@ -61,29 +61,29 @@ async def consume(target: Target, options: Wanted, render: Render, *, quiet: boo
     printed = 0
     cluster = await _connect(target, config)
     async with Consumer(config, cluster=cluster) as consumer:
-        partitions = await _partitions(consumer, options)
+        partitions = await _partitions(consumer, wanted)
         ends = await consumer.end_offsets(partitions)
-        if options.until is not None:
-            ends = await offsets_at(consumer, options.until, ends)
-        if options.group is not None:
-            consumer.subscribe(options.topics)
+        if wanted.until is not None:
+            ends = await offsets_at(consumer, wanted.until, ends)
+        if wanted.group is not None:
+            consumer.subscribe(wanted.topics)
         else:
             # Seek explicitly, so that an invalid offset is an error instead of a silent reset.
-            starts = await offsets_at(consumer, options.position, ends)
+            starts = await offsets_at(consumer, wanted.position, ends)
             consumer.assign(partitions)
             for partition, offset in starts.items():
                 consumer.seek(partition, offset)
-        if not options.exit_at_end and sys.stdout.isatty() and not quiet:
-            say(f"reading {options.names}; end with Ctrl-C", err=True)
-        deletion_check = Absence(cluster, options.topics)
+        if not wanted.exit_at_end and sys.stdout.isatty() and not quiet:
+            say(f"reading {wanted.names}; end with Ctrl-C", err=True)
+        deletion_check = Absence(cluster, wanted.topics)
         try:
-            while not await _is_done(consumer, printed, options, ends):
-                remaining = None if options.limit is None else options.limit - printed
-                printed += await _print_some(consumer, remaining, options, ends, render)
+            while not await _is_done(consumer, printed, wanted, ends):
+                remaining = None if wanted.limit is None else wanted.limit - printed
+                printed += await _print_some(consumer, remaining, wanted, ends, render)
                 deletion_check.check()
         except asyncio.CancelledError:
             if not quiet:
-                say(f"interrupted: {count(printed, 'record')} of {options.names}", err=True)
+                say(f"interrupted: {count(printed, 'record')} of {wanted.names}", err=True)
             raise
 
 

@@ -46,7 +46,7 @@ class Shape:
     #: key is null.
     like_kcat: bool = False
 
-    def should_skip(self, line: bytes) -> bool:
+    def is_nothing(self, line: bytes) -> bool:
         """Return whether to skip a line: a blank line in keyed input, or with `like_kcat` any empty line."""
         if self.like_kcat:
             return not line
@@ -179,7 +179,7 @@ class _Commits:
 
 async def produce(
     target: Target,
-    line_format: Shape,
+    shape: Shape,
     given_input: Input,
     settings: dict[str, str],
     *,
@@ -197,17 +197,15 @@ async def produce(
     config = producer_config(given)
     cluster = Cluster(config, auto_create=create_topic)
     producer = Producer(given, cluster=cluster)
-    progress = _Progress(
-        producer, line_format.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id)
-    )
+    progress = _Progress(producer, shape.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id))
     commits = _Commits(producer, progress, commit_every)
     try:
         await cluster.open(target.timeout_ms)
-        await _find_topic(cluster, line_format.topic, target.timeout_ms, create_topic=create_topic)
+        await _find_topic(cluster, shape.topic, target.timeout_ms, create_topic=create_topic)
         if sys.stdin.isatty() and not given_input.files and given_input.source.fileno() == 0 and not quiet:
             click.echo("a record a line; end with Ctrl-D", err=True)
         await _supervise(
-            _send_all(producer, line_format, given_input, progress, commits, config.max_request_size),
+            _send_all(producer, shape, given_input, progress, commits, config.max_request_size),
             producer,
             cluster,
             progress,
@@ -285,7 +283,7 @@ async def _send_all(
     try:
         async for lines in given_input.batches(record_size_max):
             for line in lines:
-                if line_format.should_skip(line):
+                if line_format.is_nothing(line):
                     continue
                 key, value = line_format.split(line, progress.sent + 1)
                 await producer.send(

@@ -81,11 +81,11 @@ def described(view: TopicView, *, wide: bool) -> str:
     return "\n".join(lines)
 
 
-def listed(topics: Sequence[TopicMetadata], broker_problems: Mapping[int, str]) -> str:
-    """Format the topic list. `broker_problems` maps broker ids to problems outside the metadata, like "disk full
+def listed(topics: Sequence[TopicMetadata], troubles: Mapping[int, str]) -> str:
+    """Format the topic list. `troubles` maps broker ids to problems outside the metadata, like "disk full
     on".
     """
-    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, broker_problems) for topic in topics])
+    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, troubles) for topic in topics])
 
 
 def move(copies: int, replicas: Sequence[int] | None) -> str:
