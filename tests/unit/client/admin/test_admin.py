@@ -99,7 +99,7 @@ def test_each_topic_of_a_call_has_its_own_result() -> None:
 def test_a_topic_whose_creation_went_unheard_is_said_to_be_perhaps_one_s_own() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(CREATE_TOPICS, Mishap.CLOSE_AFTER)
-        with pytest.raises(ClientError, match="it may be from this call, as an earlier answer to it was lost"):
+        with pytest.raises(ClientError, match="this call may have created it, as an earlier response was lost"):
             await admin.create_topic(NewTopic(name="orders"))
 
     run(scenario)
@@ -153,7 +153,7 @@ def test_partitions_are_added_and_never_taken_away() -> None:
         fake.add_topic("orders", 2)
         await admin.create_partitions("orders", 5)
         assert len(fake.topics["orders"].logs) == 5
-        with pytest.raises(ClientError, match="partitions cannot be taken away"):
+        with pytest.raises(ClientError, match="partitions cannot be removed"):
             await admin.create_partitions("orders", 3)
 
     run(scenario)

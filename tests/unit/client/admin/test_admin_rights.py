@@ -72,7 +72,7 @@ def test_what_is_refused_is_told_of_each_entry() -> None:
         with pytest.raises(KafkaError, match="the cluster has no authorizer"):
             await admin.describe_acls()
         fake.script(CREATE_ACLS, lambda broker, request: CreateAclsResponse())
-        with pytest.raises(KafkaError, match="the broker answered 0 of 1 questions"):
+        with pytest.raises(KafkaError, match="the broker returned 0 of 1 results"):
             await admin.create_acls([acl()])
 
     run(scenario)

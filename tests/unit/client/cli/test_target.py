@@ -27,7 +27,7 @@ def test_nobody_there_is_told_at_once_with_a_way_on() -> None:
     code, told = list_topics("-b", "127.0.0.1:1")
     assert (code, told) == (
         1,
-        "NETWORK_EXCEPTION 127.0.0.1:1: it cannot be reached: Connection refused -> see that more than half of "
+        "NETWORK_EXCEPTION 127.0.0.1:1: it cannot be reached: Connection refused -> check that more than half of "
         "the cluster's nodes run; name another cluster: -b HOST:PORT; or start one: blumfeld up\n",
     )
 
@@ -163,8 +163,8 @@ def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
     arguments = [part for key, value in settings.items() for part in ("-X", f"{key}={value}")]
     code, told = list_topics("-b", fake.bootstrap_servers, *arguments)
     assert code == 1
-    assert told.startswith("NETWORK_EXCEPTION: no token could be had from http://127.0.0.1:1/token: ")
-    assert told.endswith("Connection refused -> see that it runs and can be reached from here\n")
+    assert told.startswith("NETWORK_EXCEPTION: cannot get a token from http://127.0.0.1:1/token: ")
+    assert told.endswith("Connection refused -> check that it runs and can be reached from here\n")
 
 
 @pytest.mark.parametrize(
@@ -172,7 +172,7 @@ def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
     [
         ((), "none of its nodes runs; start them: blumfeld up --dir"),
         ((1,), "1 of its 3 nodes run, and it takes more than half of them; start another one: blumfeld node start 2"),
-        ((1, 3), "see that more than half"),
+        ((1, 3), "check that more than half"),
     ],
 )
 def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, running, words) -> None:
@@ -192,7 +192,7 @@ def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, runn
 @pytest.mark.parametrize("host", ["a..b", "a" * 70])
 def test_an_invalid_host_name_is_refused_in_a_sentence(host: str) -> None:
     code, told = list_topics("-b", f"{host}:1")
-    assert (code, "no valid host name" in told) == (1, True)
+    assert (code, "the host name is not valid" in told) == (1, True)
 
 
 def test_a_cluster_file_with_servers_of_the_wrong_type_is_refused_in_a_sentence(tmp_path: Path) -> None:

@@ -202,7 +202,7 @@ def test_a_flag_has_the_same_name_in_every_command(fake: FakeCluster, run: Run) 
 def test_a_reassignment_says_where_to(run: Run) -> None:
     assert run("topic", "reassign", "orders").exit_code == 2
     assert run("topic", "reassign", "orders", "--to", "1,2", "--cancel").exit_code == 2
-    assert "takes 1,2,3" in run("topic", "reassign", "orders", "--to", "one").stderr
+    assert "use 1,2,3" in run("topic", "reassign", "orders", "--to", "one").stderr
 
 
 def test_a_full_disk_shows_in_the_list() -> None:

@@ -140,7 +140,7 @@ def test_the_exit_code_says_what_kind_of_failure_it_was(code: ErrorCode, expecte
 
 def test_a_command_knows_the_next_step_better_than_the_library() -> None:
     assert describe(failure(ErrorCode.NETWORK_EXCEPTION, "broker h:1", "gone")) == (
-        "NETWORK_EXCEPTION broker h:1: gone -> see that more than half of the cluster's nodes run; name another "
+        "NETWORK_EXCEPTION broker h:1: gone -> check that more than half of the cluster's nodes run; name another "
         "cluster: -b HOST:PORT; or start one: blumfeld up"
     )
 

@@ -390,7 +390,7 @@ def test_without_a_reset_policy_a_cut_is_told() -> None:
     made.on_response(ask(made), answer(A, batch(0, "a", "b", "c")), 0)
     made.take(10)
     made.on_response(ask(made), answer(A, diverging_epoch=EpochEndOffset(epoch=1, end_offset=2)), 0)
-    with pytest.raises(ClientError, match="cut off at offset 2; records up to 3 that were read are gone"):
+    with pytest.raises(ClientError, match="truncated at offset 2; records up to 3 that were read are gone"):
         made.take(10)
 
 

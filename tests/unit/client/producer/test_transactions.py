@@ -321,7 +321,7 @@ def test_a_refusal_after_a_commit_without_an_answer_proves_nothing(version: int,
     producer.it.commit()
     producer.answer(producer.ask(), Fault.ANSWER_LOST)
     producer.it.on_answer(refused(producer.ask(), code), producer.now_ms)
-    with pytest.raises(FatalError, match="may or may not have happened"):
+    with pytest.raises(FatalError, match="it may have succeeded"):
         producer.it.commit()
 
 

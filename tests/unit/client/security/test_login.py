@@ -91,7 +91,7 @@ def test_a_wrong_password_is_tried_once_whoever_else_could_be_asked(mechanism: s
             "it does not take PLAIN, only GSSAPI, SCRAM-SHA-512 -> set sasl.mechanism=SCRAM-SHA-512",
         ),
         (FakeLogins(PASSWORDS, mechanisms=("GSSAPI",)), {"sasl.mechanism": "PLAIN", **ALICE}, "that both know"),
-        (None, {"sasl.mechanism": "PLAIN", **ALICE}, "nobody logs in at this port -> set security.protocol=PLAINTEXT"),
+        (None, {"sasl.mechanism": "PLAIN", **ALICE}, "this port does not use SASL -> set security.protocol=PLAINTEXT"),
         (
             FakeLogins(PASSWORDS, lie=b"x" * 32),
             {"sasl.mechanism": "SCRAM-SHA-256", **ALICE},
@@ -131,7 +131,7 @@ def test_who_does_not_log_in_is_told_to() -> None:
         ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.username": "a\0b"}, "null character"),
         ({"sasl.mechanism": "PLAIN", "sasl.jaas.config": "s3cret"}, "sasl.jaas.config does not begin with the class"),
         ({"sasl.mechanism": "OAUTHBEARER"}, "needs sasl.oauthbearer.token"),
-        ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.login.callback.handler.class": "com.example.Own"}, "class of Java"),
+        ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.login.callback.handler.class": "com.example.Own"}, "a Java class"),
         ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username is a function"),
     ],
 )
@@ -259,7 +259,7 @@ def test_a_connection_that_is_lost_while_the_login_is_renewed_fails_as_any_other
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
         clock.now += LIFETIME_MS
-        with pytest.raises(ClientError, match=r"Metadata v\d+ has no answer") as lost:
+        with pytest.raises(ClientError, match=r"Metadata v\d+ has no response") as lost:
             await connection.call(question("a"))
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
 

@@ -63,11 +63,11 @@ def test_a_client_believes_whom_its_authority_vouches_for(loop: Any) -> None:
 
 
 REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
-    (server, {}, "its certificate is from nobody whom this client believes .* -> name the authority"),
+    (server, {}, "this client does not trust its certificate .* -> configure the CA"),
     (
         lambda: server(AUTHORITY.issue("broker", hosts=["kafka.example.com"])),
         BELIEVING,
-        r"its certificate is not for 127\.0\.0\.1 -> use a name that stands in the certificate",
+        r"its certificate is not for 127\.0\.0\.1 -> use a name that is in the certificate",
     ),
     (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "its certificate has expired"),
     (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "its certificate is not valid yet"),
@@ -93,10 +93,10 @@ def test_any_host_will_do_for_who_says_so() -> None:
 @pytest.mark.parametrize(
     ("alert", "own", "told"),
     [
-        ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "it wants a certificate of clients"),
-        ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "it wants a certificate of clients"),
-        ("SSLV3_ALERT_CERTIFICATE_UNKNOWN", {"ssl.keystore.key": "x"}, "it does not believe the certificate"),
-        ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "it does not believe the certificate"),
+        ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "it requires a client certificate"),
+        ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "it requires a client certificate"),
+        ("SSLV3_ALERT_CERTIFICATE_UNKNOWN", {"ssl.keystore.key": "x"}, "it does not trust this client's certificate"),
+        ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "it does not trust this client's certificate"),
         ("TLSV1_ALERT_PROTOCOL_VERSION", {}, "no version of TLS or no cipher in common"),
         ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
     ],
@@ -107,11 +107,11 @@ def test_what_a_broker_objects_to_is_told(alert: str, own: dict[str, str], told:
     error.reason = alert
     refused = explain(client_config({"bootstrap.servers": "a:1", **own}), error, Endpoint("a", 1))
     assert (told is None and refused is None) or (told or "") in str(refused)
-    assert str(refused).count("that it believes") <= 1
+    assert str(refused).count("that it trusts") <= 1
 
 
 def test_a_broker_that_wants_certificates_may_close_without_a_word() -> None:
-    with pytest.raises(ClientError, match="perhaps it does not believe this client's certificate, or wants one"):
+    with pytest.raises(ClientError, match="perhaps it requires a client certificate or does not trust this one"):
         ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
 
 
@@ -142,7 +142,7 @@ def test_a_port_for_tls_may_say_what_it_is_as_java_does() -> None:
         ({"ssl.keystore.location": "/no/such"}, "ssl.keystore.location=/no/such cannot be read"),
         ({"ssl.keystore.location": "a", "ssl.key.location": "b"}, "two private keys"),
         ({"ssl.certificate.location": "a"}, "without its private key"),
-        ({"ssl.keystore.key": "s3cret"}, "ssl.keystore.key is no PEM"),
+        ({"ssl.keystore.key": "s3cret"}, "ssl.keystore.key is not PEM"),
         ({"ssl.keystore.key": ALICE.pem("s3cret").decode()}, "is encrypted, and ssl.key.password does not"),
         ({"ssl.enabled.protocols": "TLSv1.1"}, "one of TLSv1.2, TLSv1.3"),
         ({"ssl.enabled.protocols": ""}, "ssl.enabled.protocols is empty"),

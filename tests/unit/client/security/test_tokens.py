@@ -188,7 +188,7 @@ def test_a_file_is_read_each_time(tmp_path: Path) -> None:
         file.write_text(f"{token}\n")
         assert token.encode() in asyncio.run(credentials.begin()).first  # type: ignore[arg-type]
     file.write_bytes(b"\xff")
-    with pytest.raises(AuthenticationError, match="it is no text"):
+    with pytest.raises(AuthenticationError, match="it is not UTF-8 text"):
         asyncio.run(TokenFile(file).token())
 
 
@@ -235,7 +235,7 @@ def failing(error: Exception) -> Callable[[], str]:
     [
         (failing(ConnectionRefusedError("no issuer")), "sasl.oauthbearer.token failed: ConnectionRefusedError", False),
         (failing(KeyError("x")), "sasl.oauthbearer.token failed: KeyError", True),
-        (lambda: 5, "returned int and no text", True),
+        (lambda: 5, "returned int instead of a string", True),
     ],
 )
 def test_a_function_that_fails_is_told_of(provider: Any, told: str, is_final: bool) -> None:
@@ -247,10 +247,10 @@ def test_a_function_that_fails_is_told_of(provider: Any, told: str, is_final: bo
 @pytest.mark.parametrize(
     ("settings", "told"),
     [
-        ({"sasl.oauthbearer.token.endpoint.url": "example.com/token"}, "is no URL that begins with https://"),
-        ({"sasl.oauthbearer.token.endpoint.url": "ftp://example.com/token"}, "is no URL that begins with https://"),
+        ({"sasl.oauthbearer.token.endpoint.url": "example.com/token"}, "is not a URL that begins with https://"),
+        ({"sasl.oauthbearer.token.endpoint.url": "ftp://example.com/token"}, "is not a URL that begins with https://"),
         ({"sasl.oauthbearer.token.endpoint.url": "https://example.com"}, "needs sasl.oauthbearer.client.credentials"),
-        ({"sasl.oauthbearer.token": "a", "sasl.oauthbearer.extensions": "b"}, "'b' is no name=value"),
+        ({"sasl.oauthbearer.token": "a", "sasl.oauthbearer.extensions": "b"}, "'b' is not name=value"),
     ],
 )
 def test_where_no_token_can_come_from_is_refused(settings: dict[str, str], told: str) -> None:
