@@ -87,7 +87,7 @@ def load_command(name: str) -> click.Command:
     return command
 
 
-def _is_garbled(error: ValueError) -> bool:
+def _is_encoding_error(error: ValueError) -> bool:
     """Return whether the error comes from an argument that is not valid UTF-8, the only text that fails to encode."""
     causes = (error, error.__context__)
     return any(isinstance(cause, UnicodeEncodeError) and cause.encoding == "utf-8" for cause in causes)
@@ -106,7 +106,7 @@ class LazyGroup(click.Group):
         try:
             return super().invoke(ctx)
         except ValueError as error:
-            if _is_garbled(error):
+            if _is_encoding_error(error):
                 raise click.UsageError("a name or value is not UTF-8: let your terminal write UTF-8") from None
             raise
 
