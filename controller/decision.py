@@ -71,8 +71,7 @@ def current_broker(context: Context, broker_id: int, broker_epoch: int) -> Broke
     if broker.broker_epoch != broker_epoch:
         return refuse(
             ErrorCode.STALE_BROKER_EPOCH,
-            f"broker {broker_id} has epoch {broker.broker_epoch} now; epoch {broker_epoch} belongs to another of its "
-            "lives",
+            f"broker {broker_id} has epoch {broker.broker_epoch} now; epoch {broker_epoch} is stale",
         )
     return broker
 

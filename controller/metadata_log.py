@@ -155,7 +155,7 @@ class MetadataLog:
         except StreamBroken:
             pass
         except ValueError as error:
-            log.warning("watch: %s is cut off: %s", peer, error)
+            log.warning("watch: %s is disconnected: %s", peer, error)
         finally:
             self._watchers -= 1
 

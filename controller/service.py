@@ -176,7 +176,7 @@ class ControllerService:
                 raise ValueError(f"a command of {len(data)} bytes; {COMMAND_SIZE_BYTES_MAX} are allowed")
             request = _REQUEST.decode(data)
             if isinstance(request.command, _OWN_BROKER_ONLY) and peer != f"broker-{request.command.broker_id}":
-                raise ValueError(f"only broker {request.command.broker_id} itself may say so")
+                raise ValueError(f"only broker {request.command.broker_id} itself may send this command")
         except ValueError as error:
             log.warning("a command of %s is refused: %s", peer, error)
             return self._refused(str(error))

@@ -113,7 +113,7 @@ class Dialer:
             if isinstance(error, TimeoutError):
                 raise OSError(f"no handshake within {HANDSHAKE_S:g} s") from None
             if isinstance(error, ssl.SSLCertVerificationError):
-                raise OSError(f"its certificate is not believed: {error.verify_message}") from None
+                raise OSError(f"its certificate is not trusted: {error.verify_message}") from None
             if isinstance(error, ConnectionError) and tls is not None:
                 raise OSError("it closed the connection during the TLS handshake") from None
             raise

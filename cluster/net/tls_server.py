@@ -27,7 +27,7 @@ _LINGER_READS_MAX: Final = 16
 _READ_SIZE: Final = 64 * 1024
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
-_NOT_TRUSTED: Final = "it does not believe the certificate of this node, or that it is for this host"
+_NOT_TRUSTED: Final = "it does not trust the certificate of this node, or the host name does not match"
 #: Readable explanations of OpenSSL's error reasons.
 _REASONS: Final = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it shows no certificate, and ssl.client.auth=required",
@@ -139,7 +139,7 @@ def _explain(error: OSError) -> str:
     if isinstance(error, TimeoutError) or "is taking longer" in str(error):
         return f"no handshake within {HANDSHAKE_S:g} s"
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is not believed: {error.verify_message}"
+        return f"its certificate is not trusted: {error.verify_message}"
     if isinstance(error, ssl.SSLError) and error.reason:
         return _REASONS.get(error.reason, error.reason.replace("_", " ").lower())
     return f"it went away in the middle of the handshake, perhaps as {_NOT_TRUSTED}"

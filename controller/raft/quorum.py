@@ -219,7 +219,7 @@ class PySyncObjQuorum:
     def _log_status_change(self) -> None:
         before, self._standing = self._standing, self._voter.standing
         if self._standing is Standing.OBSERVER and before is not Standing.OBSERVER:
-            log.warning("raft: this voter's disk is younger than the quorum: it counts for nothing until it caught up")
+            log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
         elif self._standing is Standing.VOTER and before is Standing.OBSERVER:
             log.info("raft: this voter caught up with the quorum and counts again")
 

@@ -168,7 +168,7 @@ class StreamTransport:
                 link.queue.append(frame)
                 link.queue_bytes += len(frame)
             if link.queue_bytes > 4 * self._settings.outbox_bytes_max:
-                log.warning("raft: cutting off controller %d, which takes no messages", peer)
+                log.warning("raft: disconnecting controller %d, which is not reading its messages", peer)
                 link.stream.abort()
             link.wake.set()
 
@@ -181,7 +181,7 @@ class StreamTransport:
     async def _serve(self, name: str, stream: Stream) -> None:
         peer = self._names.get(name)
         if peer is None or not self._is_running:
-            log.warning("raft: refusing %r, which is no other voter of this quorum", name)
+            log.warning("raft: rejecting %r, which is not a peer in this quorum", name)
             return
         previous = self._incoming.get(peer)
         self._incoming[peer] = stream

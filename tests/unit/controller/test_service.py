@@ -112,7 +112,7 @@ def test_a_broker_cannot_be_registered_by_another_one() -> None:
         refused = await caller.register(100, 1, caller=2)
         assert isinstance(refused, AppliedCommand)
         assert isinstance(refused.result, CommandFailed)
-        assert refused.result.message == "only broker 1 itself may say so"
+        assert refused.result.message == "only broker 1 itself may send this command"
         assert not controllers.image.brokers
 
     story(scenario)

@@ -44,7 +44,7 @@ def config(**values: str) -> NodeConfig:
             {"process_roles": "broker", "listeners": "PLAINTEXT://127.0.0.1:9092"},
             ("controller.quorum.voters is unset", "id@host:port"),
         ),
-        ({"log_dirs": "/a,/b"}, ("log.dirs names 2 folders",)),
+        ({"log_dirs": "/a,/b"}, ("log.dirs names 2 directories",)),
         ({"log_dir": "/a", "metadata_log_dir": "/b"}, ("metadata.log.dir=/b", "remove the key")),
         ({"broker_id": "2"}, ("node.id=1 and broker.id=2 contradict each other",)),
         ({"zookeeper_connect": "zoo:2181"}, ("zookeeper.connect", "controller.quorum.voters=")),

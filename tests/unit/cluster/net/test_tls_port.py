@@ -165,15 +165,15 @@ async def test_certificates_that_prove_nothing_are_refused_in_words(folder: Path
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
         assert "it shows no certificate, and ssl.client.auth=required" in await door.refused(client())
         stranger = client(STRANGER.issue("alice"), folder=folder)
-        assert "its certificate is not believed: unable to get local issuer" in await door.refused(stranger)
+        assert "its certificate is not trusted: unable to get local issuer" in await door.refused(stranger)
         expired = client(AUTHORITY.issue("alice", days=(-3, -1)), folder=folder)
-        assert "its certificate is not believed: certificate has expired" in await door.refused(expired)
+        assert "its certificate is not trusted: certificate has expired" in await door.refused(expired)
 
 
 @on_both_loops
 async def test_who_does_not_believe_this_node_is_told_of(folder: Path) -> None:
     async with Door(folder).open() as door:
-        assert "does not believe the certificate of this node" in await door.refused(client(authority=STRANGER))
+        assert "does not trust the certificate of this node" in await door.refused(client(authority=STRANGER))
 
 
 @on_both_loops

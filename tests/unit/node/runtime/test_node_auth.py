@@ -252,7 +252,7 @@ def test_the_host_in_a_certificate_is_checked_unless_that_is_switched_off():
 
     async def scenario():
         async with serving(values) as cluster:
-            assert "not believed" in await cluster.refusal(cluster.node("broker-2", values))
+            assert "not trusted" in await cluster.refusal(cluster.node("broker-2", values))
             unchecked = values | {"ssl.endpoint.identification.algorithm": ""}
             assert await cluster.refusal(cluster.node("broker-2", unchecked)) is None
 
