@@ -97,7 +97,7 @@ def test_a_caller_that_leaves_before_it_is_greeted_gets_no_handler_and_leaves_no
         while (head := await reader.readexactly(9))[3] != HEADERS:
             await reader.readexactly(int.from_bytes(head[:3]))
         writer.close()
-        await asyncio.wait(server._answering)
+        await asyncio.wait(server._handler_tasks)
         await server.stop()
 
     asyncio.run(asyncio.wait_for(scenario(), 60))

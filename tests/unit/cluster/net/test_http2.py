@@ -368,13 +368,13 @@ def test_a_connection_outlives_its_first_window(is_upload):
         # As after all but a few messages of the first window's first half.
         skipped = 2**30 - 3 * len(message)
         sending._window -= skipped
-        receiving._untold += skipped
+        receiving._unacknowledged += skipped
         for _ in range(6):
             assert sender.send_at_once(message)
             pair.carry()
             await receiver.recv()
-        assert sending._window + receiving._untold == 2**31 - 1
-        assert receiving._untold < 4 * len(message)
+        assert sending._window + receiving._unacknowledged == 2**31 - 1
+        assert receiving._unacknowledged < 4 * len(message)
 
     run(scenario)
 
