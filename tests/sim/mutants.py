@@ -293,7 +293,7 @@ def nobody_waits_for_a_refused_batch_that_is_written(patch: Patch) -> None:
 
 
 def changes_of_the_isr_are_not_compared(patch: Patch) -> None:
-    right = isr._refusal
+    right = isr._validate
 
     def refusal(
         leader: int, item: PartitionAlteration, partition: PartitionImage, members: tuple[int, ...]
@@ -301,7 +301,7 @@ def changes_of_the_isr_are_not_compared(patch: Patch) -> None:
         code = right(leader, item, partition, members)
         return ErrorCode.NONE if code is ErrorCode.INVALID_UPDATE_VERSION else code
 
-    patch.setattr(isr, "_refusal", refusal)
+    patch.setattr(isr, "_validate", refusal)
 
 
 def any_incarnation_may_join(patch: Patch) -> None:
@@ -309,12 +309,12 @@ def any_incarnation_may_join(patch: Patch) -> None:
 
 
 def a_stop_without_a_marker_counts_as_clean(patch: Patch) -> None:
-    right = brokers._leave
+    right = brokers._remove_from_partitions
 
     def leave(context: Any, broker_id: int, why_not: Any, event: str, _lost: Any, **options: Any) -> Any:
         return right(context, broker_id, why_not, event, frozenset(), **options)
 
-    patch.setattr(brokers, "_leave", leave)
+    patch.setattr(brokers, "_remove_from_partitions", leave)
 
 
 def commands_are_carried_out_as_often_as_they_arrive(patch: Patch) -> None:

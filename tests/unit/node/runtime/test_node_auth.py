@@ -295,7 +295,7 @@ def test_connections_that_prove_nothing_are_bounded_in_number_and_size(monkeypat
             assert len(server._connections) == 3
             assert await cluster.refusal(cluster.node("broker-2", SECURED["plain"])) is None
             reader, writer = connections[-1]
-            talkative = next(reversed(server._unproven))
+            talkative = next(reversed(server._unauthenticated))
             writer.write(b"\xff\xff\xff\0\0\0\0\0\1" + bytes(2 * loop_net.UNPROVEN_BYTES_MAX))
             with suppress(ConnectionError):
                 await reader.read()
