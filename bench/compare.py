@@ -1,7 +1,7 @@
 """Blumfeld beside Apache Kafka: the same clients on the same machine, in turns.
 
-    make bench                                    everything, about 20 minutes
-    make bench PICK=app                           what applications do, also with TLS, about 10 minutes
+    make bench                                    everything, about 25 minutes
+    make bench PICK=app                           what applications do, also with TLS, about 12 minutes
     make bench QUICK=1                            one short round of that
     make bench PICK=app-2,latency ROUNDS=1        the workloads whose names begin so, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
