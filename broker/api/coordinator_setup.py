@@ -1,6 +1,6 @@
-"""The coordinators of a broker, put together: of groups and of transactions.
+"""Builds a broker's group and transaction coordinators.
 
-Owns the wiring only: the topics that they live in, the handlers that ask them, and the way to other brokers.
+This is only the wiring: their internal topics, their request handlers, and the connections to other brokers.
 """
 
 from collections.abc import Callable
@@ -34,7 +34,7 @@ from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 
 
 class BrokerCoordinators:
-    """`table` is what this broker serves; other brokers ask for some of it. `gate` decides what clients may know of."""
+    """`table` returns this broker's APIs, some of which other brokers call. `gate` authorizes clients."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class BrokerCoordinators:
         properties = config.properties
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
         producer_ids = ProducerIds(broker_id=config.node_id, controller=controller, spawner=spawner)
-        #: How leaders and groups ask whether a partition is part of a transaction.
+        #: Used by partition leaders and groups to verify that a partition belongs to a transaction.
         self.enlistment = AskingCoordinators(peers=peers, images=controller, clock=clock, spawner=spawner)
         self._groups = group_coordinator(
             topic=CONSUMER_OFFSETS,
@@ -102,7 +102,7 @@ class BrokerCoordinators:
         )
 
     def on_image(self, image: MetadataImage) -> None:
-        """The replicas act on `image` already."""
+        """Apply `image`. The replicas must have applied it already."""
         self._groups.on_image(image)
         self._transactions.on_image(image)
 

@@ -1,6 +1,6 @@
-"""Reading a partition's log on a client's behalf: what goes wrong with the disk becomes an answer.
+"""Reads a partition's log for a client, and turns disk failures into error codes.
 
-Owns the two ways in which a read fails. Never retries: the log directory, or the one partition, is done for.
+A failed read is not retried: either the log directory or the one damaged partition goes offline.
 """
 
 from collections.abc import Callable
@@ -14,17 +14,20 @@ ResultT = TypeVar("ResultT")
 
 
 class StorageErrors(Protocol):
-    """Who decides what a failing disk means for this broker."""
+    """Handles the failure of this broker's disk."""
 
     def on_storage_error(self, error: OSError) -> None: ...
 
 
 def reading(storage: StorageErrors, partition: Partition, action: Callable[[], ResultT]) -> ResultT:
-    """What `action` returns, which reads the log of `partition`. Raises its KafkaErrors, and KAFKA_STORAGE_ERROR."""
+    """Return the result of `action`, which reads the log of `partition`.
+
+    Raises the KafkaErrors of `action`, and KAFKA_STORAGE_ERROR.
+    """
     try:
         return action()
     except Unreadable as error:
-        # Stop rather than lie: nothing of this log is served any more.
+        # Take the partition offline rather than serve damaged records.
         partition.go_offline(f"its log is damaged: {error}")
         storage.on_storage_error(error)
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from None

@@ -1,6 +1,6 @@
-"""Authorized operations as bit fields, for clients that ask what they may do (KIP-430).
+"""Authorized operations as bit fields, for clients that request them (KIP-430).
 
-Where everybody may do everything, it is everything that makes sense for the type of resource.
+Without an authorizer, every operation that applies to the resource type is authorized.
 """
 
 from typing import Final
@@ -8,7 +8,7 @@ from typing import Final
 from broker.security.authorizer import bits_of
 from cluster.security.acls import OPERATIONS, AclResourceType
 
-#: The field when nobody asked.
+#: The value of the field when the client did not request it.
 NOT_ASKED: Final = -(1 << 31)
 TOPIC_OPERATIONS: Final = bits_of(OPERATIONS[AclResourceType.TOPIC])
 GROUP_OPERATIONS: Final = bits_of(OPERATIONS[AclResourceType.GROUP])

@@ -1,6 +1,6 @@
-"""Answers that a coordinator gives when it likes: within the call, or later.
+"""Responses that a coordinator completes either during the call or later.
 
-Owns the two ends of the wait between a handler and a group's state machine. Never knows what is waited for.
+These classes connect a request handler to a coordinator's state machine.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,8 +14,9 @@ PartT = TypeVar("PartT")
 
 
 class Waiting(Later[ResponseT]):
-    """A `Waiter` of a whole request. `refusal` makes the answer that tells an error; without it there is none to tell,
-    because the parts of the answer have errors of their own.
+    """A `Waiter` for a whole request.
+
+    `refusal` builds an error response. It is None for responses that have error codes only in their parts.
     """
 
     __slots__ = ("_refusal", "_response")
@@ -37,12 +38,12 @@ class Waiting(Later[ResponseT]):
 
     @property
     def outcome(self) -> Answer[ResponseT]:
-        """What the handler returns when it has brought its events: the answer, or itself while there is none."""
+        """The handler's return value: the response if it is ready, and otherwise this object."""
         return self if self._response is None else self._response
 
 
 class Gathering(Generic[PartT, ResponseT]):
-    """Waits for several parts of one answer; `assemble` makes the answer of them, in the order they were asked for."""
+    """Collects the parts of one response. `assemble` builds the response from them, in request order."""
 
     def __init__(self, count: int, whole: Waiting[ResponseT], assemble: Callable[[Sequence[PartT]], ResponseT]) -> None:
         self._parts: list[PartT | None] = [None] * count
@@ -53,7 +54,7 @@ class Gathering(Generic[PartT, ResponseT]):
             whole.answer(assemble(()))
 
     def part(self, index: int, refusal: Callable[[ErrorCode], PartT]) -> Waiter:
-        """Who waits for one part."""
+        """Return the waiter for the part at `index`."""
         return _Part(self, index, refusal)
 
     def on_part(self, index: int, part: PartT) -> None:

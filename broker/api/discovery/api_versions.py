@@ -1,9 +1,9 @@
 """ApiVersions (18): which APIs and versions this broker serves.
 
-Versions 0-4. Any other version is answered in version 0 with UNSUPPORTED_VERSION and the range of this API alone, which
-is how a newer client learns what to ask instead (KIP-511). From version 3 on the client says what software it is, and a
-name that breaks the rules is refused. By the level of `transaction.version` producers choose how they take part in
-transactions (KIP-890); they heed the features of the broker that tells the highest epoch.
+Versions 0-4. Any other version gets a version 0 response with UNSUPPORTED_VERSION and the version range of this API, so
+that a newer client can retry with a supported one (KIP-511). From version 3 on the client sends its software name, and
+an invalid name is rejected. Producers choose their transaction protocol by the level of `transaction.version`
+(KIP-890), using the features of the broker that reports the highest epoch.
 """
 
 import re
@@ -28,16 +28,16 @@ from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_HEARTBEAT
 
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 _FIRST_VERSION_WITH_SOFTWARE: Final = 3
-#: Before, a feature whose lowest level is 0 is not among the supported ones (KAFKA-17011).
+#: Earlier versions omit supported features whose minimum level is 0 (KAFKA-17011).
 _FIRST_VERSION_WITH_LEVEL_0: Final = 4
 
 
 class ApiVersionsApi:
-    """Answers with `others` and itself. Without `images` it tells of no feature that the cluster agrees on."""
+    """Lists the APIs in `others` and ApiVersions itself. Without `images` it reports no finalized features."""
 
     def __init__(self, others: Iterable[VersionRange], images: Images | None = None) -> None:
         self._images = images
-        #: Of the answers below. Later ones share its features until a level changes.
+        #: The image that the cached responses were built from. They stay valid until a feature level changes.
         self._image = MetadataImage(offset=0) if images is None else images.image
         own = [mark.advertised for _, mark in served_apis(ApiVersionsApi)]
         self._api_keys = [_api_version(item) for item in sorted([*others, *own])]

@@ -1,7 +1,7 @@
-"""Making topics that clients ask about (auto.create.topics.enable).
+"""Creates topics that clients request metadata for (auto.create.topics.enable).
 
-Owns the creations that are under way: many clients that ask about the same name cost one command. Never decides counts
-or placement. Source: Kafka's auto-creation; the answer waits for a leader, because clients then need not ask twice.
+Concurrent requests for the same name share one controller command. The controller decides partition counts and
+placement. Source: Kafka's auto-creation, except that the response waits for a leader, which saves clients a retry.
 """
 
 import asyncio
@@ -17,25 +17,25 @@ from cluster.metadata.results import CommandFailed
 from cluster.seams import Spawner
 from cluster.single_flight import SharedWork
 
-#: How long a client's question may wait for the topic and its leader.
+#: How long a request may wait for the topic and its leader.
 CREATE_TIMEOUT_MS: Final = 1000
-#: Names that are being created at one time; others are unknown until there is room.
+#: The number of topics being created at a time. Further names are reported as unknown until there is capacity.
 CREATIONS_MAX: Final = 1000
 
 
 class TopicCreator:
-    """One per broker."""
+    """Creates missing topics for one broker."""
 
     def __init__(self, *, controller: Controller, spawner: Spawner) -> None:
         self._controller = controller
         self._spawner = spawner
-        #: By name: what became of each name of the command that it is in.
-        self._under_way: dict[str, asyncio.Future[Mapping[str, ErrorCode]]] = {}
+        #: For each name being created, the results of the command that contains it.
+        self._in_flight: dict[str, asyncio.Future[Mapping[str, ErrorCode]]] = {}
 
     async def create(self, names: Iterable[str]) -> dict[str, ErrorCode]:
-        """Make each of `names`; returns why it failed for those that do not exist now."""
+        """Create the topics in `names`, and return the error code of each one that still does not exist."""
         wanted = tuple(dict.fromkeys(names))
-        new = tuple(name for name in wanted if name not in self._under_way)[: CREATIONS_MAX - len(self._under_way)]
+        new = tuple(name for name in wanted if name not in self._in_flight)[: CREATIONS_MAX - len(self._in_flight)]
         if new:
             creation = SharedWork[Mapping[str, ErrorCode]](
                 spawner=self._spawner,
@@ -43,8 +43,8 @@ class TopicCreator:
                 work=partial(self._create, new),
                 otherwise=dict.fromkeys(new, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
             )
-            self._under_way |= dict.fromkeys(new, creation.begin())
-        creations = {name: self._under_way[name] for name in wanted if name in self._under_way}
+            self._in_flight |= dict.fromkeys(new, creation.begin())
+        creations = {name: self._in_flight[name] for name in wanted if name in self._in_flight}
         codes = {name: (await await_shared(creation))[name] for name, creation in creations.items()}
         return {name: code for name, code in codes.items() if code is not ErrorCode.NONE}
 
@@ -54,16 +54,16 @@ class TopicCreator:
             result = await decided(self._controller, command, CREATE_TIMEOUT_MS)
         finally:
             for name in names:
-                del self._under_way[name]
+                del self._in_flight[name]
         if isinstance(result, CommandFailed):
-            return dict.fromkeys(names, _told(result.error_code))
+            return dict.fromkeys(names, _metadata_error(result.error_code))
         codes = dict.fromkeys(names, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        codes.update((topic.name, _told(topic.error_code)) for topic in result.topics)
+        codes.update((topic.name, _metadata_error(topic.error_code)) for topic in result.topics)
         return codes
 
 
-def _told(code: ErrorCode) -> ErrorCode:
-    """What a question about a topic hears of its creation's outcome: to come back, unless that is of no use."""
+def _metadata_error(code: ErrorCode) -> ErrorCode:
+    """Map the result of a creation to the topic's error code in Metadata, which is retriable if a retry can help."""
     if code is ErrorCode.TOPIC_ALREADY_EXISTS:
         return ErrorCode.NONE
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if code.retriable else code

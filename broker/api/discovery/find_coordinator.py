@@ -1,9 +1,9 @@
 """FindCoordinator (10): which broker serves a group or a transaction.
 
-Versions 0-6: 1 kinds of keys (KIP-98), 4 many keys in a request (KIP-699), 5 TRANSACTION_ABORTABLE (KIP-890), which
-does not occur here, 6 share groups (KIP-932), of which there are none. A coordinator is the leader of the partition of
-an internal topic in which its key lives, by the address of the client's own listener. That topic is made when somebody
-asks first. Whatever is the matter, the answer is COORDINATOR_NOT_AVAILABLE, after which clients ask again.
+Versions 0-6: 1 key types (KIP-98), 4 many keys in a request (KIP-699), 5 TRANSACTION_ABORTABLE (KIP-890), which does
+not occur here, 6 share groups (KIP-932), which are not supported. The coordinator is the leader of the key's partition
+in an internal topic, and its address is that of the client's listener. The first request creates the topic. Every
+failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -26,12 +26,12 @@ class KeyType(IntEnum):
     TRANSACTION = 1
 
 
-#: Where the keys of each type live.
+#: The internal topic for each key type.
 _TOPICS: Final[Mapping[int, str]] = {KeyType.GROUP: CONSUMER_OFFSETS, KeyType.TRANSACTION: TRANSACTION_STATE}
 
 
 class CoordinatorsApi:
-    """`create` has a function for each internal topic that returns when the topic was made, or could not be."""
+    """`create` maps each internal topic to a function that returns when its creation has succeeded or failed."""
 
     def __init__(self, *, images: Images, create: Mapping[str, Callable[[], Awaitable[None]]]) -> None:
         self._images = images

@@ -1,15 +1,15 @@
 """Metadata (3): brokers, topics, leaders.
 
 Versions 0-13.
-- An empty list of topics means all of them in version 0 and none later, where null means all.
-- Up to version 3 every question about a missing topic may create it; from 4 on the request says so (KIP-361 lets the
-  broker forbid it). Questions about all topics or by id never create.
+- An empty topic list means all topics in version 0. Later it means none, and null means all.
+- Up to version 3 any request for a missing topic may create it. From 4 on the request has a flag for that, and the
+  broker can forbid it (KIP-361). Requests for all topics or by id never create one.
 - 5 adds offline replicas (KIP-112), 7 leader epochs (KIP-320), 8 authorized operations (KIP-430), 10 topic ids, 12
-  questions by id (KIP-516), 13 an error for the whole answer, which has no use yet (KIP-1102).
-- A topic without a leader keeps all its partitions; they say so one by one.
+  lookup by id (KIP-516), 13 a top-level error code, which is not used yet (KIP-1102).
+- Partitions without a leader are still listed, each with its own error code.
 
-Answers are kept encoded for as long as the image stays the same. When a broker dies, they wait until it is decided who
-leads instead of it, and it stays in the list for a while: see `broker.metadata.failover`.
+Encoded responses are cached until the image changes. When a broker dies, responses wait for the election of its
+successors, and the broker stays listed for a while: see `broker.metadata.failover`.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -37,7 +37,7 @@ from cluster.wire.messages.metadata import (
     MetadataResponseTopic,
 )
 
-#: Kept answers: their number and their bytes together.
+#: Limits of the response cache: entries, and bytes in total.
 CACHED_ANSWERS_MAX: Final = 256
 CACHED_BYTES_MAX: Final = 8 * 1024 * 1024
 
@@ -45,7 +45,7 @@ _FIRST_VERSION_WITH_NONE: Final = 1
 _FIRST_VERSION_WITH_LISTENER_ERROR: Final = 6
 FIRST_VERSION_BY_ID: Final = 12
 
-#: Name and id of a topic that is asked about; the name is None when the id counts.
+#: The name and id of a requested topic. The name is None for a lookup by id.
 Reference = tuple[str | None, Uuid]
 CacheKey = tuple[int, str, bool, bool, tuple[Reference, ...] | None, tuple[int, ...]]
 
@@ -97,12 +97,12 @@ class MetadataApi:
         answer = self._answer(image, request, references, context)
         may_have_switched = departures.may_have_switched(context.client_address)
         if departures.should_wait(context.client_address, answer.body):
-            return self._answer_with_care(departures, SHOWS_MS, request, references, context)
+            return self._answer_during_failover(departures, SHOWS_MS, request, references, context)
         if may_have_switched:
-            return self._answer_with_care(departures, SHOWS_TO_NEW_MS, request, references, context)
+            return self._answer_during_failover(departures, SHOWS_TO_NEW_MS, request, references, context)
         return answer
 
-    async def _answer_with_care(
+    async def _answer_during_failover(
         self,
         departures: Departures,
         wait_ms: int,
@@ -110,7 +110,7 @@ class MetadataApi:
         references: tuple[Reference, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse | Encoded:
-        """For a client whose leader may have just died."""
+        """Respond to a client whose leader may have just died."""
         await departures.wait_for_signs(wait_ms)
         if departures.is_undecided:
             return await self._answer_when_decided(departures, request, references, context)
@@ -125,7 +125,7 @@ class MetadataApi:
     ) -> MetadataResponse:
         while departures.is_undecided:
             await departures.news()
-        return _Answer(self._images.image, context, self._broker_id, departures.still_listed()).response(
+        return _ResponseBuilder(self._images.image, context, self._broker_id, departures.still_listed()).response(
             request, references
         )
 
@@ -138,7 +138,7 @@ class MetadataApi:
         context: RequestContext,
     ) -> MetadataResponse:
         failures = await creator.create(missing)
-        response = _Answer(self._images.image, context, self._broker_id).response(request, references)
+        response = _ResponseBuilder(self._images.image, context, self._broker_id).response(request, references)
         for topic in response.topics:
             if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and topic.name in failures:
                 topic.error_code = failures[topic.name]
@@ -166,7 +166,7 @@ class MetadataApi:
         )
         answer = self._cache.get(key)
         if answer is None:
-            response = _Answer(image, context, self._broker_id, listed).response(request, references)
+            response = _ResponseBuilder(image, context, self._broker_id, listed).response(request, references)
             answer = encoded(response, context.api_version)
             size = len(answer.body)
             if len(self._cache) < CACHED_ANSWERS_MAX and self._cached_bytes + size <= CACHED_BYTES_MAX:
@@ -176,7 +176,7 @@ class MetadataApi:
 
 
 def _references(request: MetadataRequest, version: int) -> tuple[Reference, ...] | None:
-    """The topics asked about, each once; None for all."""
+    """Return the requested topics without duplicates, or None for all topics."""
     topics = request.topics
     if topics is None or (version < _FIRST_VERSION_WITH_NONE and not topics):
         return None
@@ -185,18 +185,18 @@ def _references(request: MetadataRequest, version: int) -> tuple[Reference, ...]
 
 def _reference(topic: MetadataRequestTopic, version: int) -> Reference:
     if topic.name is None and version < FIRST_VERSION_BY_ID:
-        # The field is there two versions earlier than its meaning; an empty name is answered as an invalid one.
+        # Versions 10 and 11 have the id field but do not support it. The empty name is reported as invalid.
         return "", ZERO_UUID
     return topic.name, topic.topic_id if topic.name is None else ZERO_UUID
 
 
-class _Answer:
-    """One image for one client."""
+class _ResponseBuilder:
+    """Builds the response to one client from one image."""
 
     def __init__(
         self, image: MetadataImage, context: RequestContext, broker_id: int, listed: Collection[int] = ()
     ) -> None:
-        """`listed` are fenced brokers that clients are told of all the same."""
+        """`listed` holds fenced brokers that are included in the response anyway."""
         self._image = image
         self._version = context.api_version
         self._listener = context.listener
@@ -257,10 +257,10 @@ class _Answer:
         isr: Sequence[int] = partition.isr
         offline = [] if reachable.issuperset(replicas) else [each for each in replicas if each not in reachable]
         if code is ErrorCode.LISTENER_NOT_FOUND and self._version < _FIRST_VERSION_WITH_LISTENER_ERROR:
-            # Older clients do not know that a leader may be there and have no address for them.
+            # Older clients do not know LISTENER_NOT_FOUND.
             code = ErrorCode.LEADER_NOT_AVAILABLE
         if self._version < _FIRST_VERSION_WITH_NONE:
-            # The oldest clients take a listed replica for one that they can reach.
+            # The oldest clients assume that every listed replica is reachable.
             replicas = [replica for replica in replicas if replica not in offline]
             isr = [replica for replica in isr if replica not in offline]
             if leader_known and (len(replicas) < len(partition.replicas) or len(isr) < len(partition.isr)):

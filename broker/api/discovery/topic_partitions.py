@@ -1,11 +1,11 @@
 """DescribeTopicPartitions (75): topics page by page, with their eligible leader replicas (KIP-966).
 
 Version 0.
-- Topics come in the order of their names; none named means all. A page holds at least one partition and at most what
-  the client and max.request.partition.size.limit allow; where it ends early, a cursor says where the next one begins.
-- A cursor must point to a topic that the request names, unless that is all of them; a partition behind the last one is
-  no error.
-- What a client may do with each topic is always told.
+- Topics are sorted by name. An empty list means all topics. A page holds at least one partition, and at most as many
+  as the client and max.request.partition.size.limit allow. If more remain, a cursor points to the next page.
+- A cursor must point to a requested topic, unless all topics are requested. A partition number past the last
+  partition is not an error.
+- Authorized operations are always included.
 """
 
 from collections.abc import Iterable
@@ -29,7 +29,7 @@ from cluster.wire.messages.topic_partitions import (
 
 
 class TopicPartitionsApi:
-    """`partitions_max` bounds a page, whatever a client asks for."""
+    """`partitions_max` limits the page size, whatever the client requests."""
 
     def __init__(self, *, images: Images, partitions_max: int) -> None:
         assert partitions_max > 0
@@ -62,7 +62,7 @@ class TopicPartitionsApi:
 def _page(
     image: MetadataImage, listener: str, names: Iterable[str], first: int, limit: int
 ) -> DescribeTopicPartitionsResponse:
-    """At most `limit` partitions of the topics `names`, of the first one those from `first` on."""
+    """Return at most `limit` partitions of the topics in `names`, starting at partition `first` of the first topic."""
     topics: list[DescribeTopicPartitionsResponseTopic] = []
     left = limit
     for name in names:

@@ -1,16 +1,17 @@
 """Fetch (1): read record batches, and wait for more.
 
 Versions 4-18.
-- A request waits until `min_bytes` are there, `max_wait_ms` has passed, or something must be said at once: an error, a
-  divergence. Size limits are soft: the first batch of an answer is always whole (KIP-74), and so are all others.
-- Consumers see what is committed; read_committed ones what is decided as well, with the aborted transactions (KIP-98).
-- 7 sessions are declined: every answer says session 0, which makes clients send whole requests (KIP-227). 9 leader
-  epochs (KIP-320), 10 zstd (KIP-110), 12 divergence (KIP-595), 13 topic ids (KIP-516), 16 the new leader beside an
-  error (KIP-951). What 17 and 18 add is said by followers of Apache Kafka alone.
-- 11 closest replica (KIP-392): followers serve what they know to be committed, and a leader that is told to
-  (replica.selector.class) sends consumers to one in their rack. What a follower does not hold is out of its range; what
-  it holds and does not know to be committed is waited for.
-- Records are never null, also where there are none: librdkafka takes null for a malformed answer.
+- A request waits until `min_bytes` are available or `max_wait_ms` has passed. An error or a log divergence is
+  returned at once. Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
+- Consumers read up to the high watermark. With read_committed they read up to the last stable offset, and get the
+  list of aborted transactions (KIP-98).
+- 7 fetch sessions are declined: every response has session id 0, so clients send full requests (KIP-227). 9 leader
+  epochs (KIP-320), 10 zstd (KIP-110), 12 divergence (KIP-595), 13 topic ids (KIP-516), 16 the new leader with an
+  error (KIP-951). Only followers of Apache Kafka use the additions of 17 and 18.
+- 11 closest replica (KIP-392): followers serve records up to their high watermark, and with replica.selector.class a
+  leader redirects consumers to a follower in their rack. An offset past a follower's log end is out of range; for
+  one between its high watermark and its log end, the request waits.
+- Records are empty rather than null, because librdkafka treats null as a malformed response.
 """
 
 import asyncio
@@ -44,9 +45,9 @@ from cluster.wire.messages.fetch import (
     PartitionData,
 )
 
-#: A client's own waiting time counts up to here.
+#: The upper limit for a request's `max_wait_ms`.
 WAIT_MS_MAX: Final = 300_000
-#: Bytes of responses kept for slow clients, all of them together, from which new responses are small.
+#: When slow clients have this many unsent bytes in total, new responses are limited to `SMALL_RESPONSE_BYTES`.
 UNSENT_BYTES_MAX: Final = 256 * 1024 * 1024
 SMALL_RESPONSE_BYTES: Final = 1024 * 1024
 
@@ -59,23 +60,23 @@ _ERRORS_WITH_HINTS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as fetching needs them."""
+    """What Fetch needs from the replicas of this broker."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
         ...
 
     def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Likewise; UNKNOWN_TOPIC_ID for an id that no topic has."""
+        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
         ...
 
     def on_storage_error(self, error: OSError) -> None: ...
 
 
 class FetchApi:
-    """`max_bytes` is fetch.max.bytes, the limit of one answer whatever the client asks for.
+    """`max_bytes` is fetch.max.bytes, which limits a response whatever the client requests.
 
-    `unsent_bytes` tells how much is kept for clients that do not take their answers. `rack_aware`: consumers are sent
+    `unsent_bytes` returns the bytes buffered for clients that read slowly. With `rack_aware`, consumers are redirected
     to a follower in their rack.
     """
 
@@ -110,7 +111,7 @@ class FetchApi:
         fetch.park(self._clock, min(request.max_wait_ms, WAIT_MS_MAX))
         return fetch
 
-    # What a fetch asks for.
+    # Lookups and reads, used by `_Fetch`.
 
     def find(self, topic: FetchTopic, number: int, version: int) -> Partition:
         """Raises KafkaError."""
@@ -123,7 +124,7 @@ class FetchApi:
         return partition
 
     def nearer(self, partition: Partition, offset: int, rack: str, listener: str) -> int:
-        """The replica that a consumer at `offset` should read from instead of this one; -1 for none."""
+        """Return the replica that a consumer at `offset` should read from instead of this one, or -1."""
         role = partition.role
         if not (self._rack_aware and rack and isinstance(role, LeaderRole)) or offset < partition.log.log_start_offset:
             return -1
@@ -133,7 +134,7 @@ class FetchApi:
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
     ) -> ToSend | None:
-        """None when there is nothing to read. Raises KafkaError."""
+        """Return the records, or None if there is nothing to read. Raises KafkaError."""
         log = partition.log
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
@@ -147,13 +148,16 @@ class FetchApi:
         )
 
     def aborted(self, partition: Partition, first_offset: int, end_offset: int) -> list[AbortedTransaction]:
-        """The aborted transactions of a range, by first offset: some clients rely on that order. Raises KafkaError."""
+        """Return the aborted transactions of a range, sorted by first offset as some clients require.
+
+        Raises KafkaError.
+        """
         log = partition.log
         found = reading(self._replicas, partition, lambda: log.aborted_transactions(first_offset, end_offset))
         return [AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset) for each in found]
 
     def add_hints(self, response: FetchResponse, context: RequestContext) -> None:
-        """Say who leads the partitions that are not led here (KIP-951)."""
+        """Add the current leader for each partition that this broker does not lead (KIP-951)."""
         image = self._images.image
         addresses: dict[int, Address] = {}
         for topic in response.responses:
@@ -169,36 +173,36 @@ class FetchApi:
             ]
 
 
-class _Wanted:
-    """One partition of a fetch and what was read of it so far. Watches the partition while the fetch is parked."""
+class _PartitionFetch:
+    """One partition of a fetch and the records read so far. It watches the partition while the fetch is parked."""
 
     __slots__ = ("buffers", "data", "needs_leader", "next_offset", "parked", "partition", "request", "settled", "size")
 
     def __init__(self, request: FetchPartition, partition: Partition | None) -> None:
-        #: Whose it is, while that is parked. For longer it would be a cycle, and megabytes of records that were sent
-        #: would wait for the garbage collector.
+        #: The fetch that this partition belongs to, set only while it is parked. A lasting reference would form a
+        #: cycle, and keep megabytes of sent records alive until the next garbage collection.
         self.parked: _Fetch | None = None
         self.request = request
         self.partition = partition
-        #: Who came to a leader wants to hear soon that there is another.
+        #: If the fetch arrived while this broker led the partition, fail it when this broker stops leading.
         self.needs_leader = partition is not None and isinstance(partition.role, LeaderRole)
         self.next_offset = request.fetch_offset
         self.buffers: list[Payload] = []
         self.size = 0
         self.data = PartitionData(partition_index=request.partition, high_watermark=-1)
-        #: An error, a divergence or a nearer replica was found, and nothing more is to be read.
+        #: Reading is over because of an error, a divergence or a redirect to a nearer replica.
         self.settled = False
 
     def on_append(self) -> None:
-        """Consumers see what is committed."""
+        """Do nothing: consumers only see records below the high watermark."""
 
     def on_high_watermark(self) -> None:
         if self.parked is not None:
-            self.parked.on_news(self)
+            self.parked.on_change(self)
 
     def on_role_change(self) -> None:
         if self.parked is not None:
-            self.parked.on_news(self)
+            self.parked.on_change(self)
 
     def fail(self, code: ErrorCode) -> None:
         self.settled = True
@@ -208,17 +212,17 @@ class _Wanted:
 
 
 class _Fetch(Later[FetchResponse]):
-    """One request: what it wants, what was found, and how much is missing."""
+    """One Fetch request, with the records read so far and the bytes still missing."""
 
     __slots__ = (
         "_api",
+        "_bytes_left",
+        "_changed",
         "_context",
         "_loop",
         "_min_bytes",
-        "_news",
         "_rack",
         "_read_committed",
-        "_room",
         "_settled",
         "_size",
         "_timer",
@@ -231,52 +235,52 @@ class _Fetch(Later[FetchResponse]):
         self._context = context
         self._rack = request.rack_id if context.api_version >= _FIRST_VERSION_FROM_FOLLOWERS else ""
         self._read_committed = request.isolation_level == _READ_COMMITTED
-        #: Bytes that may still be read; negative after a first batch that was larger.
-        self._room = min(max(request.max_bytes, 0), max_bytes)
-        self._min_bytes = min(request.min_bytes, self._room)
+        #: Bytes that may still be read. It is negative after an oversized first batch.
+        self._bytes_left = min(max(request.max_bytes, 0), max_bytes)
+        self._min_bytes = min(request.min_bytes, self._bytes_left)
         self._size = 0
         self._settled = False
         self._timer: Timer | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
-        #: Partitions about which something is new; when there are any, `_on_news_due` is scheduled.
-        self._news: dict[_Wanted, None] = {}
-        self._topics = [(topic, [self._want(topic, item) for item in topic.partitions]) for topic in request.topics]
+        #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
+        self._changed: dict[_PartitionFetch, None] = {}
+        self._topics = [(topic, [self._new_part(topic, item) for item in topic.partitions]) for topic in request.topics]
 
-    def _want(self, topic: FetchTopic, request: FetchPartition) -> _Wanted:
+    def _new_part(self, topic: FetchTopic, request: FetchPartition) -> _PartitionFetch:
         try:
             partition = self._api.find(topic, request.partition, self._context.api_version)
         except KafkaError as error:
-            wanted = _Wanted(request, None)
-            wanted.fail(error.code)
+            part = _PartitionFetch(request, None)
+            part.fail(error.code)
             self._settled = True
-            return wanted
-        return _Wanted(request, partition)
+            return part
+        return _PartitionFetch(request, partition)
 
     @property
     def due(self) -> bool:
-        """Whether there is enough to answer."""
-        return self._settled or self._size >= self._min_bytes or not any(wanted for _, wanted in self._topics)
+        """Whether the response should be sent now."""
+        return self._settled or self._size >= self._min_bytes or not any(part for _, part in self._topics)
 
     def read_all(self) -> None:
         for _, partitions in self._topics:
-            for wanted in partitions:
-                if not wanted.settled:
-                    self._read(wanted)
+            for part in partitions:
+                if not part.settled:
+                    self._read(part)
 
-    def _read(self, wanted: _Wanted) -> None:
-        """Read what there is beyond what was read already."""
+    def _read(self, part: _PartitionFetch) -> None:
+        """Read the records that follow those already read."""
         try:
-            self._try_read(wanted)
+            self._try_read(part)
         except KafkaError as error:
-            self._size -= wanted.size
-            wanted.fail(error.code)
-        if wanted.settled:
+            self._size -= part.size
+            part.fail(error.code)
+        if part.settled:
             self._settled = True
 
-    def _try_read(self, wanted: _Wanted) -> None:
-        partition, request, data = wanted.partition, wanted.request, wanted.data
+    def _try_read(self, part: _PartitionFetch) -> None:
+        partition, request, data = part.partition, part.request, part.data
         assert partition is not None, "a partition that was not found is settled"
-        if wanted.needs_leader or self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
+        if part.needs_leader or self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
             partition.leader_role(request.current_leader_epoch)
         else:
             partition.any_role(request.current_leader_epoch)
@@ -284,29 +288,29 @@ class _Fetch(Later[FetchResponse]):
         data.high_watermark = limit = partition.high_watermark
         data.last_stable_offset = log.last_stable_offset(limit)
         data.log_start_offset = log.log_start_offset
-        if not wanted.buffers:
-            nearer = self._api.nearer(partition, wanted.next_offset, self._rack, self._context.listener)
+        if not part.buffers:
+            nearer = self._api.nearer(partition, part.next_offset, self._rack, self._context.listener)
             data.preferred_read_replica = nearer
             if nearer >= 0:
-                wanted.settled = True
+                part.settled = True
                 return
         if request.last_fetched_epoch >= 0 and _diverges(partition, request, data):
-            wanted.settled = True
+            part.settled = True
             return
         if self._read_committed:
             limit = data.last_stable_offset
         first = self._size == 0
-        room = min(self._room, max(request.partition_max_bytes, 0) - wanted.size)
+        room = min(self._bytes_left, max(request.partition_max_bytes, 0) - part.size)
         if room <= 0 and not first:
             return
-        found = self._api.read(partition, wanted.next_offset, max(room, 0), limit, first)
+        found = self._api.read(partition, part.next_offset, max(room, 0), limit, first)
         if found is not None and found.data:
             size = len(found.data)
-            wanted.buffers.append(found.data)
-            wanted.next_offset = found.next_offset
-            wanted.size += size
+            part.buffers.append(found.data)
+            part.next_offset = found.next_offset
+            part.size += size
             self._size += size
-            self._room -= size
+            self._bytes_left -= size
 
     # Waiting.
 
@@ -314,24 +318,24 @@ class _Fetch(Later[FetchResponse]):
         self._loop = asyncio.get_running_loop()
         self._timer = clock.call_later_ms(wait_ms, self._finish)
         for _, partitions in self._topics:
-            for wanted in partitions:
-                if wanted.partition is not None:
-                    wanted.parked = self
-                    wanted.partition.watchers[wanted] = None
+            for part in partitions:
+                if part.partition is not None:
+                    part.parked = self
+                    part.partition.watchers[part] = None
 
-    def on_news(self, wanted: _Wanted) -> None:
-        """Something happened to a partition. News of one turn of the event loop are looked at together."""
-        if not self._news:
+    def on_change(self, part: _PartitionFetch) -> None:
+        """Note that a partition changed. All changes of one event loop iteration are handled together."""
+        if not self._changed:
             assert self._loop is not None
-            self._loop.call_soon(self._on_news_due)
-        self._news[wanted] = None
+            self._loop.call_soon(self._read_changed)
+        self._changed[part] = None
 
-    def _on_news_due(self) -> None:
-        news, self._news = self._news, {}
+    def _read_changed(self) -> None:
+        changed, self._changed = self._changed, {}
         if self._timer is None:
             return
-        for wanted in news:
-            self._read(wanted)
+        for part in changed:
+            self._read(part)
         if self.due:
             self._finish()
 
@@ -340,23 +344,23 @@ class _Fetch(Later[FetchResponse]):
         self.complete(self.response())
 
     def abandon(self) -> None:
-        """Wait for nothing any more."""
+        """Stop waiting: cancel the timer and unwatch the partitions."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         for _, partitions in self._topics:
-            for wanted in partitions:
-                if wanted.partition is not None:
-                    wanted.partition.watchers.pop(wanted, None)
-                    wanted.parked = None
+            for part in partitions:
+                if part.partition is not None:
+                    part.partition.watchers.pop(part, None)
+                    part.parked = None
 
-    # Answering.
+    # Responding.
 
     def response(self) -> FetchResponse:
         response = FetchResponse(
             responses=[
                 FetchableTopicResponse(
-                    topic=topic.topic, topic_id=topic.topic_id, partitions=[self._data(wanted) for wanted in partitions]
+                    topic=topic.topic, topic_id=topic.topic_id, partitions=[self._data(part) for part in partitions]
                 )
                 for topic, partitions in self._topics
             ]
@@ -365,29 +369,29 @@ class _Fetch(Later[FetchResponse]):
             self._api.add_hints(response, self._context)
         return response
 
-    def _data(self, wanted: _Wanted) -> PartitionData:
-        if self._read_committed and not wanted.settled:
-            self._find_aborted(wanted)
-        if wanted.buffers:
-            # The encoder passes many records on without looking at them, and `ClientConnection` sends both kinds.
-            wanted.data.records = cast(list[Buffer], wanted.buffers)
-        return wanted.data
+    def _data(self, part: _PartitionFetch) -> PartitionData:
+        if self._read_committed and not part.settled:
+            self._find_aborted(part)
+        if part.buffers:
+            # The encoder passes a list of buffers through unchanged, and `ClientConnection` can send both buffer types.
+            part.data.records = cast(list[Buffer], part.buffers)
+        return part.data
 
-    def _find_aborted(self, wanted: _Wanted) -> None:
-        wanted.data.aborted_transactions = ()
-        if wanted.buffers and wanted.partition is not None:
+    def _find_aborted(self, part: _PartitionFetch) -> None:
+        part.data.aborted_transactions = ()
+        if part.buffers and part.partition is not None:
             try:
-                wanted.data.aborted_transactions = self._api.aborted(
-                    wanted.partition, wanted.request.fetch_offset, wanted.next_offset
+                part.data.aborted_transactions = self._api.aborted(
+                    part.partition, part.request.fetch_offset, part.next_offset
                 )
             except KafkaError as error:
-                wanted.fail(error.code)
+                part.fail(error.code)
 
 
 def _diverges(partition: Partition, request: FetchPartition, data: PartitionData) -> bool:
-    """Whether the client has read what this log does not hold; then `data` says where they part (KIP-595).
+    """Return whether the client has read records that this log lacks, and put the diverging epoch in `data` (KIP-595).
 
-    Raises KafkaError OFFSET_OUT_OF_RANGE when that cannot be told.
+    Raises KafkaError OFFSET_OUT_OF_RANGE if that cannot be determined.
     """
     epoch, end_offset = partition.log.end_offset_for_epoch(request.last_fetched_epoch)
     if epoch == UNDEFINED_EPOCH or end_offset == UNDEFINED_OFFSET or request.fetch_offset < data.log_start_offset:

@@ -1,14 +1,14 @@
-"""ListOffsets (2) and OffsetForLeaderEpoch (23): which offset answers to a time, or to an epoch.
+"""ListOffsets (2) and OffsetForLeaderEpoch (23): find an offset by timestamp or by leader epoch.
 
-ListOffsets, versions 1-11: 2 isolation level (KIP-98), 4 leader epochs (KIP-320), 5 OFFSET_NOT_AVAILABLE (KIP-207),
-7 the largest timestamp (KIP-734), 8 the earliest local offset (KIP-405), 9 the latest tiered one (KIP-1005), 10 a
-timeout for what lies in a tier (KIP-1075), 11 the earliest offset that waits for its tier (KIP-1023). No tiers exist.
-- Latest is the high watermark, or the last stable offset for read_committed. While a new leader's high watermark may
-  lag it is not available; versions that do not know that error hear LEADER_NOT_AVAILABLE.
-- By time, the answer is the first record at or after it, exactly, among those that the client may read.
+ListOffsets, versions 1-11: 2 isolation level (KIP-98), 4 leader epochs (KIP-320), 5 OFFSET_NOT_AVAILABLE (KIP-207), 7
+the largest timestamp (KIP-734), 8 the earliest local offset (KIP-405), 9 the latest tiered offset (KIP-1005), 10 a
+timeout for tiered lookups (KIP-1075), 11 the earliest offset pending upload (KIP-1023). There is no tiered storage.
+- The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
+  watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE in versions before 5.
+- A lookup by timestamp returns the first readable record at or after that time.
 
-OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client notices truncation
-(KIP-320). The latest epoch ends at the end of the log, not at the high watermark.
+OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client can detect truncation
+(KIP-320). The latest epoch ends at the log end offset, not at the high watermark.
 """
 
 from collections import Counter
@@ -42,7 +42,7 @@ EARLIEST_LOCAL: Final = -4
 LATEST_TIERED: Final = -5
 EARLIEST_PENDING_UPLOAD: Final = -6
 
-#: The first version that knows each special timestamp.
+#: The first version that supports each special timestamp.
 _SPECIAL: Final = {
     LATEST: 1,
     EARLIEST: 1,
@@ -57,10 +57,10 @@ _NOTHING: Final = TimestampOffset(-1)
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as looking up offsets needs them."""
+    """What offset lookups need from the replicas of this broker."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
         ...
 
     def on_storage_error(self, error: OSError) -> None: ...
@@ -129,7 +129,7 @@ class OffsetsApi:
         limit = log.last_stable_offset(high_watermark) if read_committed else high_watermark
         if found is not None and found.offset < limit:
             return found
-        # Nothing below the limit, which counts only once the limit is known for certain.
+        # No record matched below the limit. That is only reliable if the high watermark is up to date, so check it.
         partition.latest_offset(item.current_leader_epoch)
         return _NOTHING
 

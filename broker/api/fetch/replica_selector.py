@@ -1,6 +1,6 @@
-"""Which replica a consumer had better read from: one in its own rack (KIP-392).
+"""Selects a replica in the consumer's own rack (KIP-392).
 
-Owns the rule of Kafka's rack-aware selector. Pure: over the metadata and what a leader knows of its followers.
+This is the rule of Kafka's rack-aware selector, applied to the metadata and the leader's follower states. No I/O.
 """
 
 from typing import Final
@@ -8,16 +8,16 @@ from typing import Final
 from broker.replication.partition import FollowerProgress, LeaderRole
 from cluster.metadata.image import MetadataImage
 
-#: What replica.selector.class may say. Kafka's names: configurations are carried over as they are.
+#: The value of replica.selector.class. It is Kafka's class name, so that configurations carry over unchanged.
 RACK_AWARE: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 def nearest_replica(
     image: MetadataImage, role: LeaderRole, leader_id: int, rack: str, listener: str, offset: int
 ) -> int | None:
-    """A follower in `rack` that has `offset` and can be reached by `listener`; None where the leader should serve.
+    """Return a follower in `rack` that has `offset` and has `listener`, or None if the leader should serve the fetch.
 
-    Of several it is the one that is furthest ahead, and then the one that was caught up last.
+    Ties go to the follower with the highest log end offset, and then to the one that caught up most recently.
     """
     leader = image.brokers.get(leader_id)
     if not rack or (leader is not None and leader.rack == rack):
@@ -37,6 +37,6 @@ def _serves(image: MetadataImage, broker_id: int, progress: FollowerProgress, ra
         and broker.rack == rack
         and not broker.fenced
         and broker.listener(listener) is not None
-        # Differs from Kafka: a follower whose stream broke is not sent to, though it is not fenced yet.
+        # Differs from Kafka: skip a follower whose replication stream broke, even before it is fenced.
         and progress.gone_since_ms is None
     )

@@ -6,11 +6,11 @@ DeleteGroups (42).
 - SyncGroup 0-5: 3 group_instance_id, 5 protocol type and name. Heartbeat 0-4: 3 group_instance_id.
 - LeaveGroup 0-5: 3 many members with an error each, 5 reasons.
 - DescribeGroups 0-6: 3 authorized operations (KIP-430), 4 group_instance_id. An unknown group is "Dead", without error
-  before 6 (KIP-1043). Who asks for it by a tagged field of ours, from 5 on, is told why a group rebalanced.
-- ListGroups 0-5: the groups that this broker coordinates, no others; 4 by state (KIP-518), 5 by type (KIP-848).
+  before 6 (KIP-1043). From 5 on, a tagged field of Blumfeld's own requests the reasons for recent rebalances.
+- ListGroups 0-5: only the groups that this broker coordinates; 4 by state (KIP-518), 5 by type (KIP-848).
 - DeleteGroups 0-2.
 
-A heartbeat while groups are being loaded is answered as if all was well: nobody shall rejoin for that.
+Heartbeats succeed while groups are loading, so that members do not rejoin because of the load.
 """
 
 from collections.abc import Sequence
@@ -51,9 +51,9 @@ from cluster.wire.messages.groups import (
     SyncGroupResponse,
 )
 
-#: From this version of JoinGroup on there may be no protocol name.
+#: From this version of JoinGroup on, the protocol name is nullable.
 _FIRST_VERSION_WITHOUT_NAME: Final = 7
-#: From this version of SyncGroup on protocol type and name are not optional any more.
+#: From this version of SyncGroup on, protocol type and name are required.
 _FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
 _FIRST_LEAVE_VERSION_WITH_MANY: Final = 3
 _FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND: Final = 6
@@ -62,7 +62,7 @@ ListedPart = ErrorCode | Sequence[ListedGroup]
 
 
 class Groups(Protocol):
-    """The coordinator of groups."""
+    """The group coordinator."""
 
     @property
     def partitions(self) -> tuple[int, ...]: ...
@@ -78,13 +78,13 @@ class GroupsApi:
     def __init__(self, *, groups: Groups) -> None:
         self._groups = groups
 
-    # Members.
+    # Requests from members.
 
     @serves(JOIN_GROUP, "0-9")
     def join_group(self, request: JoinGroupRequest, context: RequestContext) -> Answer[JoinGroupResponse]:
         caller = caller_of(context)
         waiting = _JoinWaiting(request.member_id, context.api_version)
-        self._bring(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiting), waiting)
+        self._submit(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiting), waiting)
         return waiting.outcome
 
     @serves(SYNC_GROUP, "0-5")
@@ -95,31 +95,31 @@ class GroupsApi:
         if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not named:
             waiting.refuse(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             return waiting.outcome
-        self._bring(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiting), waiting)
+        self._submit(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiting), waiting)
         return waiting.outcome
 
     @serves(HEARTBEAT, "0-4")
     def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> Answer[HeartbeatResponse]:
         caller = caller_of(context)
         waiting = Waiting(_heartbeat_refused)
-        self._bring(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiting), waiting)
+        self._submit(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiting), waiting)
         return waiting.outcome
 
     @serves(LEAVE_GROUP, "0-5")
     def leave_group(self, request: LeaveGroupRequest, context: RequestContext) -> Answer[LeaveGroupResponse]:
         caller = caller_of(context)
         waiting = _LeaveWaiting(context.api_version)
-        self._bring(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiting), waiting)
+        self._submit(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiting), waiting)
         return waiting.outcome
 
-    def _bring(self, group_id: str, event: GroupEvent, waiter: Waiter) -> None:
-        """A member's event. Only groups without members may do without a name."""
+    def _submit(self, group_id: str, event: GroupEvent, waiter: Waiter) -> None:
+        """Submit a member's event. A group with members needs a non-empty id."""
         if group_id:
             self._groups.submit(group_id, event, waiter)
         else:
             waiter.refuse(ErrorCode.INVALID_GROUP_ID)
 
-    # People.
+    # Admin requests.
 
     @serves(DESCRIBE_GROUPS, "0-6")
     def describe_groups(
@@ -177,7 +177,7 @@ class GroupsApi:
 
 
 class _JoinWaiting(Waiting[JoinGroupResponse]):
-    """Errors come without a protocol name, which was not nullable at first."""
+    """Sets the protocol name of an error response to null, or to "" in versions where it is not nullable."""
 
     __slots__ = ("_no_name",)
 
@@ -192,7 +192,7 @@ class _JoinWaiting(Waiting[JoinGroupResponse]):
 
 
 class _LeaveWaiting(Waiting[LeaveGroupResponse]):
-    """Before a request could name many members, the error of its one was that of the answer."""
+    """Before version 3 a request names one member, whose error code becomes that of the response."""
 
     __slots__ = ("_version",)
 
@@ -227,7 +227,7 @@ def _list_refused(code: ErrorCode) -> ListedPart:
 
 
 def _listed(parts: Sequence[ListedPart]) -> ListGroupsResponse:
-    """All groups, or the first error: half a list would be taken for the whole."""
+    """Return all groups, or the first error, because a client would take a partial list to be complete."""
     groups: list[ListedGroup] = []
     for part in parts:
         if isinstance(part, ErrorCode):

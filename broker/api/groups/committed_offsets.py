@@ -1,14 +1,13 @@
-"""OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): how far groups have read.
+"""OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): the committed offsets of groups.
 
-- OffsetCommit 1-10: 1 a time for each partition, 2-4 retention_time_ms (KIP-211 took it away again), 6 leader epochs
-  (KIP-320), 7 group_instance_id (KIP-345), 9 member epochs and the errors that go with them (KIP-848), 10 ids of
-  topics (KIP-516).
-- OffsetFetch 1-10: 2 null asks for everything that the group has, 5 leader epochs, 7 require_stable (KIP-447: what an
-  open transaction may change is UNSTABLE_OFFSET_COMMIT), 8 many groups (KIP-709), 9 member epochs, 10 ids of topics.
-  What was never committed has offset -1 and no error, also in groups that nobody knows.
+- OffsetCommit 1-10: 1 a timestamp for each partition, 2-4 retention_time_ms (removed by KIP-211), 6 leader epochs
+  (KIP-320), 7 group_instance_id (KIP-345), 9 member epochs and their errors (KIP-848), 10 topic ids (KIP-516).
+- OffsetFetch 1-10: 2 null requests all offsets of the group, 5 leader epochs, 7 require_stable (KIP-447: an offset that
+  an open transaction may change is UNSTABLE_OFFSET_COMMIT), 8 many groups (KIP-709), 9 member epochs, 10 topic ids.
+  A partition without a committed offset has offset -1 and no error, even if the group is unknown.
 - OffsetDelete 0 (KIP-496).
 
-An answer leaves when everything that it rests on is committed.
+A response is sent only when the records that it depends on are replicated.
 """
 
 from collections.abc import Callable, Sequence
@@ -45,7 +44,7 @@ _FIRST_FETCH_VERSION_BY_ID: Final = 10
 
 
 class Groups(Protocol):
-    """The coordinator of groups, as far as offsets need it."""
+    """What the offset APIs need from the group coordinator."""
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
@@ -100,7 +99,7 @@ class CommittedOffsetsApi:
             group.group_id,
             lambda shard: shard.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
             waiter,
-            # Who copies in transactions goes on from there: an old offset would make it write records again.
+            # A transactional consumer resumes from this offset, so a stale one would make it write duplicates.
             certain=stable,
         )
 
@@ -137,7 +136,7 @@ def _fetch_refused(group: OffsetFetchRequestGroup) -> Callable[[ErrorCode], Offs
 def of_one_group(
     request: OffsetFetchRequest, groups: Sequence[OffsetFetchResponseGroup], version: int
 ) -> OffsetFetchResponse:
-    """The older shape of an answer. Before it had a place for the error of a group, every partition told it."""
+    """Convert to the single-group response of older versions. Before version 2, each partition carries the error."""
     (group,) = groups
     if group.error_code and version < _FIRST_VERSION_WITH_ERROR:
         return OffsetFetchResponse(

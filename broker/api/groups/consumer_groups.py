@@ -1,12 +1,11 @@
-"""Consumer groups whose assignments the broker makes: ConsumerGroupHeartbeat (68), ConsumerGroupDescribe (69).
+"""Consumer groups with server-side assignment: ConsumerGroupHeartbeat (68), ConsumerGroupDescribe (69).
 
-- ConsumerGroupHeartbeat 0-1 (KIP-848): 1 subscribed_topic_regex, and the member makes its own id (KIP-1082); in 0 a
-  member without one is given one. A member says something only when it is new or changed; the broker does likewise
-  with the assignment.
-- ConsumerGroupDescribe 0-1: 1 member_type (KIP-1099). A classic group is not found here. Who asks for it by a tagged
-  field of ours is told why a group rebalanced.
+- ConsumerGroupHeartbeat 0-1 (KIP-848): 1 subscribed_topic_regex, and members generate their own ids (KIP-1082); in 0
+  the broker assigns one. Members send a field only when it has changed, and the broker does so with the assignment.
+- ConsumerGroupDescribe 0-1: 1 member_type (KIP-1099). A classic group is reported as not found. A tagged field of
+  Blumfeld's own requests the reasons for recent rebalances.
 
-A request that makes no sense is refused before its group is looked for, as by Kafka, and in Kafka's words.
+An invalid request is rejected before its group is looked up, as in Kafka and with Kafka's messages.
 """
 
 from collections.abc import Sequence
@@ -30,13 +29,13 @@ from cluster.wire.messages.consumer_groups import (
     DescribedConsumerGroup,
 )
 
-#: From this version of ConsumerGroupHeartbeat on members make their own ids.
+#: From this version of ConsumerGroupHeartbeat on, members generate their own ids.
 _OWN_IDS_FROM: Final = 1
-#: What a member epoch means beside the epochs themselves.
+#: Member epochs with a special meaning.
 _JOIN: Final = 0
 _LEAVE: Final = -1
-_LEAVE_FOR_A_WHILE: Final = -2
-#: Of a name that is part of a key in the log, encoded.
+_LEAVE_TEMPORARILY: Final = -2
+#: The maximum encoded size of a name that becomes part of a record key.
 _NAME_BYTES_MAX: Final = 8192
 
 
@@ -91,7 +90,7 @@ class ConsumerGroupsApi:
 
 
 def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]) -> None:
-    """Whether a request makes sense by itself. Raises INVALID_REQUEST and UNSUPPORTED_ASSIGNOR."""
+    """Validate the fields of a request. Raises INVALID_REQUEST and UNSUPPORTED_ASSIGNOR."""
     epoch = request.member_epoch
     _require(bool(request.group_id.strip()), "GroupId can't be empty.")
     _require(request.instance_id is None or bool(request.instance_id.strip()), "InstanceId can't be empty.")
@@ -114,7 +113,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
             request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None,
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
         )
-    elif epoch == _LEAVE_FOR_A_WHILE:
+    elif epoch == _LEAVE_TEMPORARILY:
         _require(request.instance_id is not None, "InstanceId can't be null.")
     else:
         _require(epoch > _JOIN or epoch == _LEAVE, "MemberEpoch is invalid.")

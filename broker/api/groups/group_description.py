@@ -1,6 +1,6 @@
-"""What a description of a group says only to a client that asks for it, whatever kind the group is of.
+"""The optional fields of a group description, for both group types.
 
-Source: KIP-430 (authorized operations); the history is this project's own, for its own tools.
+Source: KIP-430 (authorized operations). The rebalance history is an extension for Blumfeld's own tools.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ DescribedT = TypeVar("DescribedT", DescribedGroup, DescribedConsumerGroup)
 def as_asked(
     groups: Sequence[DescribedT], *, include_authorized_operations: bool, include_history: bool
 ) -> Sequence[DescribedT]:
-    """`groups`, each with no more than what was asked for; changed in place."""
+    """Clear the optional fields that were not requested, in place, and return `groups`."""
     operations = GROUP_OPERATIONS if include_authorized_operations else NOT_ASKED
     for group in groups:
         if not group.error_code:

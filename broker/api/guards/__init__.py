@@ -1,1 +1,1 @@
-"""What clients may do with each API. `table` has them all."""
+"""Authorization for each API. `table` lists the guards of all APIs."""

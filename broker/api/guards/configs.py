@@ -1,4 +1,4 @@
-"""Guards of the APIs about configurations: a right on the topic or the group, and for all else on the cluster."""
+"""Guards of the config APIs. They check the topic or group, and the cluster for every other resource type."""
 
 from typing import Any, Final
 
@@ -17,16 +17,16 @@ from cluster.wire.messages.configs import (
     IncrementalAlterConfigsResource,
 )
 
-_OF_THE_CLUSTER: Final = (ResourceType.BROKER, BROKER_LOGGER, ResourceType.CLIENT_METRICS)
+_CLUSTER_RESOURCE_TYPES: Final = (ResourceType.BROKER, BROKER_LOGGER, ResourceType.CLIENT_METRICS)
 
 
 def _resource(_image: MetadataImage, item: Any) -> Resource | None:
-    """None for what has no configuration."""
+    """Return the resource to authorize, or None for a resource type without configs."""
     if item.resource_type == ResourceType.TOPIC:
         return AclResourceType.TOPIC, item.resource_name
     if item.resource_type == ResourceType.GROUP:
         return AclResourceType.GROUP, item.resource_name
-    return CLUSTER if item.resource_type in _OF_THE_CLUSTER else None
+    return CLUSTER if item.resource_type in _CLUSTER_RESOURCE_TYPES else None
 
 
 def _not_described(item: DescribeConfigsResource, code: ErrorCode) -> DescribeConfigsResult:

@@ -1,4 +1,4 @@
-"""The guard of FindCoordinator: who may describe a group or a transactional id may know where it is served."""
+"""The guard of FindCoordinator, which requires DESCRIBE on the group or transactional id."""
 
 from typing import Any, Final
 
@@ -23,7 +23,7 @@ def _one_not_found(key: str, code: ErrorCode) -> Coordinator:
 
 
 def _guards_of(kind: AclResourceType) -> tuple[Guard, Guard]:
-    """For a request about one key, and for one about many."""
+    """Return the guards for a single-key request and for a batched request."""
     return (
         on(AclOperation.DESCRIBE, kind, "key", _not_found),
         on_each(

@@ -1,10 +1,10 @@
-"""What guards are made of.
+"""The building blocks of guards.
 
-A guard stands before a handler. It asks the gate, and lets the whole request pass, a part of it, or nothing. What it
-keeps back it answers itself, and it may cut the handler's answer to what the client may see. Requests and answers are
-changed in place.
+A guard wraps a request handler. It checks permissions with the `Gate`, and passes on the whole request, a part of it,
+or nothing. It adds the errors for the parts that it withheld, and may filter the response down to what the client may
+see. Requests and responses are modified in place.
 
-Owns the forms that most guards have: one right for a whole request, and one for each of the things that it names.
+This module has the two common forms: one permission for a whole request, and one for each item in it.
 """
 
 from collections import Counter
@@ -22,28 +22,28 @@ from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.headers import decode_response
 from cluster.wire.schema import Request, Response, Struct
 
-#: Called with the gate, the handler, the request and who asks.
+#: Called with the gate, the handler, the request and its context.
 Guard = Callable[[Gate, Handle, Any, RequestContext], Answer[Any]]
 
-#: What an item of a request is about.
+#: Returns the resource that an item of a request refers to.
 ResourceOf = Callable[[MetadataImage, Any], Resource | None]
 
-#: In front of an encoded answer, which begins behind it.
+#: A placeholder that the decoder expects in front of an encoded response body.
 _CORRELATION_ID: Final = bytes(4)
 
 
 def guarded(gate: Gate, guards: Sequence[Guard], handle: Handle) -> Handle:
-    """`handle` behind all of `guards`, the first one outermost."""
+    """Wrap `handle` in all `guards`, the first one outermost."""
     for guard in reversed(guards):
         handle = partial(guard, gate, handle)
     return handle
 
 
-# One right for a whole request.
+# One permission for a whole request.
 
 
 def plainly(request: Request[Any], code: ErrorCode) -> Response:
-    """An answer that has a place for the error of the whole."""
+    """Return a response with `code` as its top-level error."""
     response: Response = request.api.response(error_code=code)
     if "error_message" in response.rows:
         response.error_message = told(code)  # type: ignore[attr-defined]
@@ -51,12 +51,12 @@ def plainly(request: Request[Any], code: ErrorCode) -> Response:
 
 
 def told(code: ErrorCode) -> str:
-    """What clients show of a refusal, as Kafka says it: "Topic authorization failed."."""
+    """Return Kafka's message for an authorization error, such as "Topic authorization failed."."""
     return code.name.replace("_", " ").capitalize() + "."
 
 
 def on_cluster(operation: AclOperation, refuse: Callable[[Any, ErrorCode], Response] = plainly) -> Guard:
-    """The request needs a right on the cluster."""
+    """Return a guard that requires `operation` on the cluster."""
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:
         if gate.allows(context, operation, CLUSTER):
@@ -72,7 +72,7 @@ def on(
     field: str,
     refuse: Callable[[Any, ErrorCode], Response] = plainly,
 ) -> Guard:
-    """The request needs a right on the resource whose name stands in `field`."""
+    """Return a guard that requires `operation` on the resource named in the request's `field`."""
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:
         if gate.allows(context, operation, (kind, getattr(request, field))):
@@ -82,16 +82,16 @@ def on(
     return guard
 
 
-# A right for each of the things that a request names.
+# One permission for each item of a request.
 
 
 def topic(field: str = "name") -> ResourceOf:
-    """The topic whose name stands in `field` of an item."""
+    """Select the topic named in an item's `field`."""
     return lambda image, item: (AclResourceType.TOPIC, getattr(item, field))
 
 
 def topic_or_id(field: str = "name") -> ResourceOf:
-    """Likewise, or by its id. None for an id that no topic has: there is nothing to hide."""
+    """Select the topic by name or by id. An unknown id gives None, as there is nothing to hide."""
 
     def resource(image: MetadataImage, item: Any) -> Resource | None:
         name = getattr(item, field)
@@ -108,21 +108,22 @@ def topic_or_id(field: str = "name") -> ResourceOf:
 def on_each(
     operation: AclOperation,
     resource: ResourceOf,
-    asked: str,
-    answered: str,
+    request_field: str,
+    response_field: str,
     refuse: Callable[[Any, ErrorCode], Struct],
     *,
     ask_for_none: bool = False,
     repeated_pass: bool = False,
 ) -> Guard:
-    """Every item of the list `asked` needs a right on its `resource`; one without a resource is the handler's.
+    """Return a guard that requires `operation` on the `resource` of each item in the request's list `request_field`.
 
-    Those that are refused stand behind the others in the list `answered`. `ask_for_none`: the handler has something to
-    say also when no item is left. `repeated_pass`: it refuses what is there twice, without looking for it.
+    Items without a resource are left to the handler. Errors for denied items are appended to the response's list
+    `response_field`. With `ask_for_none`, the handler is called even if every item was denied. With `repeated_pass`,
+    duplicate items are passed on unchecked, because the handler rejects them without looking them up.
     """
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:
-        items = getattr(request, asked)
+        items = getattr(request, request_field)
         image, may = gate.image, gate.subject(context).may
         refused = []
         for item in items:
@@ -139,25 +140,28 @@ def on_each(
         kept_back = {id(item) for item, _ in refused}
         allowed = [item for item in items if id(item) not in kept_back]
         if not allowed and not ask_for_none:
-            return request.api.response(**{answered: answers})
-        setattr(request, asked, allowed)
+            return request.api.response(**{response_field: answers})
+        setattr(request, request_field, allowed)
         answer = handle(request, context)
         if answer is None:
-            return request.api.response(**{answered: answers})
+            return request.api.response(**{response_field: answers})
 
         def add(response: Any) -> None:
-            setattr(response, answered, [*getattr(response, answered), *answers])
+            setattr(response, response_field, [*getattr(response, response_field), *answers])
 
         return changed(answer, add, request, context.api_version)
 
     return guard
 
 
-# Answers of handlers.
+# Changing the responses of handlers.
 
 
 def changed(answer: Answer[Any], change: Callable[[Any], None], request: Request[Any], version: int) -> Answer[Any]:
-    """`answer` after `change` was made to it in place, whenever it comes. `version` is the one that it was made for."""
+    """Return `answer` with `change` applied to the response in place, now or when it is ready.
+
+    `version` is the API version that the response was built for.
+    """
     if isinstance(answer, Later):
         return _Changed(answer, change)
     if isinstance(answer, Coroutine):
@@ -179,7 +183,7 @@ async def _await_changed(
 
 
 class _Changed(Later[Any]):
-    """An answer that is changed when it comes."""
+    """A delayed response that is modified when it is ready."""
 
     __slots__ = ("_change", "_later")
 

@@ -1,6 +1,7 @@
-"""Where a broker decides what a client may do: every question comes here, with who asks.
+"""The broker's entry point for authorization decisions.
 
-Owns the authorizer of the newest entries. Never knows an API: guards do, which ask before a request is handled.
+The gate holds an authorizer for the latest ACLs. It knows nothing about APIs: the guards call it before a request is
+handled.
 """
 
 from collections.abc import Iterable
@@ -16,7 +17,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
 from cluster.security.acls import AclOperation, AclResourceType
 
-#: How clients are told that they may not.
+#: The error code for a denial on each resource type.
 REFUSED: Final = {
     AclResourceType.TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     AclResourceType.GROUP: ErrorCode.GROUP_AUTHORIZATION_FAILED,
@@ -27,7 +28,7 @@ REFUSED: Final = {
 
 
 def gate_of(properties: BrokerProperties, clock: Clock) -> "Gate | None":
-    """None where no authorizer is configured: nobody needs to be asked."""
+    """Return the gate, or None if no authorizer is configured."""
     rules = access_rules(properties)
     if rules is None:
         return None
@@ -42,7 +43,7 @@ def gate_of(properties: BrokerProperties, clock: Clock) -> "Gate | None":
 class Gate:
     """`creates_topics` is auto.create.topics.enable, `deletes_topics` is delete.topic.enable.
 
-    Whoever owns it tells of every new image: `follow`.
+    The owner must call `follow` with every new image.
     """
 
     def __init__(self, *, rules: AccessRules, refusals: Refusals, creates_topics: bool, deletes_topics: bool) -> None:
@@ -50,37 +51,37 @@ class Gate:
         self._refusals = refusals
         self.creates_topics: Final = creates_topics
         self.deletes_topics: Final = deletes_topics
-        #: The metadata that answers are made of.
+        #: The metadata that guards use.
         self.image = MetadataImage()
         self._authorizer = Authorizer(self.image.acls, rules)
-        #: The same as of `subject`, as far as it is known, for those who cannot wait for a call.
+        #: The cache behind `subject`, exposed so that Produce and Fetch can skip the call.
         self.subjects = self._authorizer.subjects
 
     def follow(self, image: MetadataImage) -> None:
-        """Everything that is decided from now on is decided by this image."""
+        """Base all further decisions on `image`."""
         if image.acls is not self.image.acls:
             self._authorizer = Authorizer(image.acls, self._rules)
             self.subjects = self._authorizer.subjects
         self.image = image
 
     def subject(self, context: RequestContext) -> Subject:
-        """Whoever asks. What is asked of it is not told in the log."""
+        """Return the permissions of the request's client. Checks made on it directly are not audit-logged."""
         return self._authorizer.subject(context.principal, context.host)
 
     def may_know(self, caller: Caller, topic: str) -> bool:
-        """Whether a member of a group may know of a topic."""
+        """Return whether a group member may describe `topic`."""
         subject = self._authorizer.subject(caller.principal, caller.host.removeprefix("/"))
         return subject.may(AclOperation.DESCRIBE, (AclResourceType.TOPIC, topic))
 
     def allows(self, context: RequestContext, operation: AclOperation, resource: Resource) -> bool:
-        """Whether the client may do what it wants to. The log tells of it if not."""
+        """Return whether the client may do `operation` on `resource`, and audit-log a denial."""
         if self.subject(context).may(operation, resource):
             return True
         self.tell_refused(context, operation, resource)
         return False
 
     def hidden(self, context: RequestContext, topics: Iterable[str]) -> set[str]:
-        """Those of `topics` that the client may not know of. The log tells of them."""
+        """Return those of `topics` that the client may not describe, and audit-log them."""
         return {
             name for name in topics if not self.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, name))
         }

@@ -1,4 +1,4 @@
-"""Guards of the APIs about groups: of members, and of people who look at them or delete them."""
+"""Guards of the group APIs, for members and for admin clients."""
 
 from typing import Any, Final
 
@@ -30,17 +30,17 @@ from cluster.wire.messages.groups import (
     SyncGroupRequest,
 )
 
-#: From these versions on an answer may have no protocol name, and a request must have one.
+#: From these versions on, the protocol name is nullable in JoinGroup responses and required in SyncGroup requests.
 _FIRST_JOIN_VERSION_WITHOUT_NAME: Final = 7
 _FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
 
 
 def group(_image: MetadataImage, name: str) -> Resource:
-    """The group that an item of a request names."""
+    """Select the group that an item of a request names."""
     return AclResourceType.GROUP, name
 
 
-# Members.
+# Requests from members.
 
 
 def joining(gate: Gate, handle: Handle, request: JoinGroupRequest, context: RequestContext) -> Answer[Any]:
@@ -53,7 +53,7 @@ def joining(gate: Gate, handle: Handle, request: JoinGroupRequest, context: Requ
 
 
 def syncing(gate: Gate, handle: Handle, request: SyncGroupRequest, context: RequestContext) -> Answer[Any]:
-    """What lacks a part is refused for that first, as by Kafka."""
+    """As in Kafka, an incomplete request is rejected as such before it is authorized."""
     complete = context.api_version < _FIRST_SYNC_VERSION_WITH_PROTOCOL or None not in (
         request.protocol_type,
         request.protocol_name,
@@ -66,13 +66,13 @@ def syncing(gate: Gate, handle: Handle, request: SyncGroupRequest, context: Requ
 def subscribing(
     gate: Gate, handle: Handle, request: ConsumerGroupHeartbeatRequest, context: RequestContext
 ) -> Answer[Any]:
-    """A member may subscribe to topics that it may know of. What patterns find is cut to those later."""
+    """A member may subscribe only to topics that it may describe. Regex matches are filtered by the coordinator."""
     if gate.hidden(context, request.subscribed_topic_names or ()):
         return plainly(request, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     return handle(request, context)
 
 
-# People.
+# Admin requests.
 
 
 def _not_described(name: str, code: ErrorCode) -> DescribedGroup:
@@ -94,7 +94,7 @@ consumer_groups_described: Final = on_each(
 def with_operations(
     gate: Gate, handle: Handle, request: DescribeGroupsRequest | ConsumerGroupDescribeRequest, context: RequestContext
 ) -> Answer[Any]:
-    """Groups are described with what the client may do with them, if it asks for that."""
+    """Add the client's authorized operations to each group, if it requested them."""
     answer = handle(request, context)
     if not request.include_authorized_operations:
         return answer
@@ -112,7 +112,7 @@ def with_operations(
 def with_known_topics(
     gate: Gate, handle: Handle, request: ConsumerGroupDescribeRequest, context: RequestContext
 ) -> Answer[Any]:
-    """A consumer group is described to those who may know of all topics that its members read."""
+    """Describe a consumer group only if the client may describe every topic assigned to its members."""
 
     def hide(response: ConsumerGroupDescribeResponse) -> None:
         response.groups = [
@@ -158,7 +158,7 @@ def _not_deleted(name: str, code: ErrorCode) -> DeletableGroupResult:
 
 
 def _once(gate: Gate, handle: Handle, request: DeleteGroupsRequest, context: RequestContext) -> Answer[Any]:
-    """A group that is named twice has one answer."""
+    """Remove duplicate group names, so that each group has one result."""
     request.groups_names = list(dict.fromkeys(request.groups_names))
     return handle(request, context)
 

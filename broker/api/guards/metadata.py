@@ -1,4 +1,4 @@
-"""Guards of the APIs that tell what there is: topics that a client may not describe do not exist for it."""
+"""Guards of the metadata APIs. They hide the topics that a client may not describe."""
 
 from collections.abc import Coroutine, Sequence
 from typing import Any, Final
@@ -28,12 +28,12 @@ from cluster.wire.messages.topic_partitions import (
 )
 
 _TOPIC: Final = AclResourceType.TOPIC
-#: Before this version of Metadata no topics meant all of them.
+#: Before this version of Metadata, an empty topic list meant all topics.
 _FIRST_VERSION_WITH_NONE: Final = 1
 
 
 def _visible(gate: Gate, subject: Subject) -> list[str]:
-    """The topics that a client knows of."""
+    """Return the topics that the client may describe."""
     return [name for name in gate.image.topic_ids if subject.may(AclOperation.DESCRIBE, (_TOPIC, name))]
 
 
@@ -47,7 +47,7 @@ def _cluster_operations(gate: Gate, context: RequestContext) -> int:
 
 
 def topics(gate: Gate, handle: Handle, request: MetadataRequest, context: RequestContext) -> Answer[Any]:
-    """Only topics that the client may describe are looked for, and only those that it may create are created."""
+    """Look up only topics that the client may describe, and auto-create only those that it may create."""
     version = context.api_version
     refused: list[MetadataResponseTopic] = []
     if request.topics is None or (version < _FIRST_VERSION_WITH_NONE and not request.topics):
@@ -67,7 +67,7 @@ def topics(gate: Gate, handle: Handle, request: MetadataRequest, context: Reques
                 refused.append(refusal)
         request.topics = allowed
     if not request.topics and version < _FIRST_VERSION_WITH_NONE:
-        # The same answer, from a version in which none are none.
+        # Use version 1, in which an empty list means no topics. The response is otherwise the same.
         version = _FIRST_VERSION_WITH_NONE
     answer = handle(request, context._replace(api_version=version))
     if not refused and version == context.api_version:
@@ -82,7 +82,7 @@ def topics(gate: Gate, handle: Handle, request: MetadataRequest, context: Reques
 async def _without_hidden_topics(
     gate: Gate, answer: Coroutine[Any, Any, Any], request: MetadataRequest, context: RequestContext
 ) -> Any:
-    """An answer about all topics that has to wait may get some that the client must not know of."""
+    """Filter a delayed response for all topics, which may include hidden topics that were created meanwhile."""
     response = await answer
     visible = set(_visible(gate, gate.subject(context)))
     if len(visible) == len(gate.image.topic_ids):
@@ -97,7 +97,7 @@ async def _without_hidden_topics(
 def _refusal(
     gate: Gate, context: RequestContext, request: MetadataRequest, item: MetadataRequestTopic
 ) -> MetadataResponseTopic | None:
-    """What a client hears of a topic that it may not describe, or not create. None: it may hear all."""
+    """Return the error entry for a topic that the client may not describe or create, or None if it is allowed."""
     image, name = gate.image, item.name
     if name is None:
         if context.api_version < FIRST_VERSION_BY_ID or item.topic_id not in image.topics:
@@ -118,21 +118,21 @@ def _refusal(
 
 
 def with_operations(gate: Gate, handle: Handle, request: MetadataRequest, context: RequestContext) -> Answer[Any]:
-    """Who asks for it is told what it may do."""
+    """Add the client's authorized operations, if it requested them."""
     answer = handle(request, context)
     if not (request.include_topic_authorized_operations or request.include_cluster_authorized_operations):
         return answer
 
-    def tell(response: MetadataResponse) -> None:
+    def add_operations(response: MetadataResponse) -> None:
         if request.include_cluster_authorized_operations:
             response.cluster_authorized_operations = _cluster_operations(gate, context)
         if request.include_topic_authorized_operations:
-            _tell_topic_operations(gate.subject(context), response.topics)
+            _add_topic_operations(gate.subject(context), response.topics)
 
-    return changed(answer, tell, request, context.api_version)
+    return changed(answer, add_operations, request, context.api_version)
 
 
-def _tell_topic_operations(
+def _add_topic_operations(
     subject: Subject, answered: Sequence[MetadataResponseTopic | DescribeTopicPartitionsResponseTopic]
 ) -> None:
     for item in answered:
@@ -148,11 +148,11 @@ def _tell_topic_operations(
 def partitions(
     gate: Gate, handle: Handle, request: DescribeTopicPartitionsRequest, context: RequestContext
 ) -> Answer[Any]:
-    """Page by page: a page may begin at a topic that the client may no longer describe."""
+    """Filter the topics of a page. The cursor may point to a topic that the client may no longer describe."""
     subject, cursor = gate.subject(context), request.cursor
     named = {item.name for item in request.topics}
     if cursor is not None and (cursor.partition_index < 0 or (named and cursor.topic_name not in named)):
-        # The handler says that this is no cursor.
+        # The handler rejects this cursor as invalid.
         return handle(request, context)
     refused: list[DescribeTopicPartitionsResponseTopic] = []
     if named:
@@ -172,24 +172,24 @@ def partitions(
         return DescribeTopicPartitionsResponse(topics=refused)
     request.topics = [TopicRequest(name=name) for name in names]
 
-    def tell(response: DescribeTopicPartitionsResponse) -> None:
-        _tell_topic_operations(subject, response.topics)
+    def add_operations(response: DescribeTopicPartitionsResponse) -> None:
+        _add_topic_operations(subject, response.topics)
         response.topics = [*response.topics, *refused]
 
-    return changed(handle(request, context), tell, request, context.api_version)
+    return changed(handle(request, context), add_operations, request, context.api_version)
 
 
 # DescribeCluster.
 
 
 def cluster(gate: Gate, handle: Handle, request: DescribeClusterRequest, context: RequestContext) -> Answer[Any]:
-    """Everybody may know of the brokers."""
+    """Any client may list the brokers."""
     answer = handle(request, context)
     if not request.include_cluster_authorized_operations:
         return answer
 
-    def tell(response: DescribeClusterResponse) -> None:
+    def add_operations(response: DescribeClusterResponse) -> None:
         if not response.error_code:
             response.cluster_authorized_operations = _cluster_operations(gate, context)
 
-    return changed(answer, tell, request, context.api_version)
+    return changed(answer, add_operations, request, context.api_version)

@@ -1,4 +1,4 @@
-"""Guards of the APIs about offsets that groups committed."""
+"""Guards of the APIs for committed offsets."""
 
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
@@ -72,9 +72,9 @@ def fetching(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: R
 
 
 def fetched(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: RequestContext) -> Answer[Any]:
-    """Of topics that the client may not describe it hears nothing but that.
+    """Replace the offsets of topics that the client may not describe with an error.
 
-    Who asks for whatever there is does not hear of them at all.
+    If the client requested all offsets, omit those topics instead.
     """
     for_all = {item.group_id for item in request.groups if item.topics is None}
 
@@ -89,7 +89,7 @@ def fetched(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: Re
 def _shown(gate: Gate, context: RequestContext, topics: Sequence[TopicT], *, named: bool) -> list[TopicT]:
     shown = []
     for item in topics:
-        # Without a name there is no topic of this id.
+        # An item without a name has an unknown topic id.
         if item.name and not gate.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, item.name)):
             if not named:
                 continue

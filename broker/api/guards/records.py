@@ -1,4 +1,4 @@
-"""Guards of the APIs that write and read records, and look where they are."""
+"""Guards of the APIs that write, read and locate records."""
 
 from typing import Any, Final
 
@@ -39,14 +39,14 @@ from cluster.wire.messages.transactions import (
 )
 from cluster.wire.schema import Records
 
-#: The low byte of a batch's attributes.
+#: The position of the low byte of a batch's attributes.
 _ATTRIBUTES_AT: Final = 22
 
 
 def _admitted(
     gate: Gate, subject: Subject, operation: AclOperation, topics: set[str | Uuid], topic: str | Uuid
 ) -> bool:
-    """Whether the client may do it with a topic that is not among `topics` yet; then it is from now on."""
+    """Return whether `operation` is allowed on a topic that is not in the cache `topics`, and cache it if so."""
     found = topic if isinstance(topic, str) else gate.image.topics.get(topic)
     if found is None:
         return False
@@ -62,9 +62,9 @@ def _admitted(
 
 
 def producing(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
-    """What is usual passes at once: outside of transactions, to topics that the client may write to.
+    """Authorize Produce, with a fast path for non-transactional writes to permitted topics.
 
-    The handler refuses batches of transactions that come without a transactional id.
+    The handler rejects transactional batches in a request without a transactional id.
     """
     if request.transactional_id is None and request.acks:
         subject = gate.subjects.get((context.principal, context.host)) or gate.subject(context)
@@ -83,7 +83,7 @@ def _produce(gate: Gate, handle: Handle, request: ProduceRequest, context: Reque
 
 
 def _without_answer(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
-    """With acks=0 the end of the connection is all that a client can notice. What it may write is written."""
+    """With acks=0, write the permitted batches and close the connection, which is all that the client can notice."""
     answer = handle(request, context)
     if answer is not None and request.acks == 0:
         raise CloseConnection("acks=0 to what the client may not write to")
@@ -91,7 +91,7 @@ def _without_answer(gate: Gate, handle: Handle, request: ProduceRequest, context
 
 
 def _in_transaction(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
-    """Who writes in a transaction needs the right on its id, and without an id nobody has it."""
+    """Transactional batches require WRITE on the transactional id, and are denied if there is no id."""
     if not any(_is_transactional(data.records) for item in request.topic_data for data in item.partition_data):
         return handle(request, context)
     name = request.transactional_id
@@ -123,7 +123,7 @@ _written: Final = on_each(AclOperation.WRITE, topic_or_id(), "topic_data", "resp
 
 
 def fetching(gate: Gate, handle: Handle, request: FetchRequest, context: RequestContext) -> Answer[Any]:
-    """What is usual passes at once: consumers, and topics that they may read."""
+    """Authorize Fetch, with a fast path for consumers that read permitted topics."""
     if request.replica_id < 0 and request.replica_state is None:
         subject = gate.subjects.get((context.principal, context.host)) or gate.subject(context)
         readable = subject.readable
@@ -141,7 +141,7 @@ def _fetch(gate: Gate, handle: Handle, request: FetchRequest, context: RequestCo
 
 
 def _as_follower(gate: Gate, handle: Handle, request: FetchRequest, context: RequestContext) -> Answer[Any]:
-    """Who says to be a replica needs the right that brokers have."""
+    """A request with a replica id requires CLUSTER_ACTION."""
     state = request.replica_state
     is_follower = request.replica_id >= 0 or (state is not None and state.replica_id >= 0)
     if is_follower and not gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
@@ -164,7 +164,7 @@ def _not_fetched(item: FetchTopic, code: ErrorCode) -> FetchableTopicResponse:
 _read: Final = on_each(AclOperation.READ, topic_or_id("topic"), "topics", "responses", _not_fetched)
 
 
-# Offsets of records.
+# Offset lookups.
 
 
 def _not_listed(item: ListOffsetsTopic, code: ErrorCode) -> ListOffsetsTopicResponse:
@@ -193,13 +193,13 @@ _ends_of_epochs: Final = on_each(AclOperation.DESCRIBE, topic("topic"), "topics"
 def ends_of_epochs(
     gate: Gate, handle: Handle, request: OffsetForLeaderEpochRequest, context: RequestContext
 ) -> Answer[Any]:
-    """Brokers need no right on the topics."""
+    """Clients with CLUSTER_ACTION need no permission on the topics."""
     if gate.subject(context).may(AclOperation.CLUSTER_ACTION, CLUSTER):
         return handle(request, context)
     return _ends_of_epochs(gate, handle, request, context)
 
 
-# Deleting records, and looking who writes.
+# Deleting records and describing producers.
 
 
 def _not_deleted(item: DeleteRecordsTopic, code: ErrorCode) -> DeleteRecordsTopicResult:

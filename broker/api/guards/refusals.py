@@ -1,4 +1,4 @@
-"""Refusals of administrators' requests whose answers tell errors in places of their own."""
+"""Error responses for admin requests that need more than a top-level error code."""
 
 from broker.api.guards.forms import told
 from cluster.errors import ErrorCode

@@ -1,7 +1,7 @@
-"""Every API, and what a client needs for it.
+"""The permissions that each API requires.
 
-The first guard of a row is asked first. An API without a row is not served; one whose row is empty is for everybody.
-Source: what Apache Kafka asks for, and in which order; its documentation has a table of most of it.
+The guards of a row run in order. An API without a row is not served, and one with an empty row is open to all clients.
+Source: the checks of Apache Kafka and their order, most of which its documentation lists.
 """
 
 from collections.abc import Mapping, Sequence
@@ -90,7 +90,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     API_VERSIONS: (),
     SASL_HANDSHAKE: (),
     SASL_AUTHENTICATE: (),
-    # There are none.
+    # Delegation tokens are not supported, so there is nothing to protect.
     CREATE_DELEGATION_TOKEN: (),
     RENEW_DELEGATION_TOKEN: (),
     EXPIRE_DELEGATION_TOKEN: (),
@@ -102,7 +102,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     OFFSET_FOR_LEADER_EPOCH: (records.ends_of_epochs,),
     DELETE_RECORDS: (records.deleted,),
     DESCRIBE_PRODUCERS: (records.producers_described,),
-    # What there is.
+    # Metadata.
     METADATA: (metadata.with_operations, metadata.topics),
     DESCRIBE_TOPIC_PARTITIONS: (metadata.partitions,),
     DESCRIBE_CLUSTER: (metadata.cluster,),
@@ -147,7 +147,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     DESCRIBE_QUORUM: (on_cluster(_DESCRIBE),),
     UPDATE_FEATURES: (on_cluster(_ALTER),),
     UNREGISTER_BROKER: (on_cluster(_ALTER),),
-    # Users and their rights.
+    # Users, ACLs and quotas.
     DESCRIBE_ACLS: (on_cluster(_DESCRIBE),),
     CREATE_ACLS: (on_cluster(_ALTER, refusals.no_acls_created),),
     DELETE_ACLS: (on_cluster(_ALTER, refusals.no_acls_deleted),),
@@ -159,12 +159,12 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
 
 
 def check_guards(table: ApiTable) -> None:
-    """An API that nobody thought about must not be everybody's by accident."""
+    """Assert that every API has a row, so that none is left unprotected by accident."""
     for route in table.values():
         assert route.api in GUARDS, f"{route.api.name} has no row in broker/api/guards/table.py"
 
 
 def guard_all(table: ApiTable, gate: Gate) -> None:
-    """Let nothing of `table` be reached but through the gate."""
+    """Wrap every handler in `table` in its guards."""
     for key, route in table.items():
         table[key] = replace(route, handle=guarded(gate, GUARDS[route.api], route.handle))

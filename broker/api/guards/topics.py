@@ -38,7 +38,7 @@ _each_created: Final = on_each(AclOperation.CREATE, topic(), "topics", "topics",
 
 
 def created(gate: Gate, handle: Handle, request: CreateTopicsRequest, context: RequestContext) -> Answer[Any]:
-    """It takes the right to create on the cluster, or on each topic."""
+    """Require CREATE on the cluster or on each topic."""
     if gate.subject(context).may(AclOperation.CREATE, CLUSTER):
         return handle(request, context)
     return _each_created(gate, handle, request, context)
@@ -47,7 +47,7 @@ def created(gate: Gate, handle: Handle, request: CreateTopicsRequest, context: R
 def with_known_configs(
     gate: Gate, handle: Handle, request: CreateTopicsRequest, context: RequestContext
 ) -> Answer[Any]:
-    """What came of the defaults is told to those who may describe the configuration."""
+    """Return a new topic's configs only to clients that may describe them."""
 
     def hide(response: CreateTopicsResponse) -> None:
         may = gate.subject(context).may
@@ -74,10 +74,10 @@ extended: Final = on_each(AclOperation.ALTER, topic(), "topics", "results", _not
 
 
 def deleted(gate: Gate, handle: Handle, request: DeleteTopicsRequest, context: RequestContext) -> Answer[Any]:
-    """It takes the right to delete on the cluster, or on each topic.
+    """Require DELETE on the cluster or on each topic.
 
-    Who may describe a topic and not delete it hears whether it exists. Where nobody can delete topics, and where a
-    topic is named twice or in no clear way, the handler says so without looking for it.
+    A client that may describe a topic but not delete it learns whether the topic exists. If deletion is disabled, or a
+    topic is named twice or ambiguously, the handler rejects it without looking it up.
     """
     if not gate.deletes_topics or gate.subject(context).may(AclOperation.DELETE, CLUSTER):
         return handle(request, context)
@@ -104,7 +104,7 @@ def deleted(gate: Gate, handle: Handle, request: DeleteTopicsRequest, context: R
 
 
 def _refusal(gate: Gate, context: RequestContext, name: str | None, topic_id: Uuid) -> DeletableTopicResult | None:
-    """Why the client may not delete one topic, named or by its id; None when it may."""
+    """Return the error result for a topic that the client may not delete, or None if it may."""
     image = gate.image
     if name is None:
         if topic_id not in image.topics:

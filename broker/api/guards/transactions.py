@@ -1,4 +1,4 @@
-"""Guards of the APIs about transactions and the ids of producers."""
+"""Guards of the APIs for transactions and producer ids."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -43,7 +43,9 @@ _FIRST_ADD_VERSION_OF_BROKERS: Final = 4
 
 
 def producer_id(gate: Gate, handle: Handle, request: InitProducerIdRequest, context: RequestContext) -> Answer[Any]:
-    """Without a transactional id it takes the right to write to any topic, whichever, or that of old (KIP-679)."""
+    """Without a transactional id, require WRITE on any topic, or the older IDEMPOTENT_WRITE on the cluster
+    (KIP-679).
+    """
     name = request.transactional_id
     if name is not None:
         wanted = AclResourceType.TRANSACTIONAL_ID, name
@@ -59,11 +61,11 @@ def producer_id(gate: Gate, handle: Handle, request: InitProducerIdRequest, cont
     return InitProducerIdResponse(error_code=code, producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH)
 
 
-# Partitions join a transaction.
+# Adding partitions to a transaction.
 
 
 def joining(gate: Gate, handle: Handle, request: AddPartitionsToTxnRequest, context: RequestContext) -> Answer[Any]:
-    """All partitions join, or none."""
+    """Add all partitions or, if any is denied, none."""
     if context.api_version >= _FIRST_ADD_VERSION_OF_BROKERS:
         if gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
             return handle(request, context)
@@ -134,7 +136,7 @@ committing: Final = (
 )
 
 
-# Markers, which coordinators have written, and operators who end what hangs.
+# Markers, sent by coordinators and by operators who abort a hanging transaction.
 
 
 def marking(gate: Gate, handle: Handle, request: WriteTxnMarkersRequest, context: RequestContext) -> Answer[Any]:
@@ -162,7 +164,7 @@ def marking(gate: Gate, handle: Handle, request: WriteTxnMarkersRequest, context
     )
 
 
-# Looking at transactions.
+# Describing and listing transactions.
 
 
 def _transaction(_image: MetadataImage, name: str) -> Resource:

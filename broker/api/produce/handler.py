@@ -1,17 +1,17 @@
 """Produce (0): append record batches.
 
-Versions 3-13. Versions 0-2 are advertised and closed on: they would carry formats that are not stored, but librdkafka
-judges a broker's codecs by whether they are in the range (KIP-896 floors).
+Versions 3-13. Versions 0-2 are advertised but close the connection. They carry record formats that are not stored, yet
+librdkafka disables compression unless they are in the advertised range (KIP-896).
 - One batch of magic 2 for each partition; zstd from version 7 on (KIP-110).
-- 5 adds log_start_offset (KIP-107), 8 errors of single records (KIP-467), 10 the new leader beside
-  NOT_LEADER_OR_FOLLOWER (KIP-951), 11 TRANSACTION_ABORTABLE, 12 has partitions join the producer's transaction by being
-  written to (KIP-890), 13 names topics by their ids (KIP-516).
-- acks=0 has no response; an error closes the connection, which is all that the client can notice.
-- acks=all is answered when every partition of the request is committed, or failed, or timed out; acks=1 at once, or on
-  topics with flush.messages=1 when the records are on the leader's disk.
+- 5 adds log_start_offset (KIP-107), 8 per-record errors (KIP-467), 10 the new leader with NOT_LEADER_OR_FOLLOWER
+  (KIP-951), 11 TRANSACTION_ABORTABLE, 12 adds partitions to the producer's transaction implicitly (KIP-890), 13
+  topic ids (KIP-516).
+- acks=0 has no response. An error closes the connection, as that is the only thing the client can notice.
+- acks=all gets its response when every partition is committed, has failed or has timed out. acks=1 gets it at once,
+  or, on topics with flush.messages=1, when the leader has synced the records.
 
-Appending happens during the call, so that produce requests of one connection are appended in the order they came in.
-The first batch of a transaction in a partition is the exception: its coordinator is asked first (`enlisting`).
+Batches are appended during the call, so the requests of one connection are appended in order. The exception is the
+first batch of a transaction in a partition, which waits for the coordinator (`verification_queue`).
 """
 
 from collections.abc import Iterable
@@ -62,21 +62,21 @@ _FIRST_VERSION_WITH_HINTS: Final = 10
 _FIRST_VERSION_WITH_ABORTABLE: Final = 11
 _FIRST_VERSION_THAT_JOINS: Final = 12
 _FIRST_VERSION_BY_ID: Final = 13
-#: The low byte of a batch's attributes, which holds everything that is looked at here.
+#: The position of the low byte of a batch's attributes, which holds all flags that are checked here.
 _ATTRIBUTES_AT: Final = 22
-#: A client's own timeout counts up to here.
+#: The upper limit for a request's `timeout_ms`.
 _TIMEOUT_MS_MAX: Final = 600_000
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as producing needs them."""
+    """What Produce needs from the replicas of this broker."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
         ...
 
     def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Likewise; UNKNOWN_TOPIC_ID for an id that no topic has."""
+        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
         ...
 
     def append(
@@ -89,7 +89,7 @@ class Replicas(Protocol):
         transaction_verified: bool = False,
         origin: AppendOrigin = AppendOrigin.CLIENT,
     ) -> AppendInfo:
-        """Append in place what a client sent. Raises KafkaError."""
+        """Append a client's batches, assigning their offsets in place. Raises KafkaError."""
         ...
 
 
@@ -102,7 +102,7 @@ class ProduceApi:
         self._images = images
         self._clock = clock
         self._refused = RefusedBatches()
-        self._enlisting = Enlisting(enlistment)
+        self._verification = Enlisting(enlistment)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
     def produce(self, request: ProduceRequest, context: RequestContext) -> Answer[ProduceResponse]:
@@ -139,7 +139,7 @@ class ProduceApi:
         version: int,
         pending: PendingProduce | None,
     ) -> PartitionProduceResponse:
-        """Append to one partition; `pending` hears when that is as safe as `acks` wants it. Raises BurstRefused."""
+        """Append to one partition, and have `pending` wait for what `acks` requires. Raises BurstRefused."""
         number = data.index
         is_burst = isinstance(data.records, BurstBatches)
         info: AppendInfo | None = None
@@ -160,7 +160,7 @@ class ProduceApi:
             if len(records) >= HEADER_SIZE and records[_ATTRIBUTES_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
                 _check_compression(records[_ATTRIBUTES_AT], version)
                 if records[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT:
-                    waiting = self._enlist(topic, partition, records, version, pending)
+                    waiting = self._verify_transaction(topic, partition, records, version, pending)
                     if waiting is not None:
                         return waiting
             wall_ms = self._clock.wall_ms()
@@ -185,7 +185,7 @@ class ProduceApi:
             _fail(response, error)
             return response
 
-    def _enlist(
+    def _verify_transaction(
         self,
         topic: TopicProduceData,
         partition: Partition,
@@ -193,10 +193,10 @@ class ProduceApi:
         version: int,
         pending: PendingProduce | None,
     ) -> PartitionProduceResponse | None:
-        """None when the batch can be appended at once: its transaction is open in this partition.
+        """Return None if the batch can be appended at once, because its transaction is open in this partition.
 
-        Otherwise its coordinator is asked, or was for a batch before it, and the response is completed later. Raises
-        KafkaError.
+        Otherwise queue the batch for verification by its coordinator, and return a response that is completed later.
+        Raises KafkaError.
         """
         header = parse_header(records)
         producer_id, producer_epoch = header.producer_id, header.producer_epoch
@@ -207,10 +207,10 @@ class ProduceApi:
             raise KafkaError(
                 ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a batch of a transaction without a transactional id"
             )
-        if self._enlisting.is_settled(partition, producer_id, producer_epoch):
+        if self._verification.is_settled(partition, producer_id, producer_epoch):
             return None
         if pending is None or transactional_id is None:
-            # Differs from Kafka, which appends it. No client sends this, as its transactions could lose records.
+            # Differs from Kafka, which appends the batch. No client sends this, as its transactions could lose records.
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "records of a transaction must be acknowledged")
         partition.leader_role()
         partition.log.producers.check_epoch(producer_id, producer_epoch)
@@ -220,15 +220,15 @@ class ProduceApi:
             knows_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
         )
         response = PartitionProduceResponse(index=partition.partition)
-        batch = _EnlistedBatch(topic.name or topic.topic_id, partition, header, pending, response)
-        self._enlisting.wait(partition, question, records, partial(self._on_enlisted, batch, question))
+        batch = _UnverifiedBatch(topic.name or topic.topic_id, partition, header, pending, response)
+        self._verification.wait(partition, question, records, partial(self._on_verified, batch, question))
         pending.outstanding += 1
         return response
 
-    def _on_enlisted(
-        self, batch: "_EnlistedBatch", question: Question, records: bytearray, refusal: KafkaError | None
+    def _on_verified(
+        self, batch: "_UnverifiedBatch", question: Question, records: bytearray, refusal: KafkaError | None
     ) -> None:
-        """The coordinator has said whether the partition is part of the transaction."""
+        """Append or reject a batch once the coordinator has said whether the partition is in the transaction."""
         topic, partition, header, pending, response = batch
         try:
             if refusal is not None:
@@ -236,7 +236,7 @@ class ProduceApi:
             if self._refused:
                 self._check_order(topic, partition, records)
             if question.join and header.base_sequence != 0:
-                _check_beginning(partition, header)
+                _check_first_sequence(partition, header)
             info = self._replicas.append(
                 partition, records, pending.acks, self._clock.wall_ms(), transaction_verified=True
             )
@@ -250,7 +250,7 @@ class ProduceApi:
         pending.on_part()
 
     def _check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
-        """Raises KafkaError when a batch before this one was refused, and has to come again first."""
+        """Raise KafkaError if an earlier batch of this producer was rejected and must be retried first."""
         header = _idempotent_header(records)
         if header is not None:
             next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
@@ -262,7 +262,7 @@ class ProduceApi:
             self._refused.on_refused(Way(topic, number, header.producer_id), header, code)
 
     def add_hints(self, response: ProduceResponse, context: RequestContext) -> None:
-        """Say who leads the partitions that are not led here (KIP-951)."""
+        """Add the current leader for each partition that this broker does not lead (KIP-951)."""
         if context.api_version < _FIRST_VERSION_WITH_HINTS:
             return
         addresses: dict[int, Address] = {}
@@ -284,10 +284,10 @@ class ProduceApi:
             ]
 
 
-class _EnlistedBatch(NamedTuple):
-    """A batch whose coordinator is asked, and where its outcome goes."""
+class _UnverifiedBatch(NamedTuple):
+    """A batch that waits for verification, and the response to complete afterwards."""
 
-    #: As the producer names it.
+    #: The topic's name or id, as in the request.
     topic: str | Uuid
     partition: Partition
     header: BatchHeader
@@ -302,10 +302,10 @@ def _check_compression(attributes: int, version: int) -> None:
         )
 
 
-def _check_beginning(partition: Partition, header: BatchHeader) -> None:
-    """Refuse a batch that would take the place of the first one of its epoch.
+def _check_first_sequence(partition: Partition, header: BatchHeader) -> None:
+    """Reject a batch that is not the first of its producer epoch if the first has not been written.
 
-    With transactions version 2 each of them has an epoch of its own, whose sequences begin at 0.
+    With transactions version 2 each transaction has its own epoch, whose sequences begin at 0.
     """
     if partition.log.producers.next_sequence(header.producer_id, header.producer_epoch) is None:
         raise KafkaError(
@@ -315,7 +315,7 @@ def _check_beginning(partition: Partition, header: BatchHeader) -> None:
 
 
 def _idempotent_header(records: Buffer | None) -> BatchHeader | None:
-    """The header of a batch that has a producer id; it may be wrong in anything else."""
+    """Return the header of a batch that has a producer id. Its other fields are not validated."""
     if records is None or len(records) < HEADER_SIZE:
         return None
     header = BatchHeader._make(HEADER.unpack_from(records))
@@ -334,7 +334,7 @@ def _fail(response: PartitionProduceResponse, error: KafkaError) -> None:
 
 
 def _close_on_error(responses: Iterable[TopicProduceResponse]) -> None:
-    """Raise CloseConnection for the first error of a request that has no response."""
+    """Raise CloseConnection for the first error of an acks=0 request."""
     for topic in responses:
         for partition in topic.partition_responses:
             if partition.error_code:

@@ -1,7 +1,4 @@
-"""Produce requests that are answered later: what each of them still waits for.
-
-Owns counting it, and completing the response. Never appends anything.
-"""
+"""Produce requests whose response is delayed. Counts the partitions that each waits for, and completes the response."""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,15 +8,15 @@ from broker.requests.responses import Later, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceRequest, ProduceResponse
 
-#: Says in a response who leads the partitions that are not led here.
+#: Adds to a response the current leaders of partitions that this broker does not lead.
 AddHints = Callable[[ProduceResponse, RequestContext], None]
 
 
 class PendingProduce(Later[ProduceResponse]):
-    """A request whose records, in some partitions, are not yet where it wants them.
+    """A request that is still waiting on some of its partitions.
 
-    With acks=all they are to be committed; with acks=1 they are to be on the leader's disk, in topics that ask for that
-    (flush.messages=1). Those of a transaction may wait to be appended.
+    With acks=all it waits for the records to be committed. With acks=1 on topics with flush.messages=1 it waits for the
+    leader's sync. Transactional batches may also wait for verification before they are appended.
     """
 
     __slots__ = ("_add_hints", "_context", "_deadline_ms", "acks", "outstanding", "response", "transactional_id")
@@ -31,13 +28,13 @@ class PendingProduce(Later[ProduceResponse]):
         self._deadline_ms = deadline_ms
         self.acks = request.acks
         self.transactional_id = request.transactional_id
-        #: What is waited for, in partitions.
+        #: The number of outstanding waits.
         self.outstanding = 0
-        #: Complete but for what is waited for; None until the whole request was looked at.
+        #: The response without the outstanding results. None until every partition of the request was handled.
         self.response: ProduceResponse | None = None
 
     def wait_for(self, partition: Partition, end_offset: int, response: PartitionProduceResponse) -> None:
-        """Raises KafkaError when there is nothing to wait for any more."""
+        """Wait for the records up to `end_offset`. Raises KafkaError if the wait has already failed."""
         if self.acks != ACKS_ALL and not partition.config.group_commit:
             return
         wait = partition.wait_for if self.acks == ACKS_ALL else partition.wait_for_disk
@@ -53,7 +50,7 @@ class PendingProduce(Later[ProduceResponse]):
         self.on_part()
 
     def on_part(self) -> None:
-        """One thing less is waited for."""
+        """Count one wait as finished, and complete the response after the last."""
         self.outstanding -= 1
         response = self.response
         if response is not None and not self.outstanding:

@@ -1,15 +1,13 @@
-"""What producers have under way behind a batch that was refused: it must not take the place of that batch.
+"""Keeps a producer's in-flight batches from overtaking an earlier batch that was rejected.
 
-An idempotent producer has up to five batches under way. Where the first is refused because of a state of the broker
-that ends a moment later, the next one meets a broker that would take it, or that finds a gap in the sequence. Both end
-badly. Of a producer that is unknown here any first sequence is taken: the refused batch is barred for ever, and
-librdkafka counts it as delivered, since a later one is. And told of a gap, librdkafka begins a new producer epoch, and
-under that it sends again, in every partition, what may have been written already.
+An idempotent producer has up to five batches in flight. If the first is rejected for a transient reason, the broker may
+accept the next one, or report a sequence gap. Both are harmful. A broker accepts any first sequence from an unknown
+producer, so the rejected batch can never be written, and librdkafka counts it as delivered because a later batch was.
+After a reported gap, librdkafka bumps its producer epoch and resends, in every partition, batches that may already be
+written.
 
-Differs from Kafka: what follows a refused batch is refused with the same error, so that all of them come again in
-order. It is bounded by what can be under way; whoever goes on without the refused batch is then judged as by Kafka.
-
-Owns the memory of such batches, and never reads a log. Pure.
+Differs from Kafka: batches that follow a rejected batch are rejected with the same error, so that the producer retries
+all of them in order. This applies to no more batches than can be in flight. After that, Kafka's rules apply. No I/O.
 """
 
 from dataclasses import dataclass
@@ -20,8 +18,8 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.batch import BatchHeader
 
-#: Refusals after which a producer sends the same batch again.
-_COMES_AGAIN: Final = frozenset(
+#: Errors after which a producer retries the same batch.
+_RETRIED_ERRORS: Final = frozenset(
     (
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -31,14 +29,14 @@ _COMES_AGAIN: Final = frozenset(
         ErrorCode.CONCURRENT_TRANSACTIONS,
     )
 )
-#: Producers of one partition each; beyond it the one refused first is forgotten.
+#: The number of (producer, partition) entries. Beyond it the oldest entry is dropped.
 REFUSED_MAX: Final = 10_000
 
 
 class Way(NamedTuple):
-    """The batches of one producer to one partition."""
+    """Identifies one producer's batches to one partition."""
 
-    #: As the producer names it, which may be unknown here: by id from version 13 of Produce on.
+    #: The topic as in the request, which this broker may not know: a name, or an id from Produce version 13 on.
     topic: str | Uuid
     partition: int
     producer_id: int
@@ -46,12 +44,12 @@ class Way(NamedTuple):
 
 @dataclass(slots=True)
 class _Refused:
-    """The first batch that was refused and has not come again."""
+    """The first rejected batch that has not been retried yet."""
 
     epoch: int
     sequence: int
     code: ErrorCode
-    #: Batches that may still be under way behind it.
+    #: How many more batches may be in flight behind it.
     followers: int = WINDOW - 1
 
 
@@ -62,40 +60,41 @@ class RefusedBatches:
     def __len__(self) -> int:
         return len(self._first)
 
-    def on_refused(self, way: Way, header: BatchHeader, code: ErrorCode) -> None:
-        """A batch was refused with `code`, before anything was written."""
-        known = self._first.get(way)
+    def on_refused(self, key: Way, header: BatchHeader, code: ErrorCode) -> None:
+        """Record that a batch was rejected with `code` before anything was written."""
+        known = self._first.get(key)
         if known is not None and _follows(header, known):
             known.followers -= 1
             if known.followers <= 0:
-                del self._first[way]
+                del self._first[key]
             return
-        self._first.pop(way, None)
-        if code in _COMES_AGAIN:
+        self._first.pop(key, None)
+        if code in _RETRIED_ERRORS:
             if len(self._first) >= REFUSED_MAX:
                 del self._first[next(iter(self._first))]
-            self._first[way] = _Refused(header.producer_epoch, header.base_sequence, code)
+            self._first[key] = _Refused(header.producer_epoch, header.base_sequence, code)
 
-    def check(self, way: Way, header: BatchHeader, next_sequence: int | None) -> None:
-        """Raise the error of the refused batch that this one must wait for.
+    def check(self, key: Way, header: BatchHeader, next_sequence: int | None) -> None:
+        """Raise the error of an earlier rejected batch if this batch must wait for its retry.
 
-        `next_sequence` is what the log expects of this producer and epoch; None when it knows nothing of them.
+        `next_sequence` is the sequence that the log expects from this producer and epoch, or None if it does not know
+        them.
         """
-        known = self._first.get(way)
+        known = self._first.get(key)
         if known is None:
             return
-        # The refused batch may be written all the same, by the leader before: what matters is what the log would miss.
+        # The previous leader may have written the rejected batch after all, so check for a gap in the log itself.
         if _follows(header, known) and (next_sequence is None or _is_after(header.base_sequence, next_sequence)):
             raise KafkaError(known.code, f"the batch with sequence {known.sequence} was refused and must come first")
-        # It has come again, here or to another leader, or never will.
-        del self._first[way]
+        # The rejected batch was retried, here or with another leader, or never will be.
+        del self._first[key]
 
 
 def _follows(header: BatchHeader, refused: _Refused) -> bool:
-    """Whether the batch is a later one of the same producer epoch."""
+    """Return whether the batch comes after `refused` in the same producer epoch."""
     return header.producer_epoch == refused.epoch and _is_after(header.base_sequence, refused.sequence)
 
 
 def _is_after(sequence: int, other: int) -> bool:
-    """Sequences wrap."""
+    """Compare two sequence numbers, allowing for wraparound."""
     return 0 < (sequence - other) & SEQUENCE_MASK <= SEQUENCE_MASK // 2

@@ -1,11 +1,10 @@
-"""Batches of transactions whose coordinator is asked whether their partition belongs to the transaction.
+"""Queues transactional batches while the coordinator verifies that their partition is in the transaction.
 
-Before a producer's first batch in a transaction is appended to a partition, the coordinator is asked (KIP-890):
-otherwise a batch that comes late could begin a transaction that nobody ever ends, and consumers would wait at it for
-good. What the same producer sends to the partition meanwhile waits in line, so that all of it is appended in order.
-Nobody else waits.
+A producer's first batch in a transaction is verified before it is appended to a partition (KIP-890). Otherwise a late
+batch could open a transaction that is never ended, and read_committed consumers would stall at it forever. Further
+batches of the same producer and partition queue behind it, to keep their order. Other producers are not delayed.
 
-Owns the lines and what an answer means for them. Never appends: each batch is told what became of its question.
+This module does not append. It calls each batch's callback with the result.
 """
 
 from collections import deque
@@ -21,13 +20,13 @@ from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.seams import Buffer
 from cluster.value_class import value_class
 
-#: Bytes of all batches that wait, unless a single one is larger. Each connection has a limit too, but not their number.
+#: The total bytes of queued batches; a single larger batch is allowed. Per-connection limits would not bound this.
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
-#: What a batch costs beside its bytes.
+#: The memory charged for each queued batch in addition to its bytes.
 _OVERHEAD_BYTES: Final = 500
 
-#: What clients that know nothing of coordinators' errors are told, as it makes them send the same batch again.
-_COORDINATORS_OWN: Final = frozenset(
+#: Coordinator errors that producers do not expect in a Produce response. They are mapped to a retriable error.
+_COORDINATOR_ERRORS: Final = frozenset(
     (
         ErrorCode.NETWORK_EXCEPTION,
         ErrorCode.REQUEST_TIMED_OUT,
@@ -39,23 +38,23 @@ _COORDINATORS_OWN: Final = frozenset(
 
 
 class Question(NamedTuple):
-    """What is asked for a batch. Batches with the same question need one answer."""
+    """What must be verified for a batch. Batches with an equal value share one request to the coordinator."""
 
     producer: TransactionalProducer
-    #: The coordinator adds the partition itself (transactions version 2).
+    #: Whether the coordinator adds the partition to the transaction itself (transactions version 2).
     join: bool
-    #: The client knows TRANSACTION_ABORTABLE.
+    #: Whether the client supports TRANSACTION_ABORTABLE.
     knows_abortable: bool
 
 
-#: Called once with the batch, and None when it may be appended, or why it may not.
+#: Called once for each batch, with its records and either None, if it may be appended, or the error.
 Settle = Callable[[bytearray, KafkaError | None], None]
 
 
 @value_class(frozen=True, slots=True)
 class WaitingBatch:
-    question: Question
-    #: A copy: what a client sent is gone when its request was handled.
+    check: Question
+    #: A copy, because the receive buffer is reused once the request has been handled.
     records: bytearray
     settle: Settle
 
@@ -66,7 +65,7 @@ class _Key(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Line:
+class _Queue:
     partition: Partition
     batches: deque[WaitingBatch] = field(default_factory=deque)
 
@@ -74,19 +73,19 @@ class _Line:
 class Enlisting:
     def __init__(self, enlistment: Enlistment) -> None:
         self._enlistment = enlistment
-        self._lines: dict[_Key, _Line] = {}
+        self._queues: dict[_Key, _Queue] = {}
         self._waiting_bytes = 0
 
     def is_settled(self, partition: Partition, producer_id: int, producer_epoch: int) -> bool:
-        """Whether a batch can be appended now: the transaction is open there, and nothing waits before it."""
+        """Return whether a batch can be appended now: its transaction is open here and no batch is queued before it."""
         return partition.log.producers.is_in_transaction(producer_id, producer_epoch) and (
-            not self._lines or _Key(partition.key, producer_id) not in self._lines
+            not self._queues or _Key(partition.key, producer_id) not in self._queues
         )
 
-    def wait(self, partition: Partition, question: Question, records: Buffer, settle: Settle) -> None:
-        """Let a batch wait for its answer, and for those before it. `settle` is called later.
+    def wait(self, partition: Partition, check: Question, records: Buffer, settle: Settle) -> None:
+        """Queue a batch for verification. `settle` is called later.
 
-        Raises KafkaError when too much waits already.
+        Raises KafkaError if the queues are full.
         """
         size = len(records) + _OVERHEAD_BYTES
         if self._waiting_bytes and self._waiting_bytes + size > WAITING_BYTES_MAX:
@@ -94,52 +93,52 @@ class Enlisting:
                 ErrorCode.NOT_ENOUGH_REPLICAS, "too many batches wait for coordinators of transactions; send it again"
             )
         self._waiting_bytes += size
-        batch = WaitingBatch(question, bytearray(records), settle)
-        key = _Key(partition.key, question.producer.producer_id)
-        line = self._lines.get(key)
-        if line is not None:
-            line.batches.append(batch)
+        batch = WaitingBatch(check, bytearray(records), settle)
+        key = _Key(partition.key, check.producer.producer_id)
+        queue = self._queues.get(key)
+        if queue is not None:
+            queue.batches.append(batch)
             return
-        line = self._lines[key] = _Line(partition, deque((batch,)))
-        self._ask(key, line)
+        queue = self._queues[key] = _Queue(partition, deque((batch,)))
+        self._verify(key, queue)
 
-    def _ask(self, key: _Key, line: _Line) -> None:
-        question = line.batches[0].question
-        partition = line.partition
+    def _verify(self, key: _Key, queue: _Queue) -> None:
+        check = queue.batches[0].check
+        partition = queue.partition
         partition.log.producers.expect_transaction(key.producer_id)
         self._enlistment.ask(
-            question.producer,
+            check.producer,
             TopicPartition(partition.topic, partition.partition),
-            join=question.join,
-            done=partial(self._on_answer, key, line),
+            join=check.join,
+            done=partial(self._on_answer, key, queue),
         )
 
-    def _on_answer(self, key: _Key, line: _Line, code: ErrorCode) -> None:
-        question = line.batches[0].question
-        if code is ErrorCode.NONE and not line.partition.log.producers.expects_transaction(key.producer_id):
-            # A marker was written meanwhile. The answer may be about the transaction that it ended.
-            self._ask(key, line)
+    def _on_answer(self, key: _Key, queue: _Queue, code: ErrorCode) -> None:
+        check = queue.batches[0].check
+        if code is ErrorCode.NONE and not queue.partition.log.producers.expects_transaction(key.producer_id):
+            # A marker was written meanwhile, so the result may refer to the transaction that it ended. Verify again.
+            self._verify(key, queue)
             return
-        refusal = None if code is ErrorCode.NONE else _refusal(code, question)
-        while line.batches and line.batches[0].question == question:
-            batch = line.batches.popleft()
+        refusal = None if code is ErrorCode.NONE else _refusal(code, check)
+        while queue.batches and queue.batches[0].check == check:
+            batch = queue.batches.popleft()
             self._waiting_bytes -= len(batch.records) + _OVERHEAD_BYTES
             batch.settle(batch.records, refusal)
-        line.partition.log.producers.forget_expected(key.producer_id)
-        if line.batches:
-            self._ask(key, line)
+        queue.partition.log.producers.forget_expected(key.producer_id)
+        if queue.batches:
+            self._verify(key, queue)
         else:
-            del self._lines[key]
+            del self._queues[key]
 
 
-def _refusal(code: ErrorCode, question: Question) -> KafkaError:
-    """What a producer is told when its coordinator says `code`."""
+def _refusal(code: ErrorCode, check: Question) -> KafkaError:
+    """Return the error for the producer when its coordinator responds with `code`."""
     if code is ErrorCode.PRODUCER_FENCED:
         return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, "a later producer with this transactional id has begun")
-    if code in _COORDINATORS_OWN or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not question.join):
+    if code in _COORDINATOR_ERRORS or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not check.join):
         return KafkaError(
             ErrorCode.NOT_ENOUGH_REPLICAS, f"the coordinator of the transaction cannot be asked now: {code.name}"
         )
-    if code is ErrorCode.TRANSACTION_ABORTABLE and not question.knows_abortable:
+    if code is ErrorCode.TRANSACTION_ABORTABLE and not check.knows_abortable:
         code = ErrorCode.INVALID_TXN_STATE
     return KafkaError(code, "the coordinator does not have this partition in the producer's open transaction")

@@ -1,7 +1,7 @@
 """DescribeAcls (29), CreateAcls (30), DeleteAcls (31).
 
-Versions 1-3: 2 and 3 differ in form only (KIP-140, KIP-290, KIP-373). Without an authorizer every one of these requests
-is refused, each creation and each filter for itself, so that nobody takes a rule for enforced.
+Versions 1-3; 2 and 3 differ only in encoding (KIP-140, KIP-290, KIP-373). Without an authorizer every creation and
+filter is rejected, so that an operator cannot believe that an ACL is enforced when it is not.
 """
 
 from collections.abc import Iterable
@@ -44,12 +44,12 @@ from cluster.wire.messages.acls import (
 )
 
 _DISABLED: Final = "no authorizer is configured: everybody may do everything"
-#: The requests carry none of their own.
+#: These requests have no timeout field.
 _TIMEOUT_MS: Final = 30_000
 
 
 class AclsApi:
-    """`enabled`: there is an authorizer that follows the entries."""
+    """`enabled` says whether an authorizer is configured."""
 
     def __init__(self, *, controller: Controller, enabled: bool) -> None:
         self._controller = controller
@@ -99,7 +99,7 @@ class AclsApi:
         )
 
     async def _create(self, wanted: list[Acl | str]) -> list[Outcome]:
-        """One outcome for each; a text says why there is no entry to make."""
+        """Create the ACLs and return one outcome for each. A string in `wanted` is the error of an invalid entry."""
         acls = tuple(acl for acl in wanted if isinstance(acl, Acl))
         decision = await decided(self._controller, CreateAcls(acls=acls), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
@@ -134,7 +134,7 @@ class AclsApi:
 
 
 def _acl(creation: AclCreation) -> Acl | str:
-    """What is to be created, or why it makes no sense."""
+    """Return the ACL to create, or the reason why it is invalid."""
     try:
         return problem_of_range(creation.host) or Acl(
             resource_type=AclResourceType(creation.resource_type),
@@ -150,7 +150,7 @@ def _acl(creation: AclCreation) -> Acl | str:
 
 
 def _filter(request: DescribeAclsRequest | DeleteAclsFilter) -> AclFilter | str:
-    """What is looked for, or why it cannot be read."""
+    """Return the filter, or the reason why it is invalid."""
     try:
         return AclFilter(
             resource_type=AclResourceType(request.resource_type_filter),

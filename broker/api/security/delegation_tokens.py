@@ -1,7 +1,8 @@
 """CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40), DescribeDelegationToken (41).
 
-Versions 1-3, and 1-2 of the two in the middle. There are no such tokens (KIP-48), which is what a broker of Apache
-Kafka says that has no secret for them. Who did not log in hears that it could not have any.
+Versions 1-3, and 1-2 for Renew and Expire. Delegation tokens (KIP-48) are not supported. The errors are those of an
+Apache Kafka broker without a token secret: DELEGATION_TOKEN_AUTH_DISABLED, or DELEGATION_TOKEN_REQUEST_NOT_ALLOWED for
+an unauthenticated client.
 """
 
 from typing import Final

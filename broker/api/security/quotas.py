@@ -1,4 +1,4 @@
-"""DescribeClientQuotas (48) and AlterClientQuotas (49), versions 0-1: 1 differs in form only (KIP-546)."""
+"""DescribeClientQuotas (48) and AlterClientQuotas (49), versions 0-1; 1 differs only in encoding (KIP-546)."""
 
 from typing import Final
 
@@ -25,7 +25,7 @@ from cluster.wire.messages.quotas import (
 )
 
 _KINDS: Final = frozenset((quotas.USER, quotas.CLIENT_ID, quotas.IP))
-#: The request carries none of its own.
+#: The request has no timeout field.
 _TIMEOUT_MS: Final = 30_000
 
 
@@ -37,7 +37,7 @@ class QuotasApi:
     def describe_client_quotas(
         self, request: DescribeClientQuotasRequest, context: RequestContext
     ) -> DescribeClientQuotasResponse:
-        """`strict`: of entities that have no other parts than those asked for."""
+        """With `strict`, match only entities that have no components besides those in the filter."""
         try:
             wanted = _checked(request)
         except KafkaError as error:
@@ -73,7 +73,7 @@ class QuotasApi:
 
 
 def _checked(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
-    """The components by kind. Raises KafkaError for a filter that makes no sense."""
+    """Return the filter's components by entity type. Raises KafkaError for an invalid filter."""
     found: dict[str, QuotaComponent] = {}
     for component in request.components:
         kind = component.entity_type

@@ -1,8 +1,8 @@
-"""SaslHandshake (17) and SaslAuthenticate (36): a client proves who it is.
+"""SaslHandshake (17) and SaslAuthenticate (36): client authentication.
 
-Versions 0-1 and 0-2: after version 0 of the first one, tokens come without the second; version 1 of the second tells
-how long the login holds (KIP-368). On listeners where nobody logs in both are out of place. Asked by clients that are
-nobody yet, so no access control list is looked at.
+Versions 0-1 and 0-2. After SaslHandshake version 0 the client sends raw tokens instead of SaslAuthenticate.
+SaslAuthenticate version 1 adds the session lifetime (KIP-368). Both are rejected on listeners without SASL. They come
+from unauthenticated clients, so no ACL applies.
 """
 
 from typing import Final
@@ -19,7 +19,7 @@ from cluster.wire.messages.sasl import (
     SaslHandshakeResponse,
 )
 
-_NO_LOGIN: Final = "nobody logs in on this listener: it takes security.protocol PLAINTEXT or SSL"
+_NO_LOGIN: Final = "this listener does not use SASL: set security.protocol to PLAINTEXT or SSL"
 
 
 class SaslApi:

@@ -1,7 +1,7 @@
 """DescribeUserScramCredentials (50) and AlterUserScramCredentials (51), version 0 (KIP-554).
 
-A client sends the salted password. What is made of it here, before anything is stored, proves a password and lets
-nobody log in who reads it.
+A client sends the salted password. Only the keys derived from it are stored. They can verify a password, but are not
+enough to log in.
 """
 
 from collections import Counter
@@ -28,7 +28,7 @@ from cluster.wire.messages.scram import (
     ScramCredentialUpsertion,
 )
 
-#: The request carries none of its own.
+#: The request has no timeout field.
 _TIMEOUT_MS: Final = 30_000
 
 
@@ -40,7 +40,7 @@ class ScramCredentialsApi:
     def describe_credentials(
         self, request: DescribeUserScramCredentialsRequest, context: RequestContext
     ) -> DescribeUserScramCredentialsResponse:
-        """No names mean all users."""
+        """An empty list of names means all users."""
         infos: dict[str, list[CredentialInfo]] = {}
         known = self._controller.image.scram_credentials
         for user, mechanism in sorted(known):
@@ -54,7 +54,7 @@ class ScramCredentialsApi:
     async def alter_credentials(
         self, request: AlterUserScramCredentialsRequest, context: RequestContext
     ) -> AlterUserScramCredentialsResponse:
-        """One result for each user."""
+        """Return one result for each user."""
         items: list[ScramCredentialDeletion | ScramCredentialUpsertion] = [*request.deletions, *request.upsertions]
         unknown = {item.name for item in items if item.mechanism not in frozenset(ScramMechanism)}
         wanted = tuple(_wanted(item) for item in items if item.name not in unknown)
@@ -77,7 +77,7 @@ class ScramCredentialsApi:
 
 
 def _described(user: str, infos: list[CredentialInfo] | None, times: int) -> DescribeUserScramCredentialsResult:
-    """`times`: how often the request names this user."""
+    """`times` is how often the request names this user."""
     if times > 1:
         return DescribeUserScramCredentialsResult(
             user=user,

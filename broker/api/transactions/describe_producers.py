@@ -1,6 +1,6 @@
-"""DescribeProducers (61): who wrote to a partition lately, and whose transactions are open there (KIP-664).
+"""DescribeProducers (61): the active producers of a partition, and their open transactions (KIP-664).
 
-Version 0. Every replica answers, from its own log, so that replicas can be compared.
+Version 0. Every replica responds from its own log, so that replicas can be compared.
 """
 
 from typing import Protocol
@@ -21,10 +21,10 @@ from cluster.wire.messages.transactions import (
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as describing their producers needs them."""
+    """What DescribeProducers needs from the replicas of this broker."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
         ...
 
 

@@ -1,12 +1,12 @@
-"""The coordinator of transactions as clients and other brokers ask it: AddPartitionsToTxn (24), AddOffsetsToTxn (25),
-EndTxn (26), DescribeTransactions (65), ListTransactions (66).
+"""Requests to the transaction coordinator: AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26),
+DescribeTransactions (65), ListTransactions (66).
 
-- AddPartitionsToTxn 0-5: 2 PRODUCER_FENCED, 4 many transactions, which brokers send, also to ask only (KIP-890).
-- AddOffsetsToTxn 0-4: what a group commits in a transaction is written to its partition of `__consumer_offsets`.
+- AddPartitionsToTxn 0-5: 2 PRODUCER_FENCED, 4 many transactions and verify-only, sent by brokers (KIP-890).
+- AddOffsetsToTxn 0-4: adds the group's partition of `__consumer_offsets` to the transaction.
 - EndTxn 0-5: 5 gives the producer its next epoch (KIP-890).
-- ListTransactions 0-2: those that this broker coordinates, no others; 1 by duration (KIP-994), 2 by pattern (KIP-1152).
+- ListTransactions 0-2: only those that this broker coordinates; 1 by duration (KIP-994), 2 by pattern (KIP-1152).
 
-An answer leaves when what it says is replicated.
+A response is sent only when the state that it reports is replicated.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -52,15 +52,15 @@ from cluster.wire.messages.transactions import (
     ListTransactionsResponse,
 )
 
-#: The first version that knows PRODUCER_FENCED, of each of them.
+#: The first version of these APIs that supports PRODUCER_FENCED.
 _FIRST_VERSION_WITH_FENCED: Final = 2
 _FIRST_ADD_VERSION_WITH_MANY: Final = 4
-#: The version of EndTxn that belongs to the second protocol.
+#: The first version of EndTxn that uses transactions version 2.
 _FIRST_END_VERSION_WITH_EPOCH: Final = 5
 
 
 class Transactions(Protocol):
-    """The coordinator, as far as requests need it."""
+    """What the handlers need from the transaction coordinator."""
 
     def submit(self, key: str, event: TransactionEvent, waiter: Waiter) -> None: ...
 
@@ -73,7 +73,7 @@ class Transactions(Protocol):
 
 
 class TransactionsApi:
-    """`create_offsets_topic` returns when the topic of groups was made, or could not be."""
+    """`create_offsets_topic` returns when the creation of `__consumer_offsets` has succeeded or failed."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class TransactionsApi:
         self._clock = clock
         self._create_offsets_topic = create_offsets_topic
 
-    # Partitions join a transaction.
+    # Adding partitions to a transaction.
 
     @serves(ADD_PARTITIONS_TO_TXN, "0-5")
     def add_partitions_to_txn(
@@ -100,22 +100,22 @@ class TransactionsApi:
         gathering = Gathering[AddPartitionsToTxnResult, AddPartitionsToTxnResponse](
             len(transactions), whole, partial(_added, version)
         )
-        for index, asked in enumerate(transactions):
-            self._add(asked, version, gathering.part(index, partial(_same_for_all, asked, version)))
+        for index, txn in enumerate(transactions):
+            self._add(txn, version, gathering.part(index, partial(_same_for_all, txn, version)))
         return whole.outcome
 
-    def _add(self, asked: AddPartitionsToTxnTransaction, version: int, waiter: Waiter) -> None:
-        transactional_id, producer = asked.transactional_id, Producer(asked.producer_id, asked.producer_epoch)
-        partitions = _partitions_of(asked)
+    def _add(self, txn: AddPartitionsToTxnTransaction, version: int, waiter: Waiter) -> None:
+        transactional_id, producer = txn.transactional_id, Producer(txn.producer_id, txn.producer_epoch)
+        partitions = _partitions_of(txn)
         unknown = [partition for partition in partitions if not self._exists(partition)]
         if not transactional_id:
             waiter.refuse(ErrorCode.INVALID_REQUEST)
         elif unknown:
             codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED)
             codes.update(dict.fromkeys(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-            waiter.answer(_result(asked, codes))
-        elif asked.verify_only:
-            respond = partial(_verified, asked)
+            waiter.answer(_result(txn, codes))
+        elif txn.verify_only:
+            respond = partial(_verified, txn)
             self._transactions.ask(
                 transactional_id, lambda shard: shard.verify(transactional_id, producer, respond, waiter), waiter
             )
@@ -123,7 +123,7 @@ class TransactionsApi:
             joining = Joining(
                 transactional_id, producer, partitions, VERSION_2 if version >= _FIRST_ADD_VERSION_WITH_MANY else 0
             )
-            response = _same_for_all(asked, version, ErrorCode.NONE)
+            response = _same_for_all(txn, version, ErrorCode.NONE)
             self._transactions.submit(
                 transactional_id, lambda shard, now: shard.join(now, joining, response, waiter), waiter
             )
@@ -155,11 +155,11 @@ class TransactionsApi:
         return waiting.outcome
 
     async def _create_offsets(self) -> AddOffsetsToTxnResponse:
-        """The client comes again, and finds the topic."""
+        """Create the offsets topic, and respond with an error that makes the client retry."""
         await self._create_offsets_topic()
         return AddOffsetsToTxnResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
-    # A transaction ends.
+    # Ending a transaction.
 
     @serves(END_TXN, "0-5")
     def end_txn(self, request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResponse]:
@@ -173,7 +173,7 @@ class TransactionsApi:
         )
         return waiting.outcome
 
-    # Looking at transactions.
+    # Describing and listing transactions.
 
     @serves(DESCRIBE_TRANSACTIONS, "0")
     def describe_transactions(
@@ -215,12 +215,12 @@ class TransactionsApi:
         self._transactions.ask_partition(partition, lambda shard: shard.list_transactions(wanted, waiter), waiter)
 
 
-#: The transactions of one partition of the log, or why they cannot be told.
+#: The transactions of one partition of the transaction log, or the error that prevents listing them.
 _ListedPart = list[ListedTransaction] | ErrorCode
 
 
 class _Filter:
-    """Which transactions a client wants to see. Raises INVALID_REGULAR_EXPRESSION."""
+    """The filter of a ListTransactions request. Raises INVALID_REGULAR_EXPRESSION."""
 
     def __init__(self, request: ListTransactionsRequest, now_ms: int) -> None:
         titles = {state.title: state for state in State}
@@ -230,7 +230,7 @@ class _Filter:
             name for name in request.state_filters if name not in titles and name not in PASSING_STATES
         ]
         self._producer_ids = set(request.producer_id_filters)
-        #: Only those that began before; None: all.
+        #: Match only transactions that began before this time. None matches all.
         self._begun_before_ms = None if request.duration_filter < 0 else now_ms - request.duration_filter
         pattern = request.transactional_id_pattern
         self._matches = compile_pattern(pattern).fullmatch if pattern else None
@@ -253,7 +253,7 @@ def _listed(unknown_states: Sequence[str], parts: Sequence[_ListedPart]) -> List
 
 
 def _only_one(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransaction:
-    """What clients send, in the shape of what brokers send."""
+    """Convert a client's single-transaction request to the batched form that brokers send."""
     return AddPartitionsToTxnTransaction(
         transactional_id=request.v3_and_below_transactional_id,
         producer_id=request.v3_and_below_producer_id,
@@ -262,17 +262,15 @@ def _only_one(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransacti
     )
 
 
-def _partitions_of(asked: AddPartitionsToTxnTransaction) -> tuple[TopicPartition, ...]:
+def _partitions_of(txn: AddPartitionsToTxnTransaction) -> tuple[TopicPartition, ...]:
     return tuple(
-        dict.fromkeys(TopicPartition(topic.name, number) for topic in asked.topics for number in topic.partitions)
+        dict.fromkeys(TopicPartition(topic.name, number) for topic in txn.topics for number in topic.partitions)
     )
 
 
-def _result(
-    asked: AddPartitionsToTxnTransaction, codes: Mapping[TopicPartition, ErrorCode]
-) -> AddPartitionsToTxnResult:
+def _result(txn: AddPartitionsToTxnTransaction, codes: Mapping[TopicPartition, ErrorCode]) -> AddPartitionsToTxnResult:
     return AddPartitionsToTxnResult(
-        transactional_id=asked.transactional_id,
+        transactional_id=txn.transactional_id,
         topic_results=[
             AddPartitionsToTxnTopicResult(
                 name=topic.name,
@@ -283,21 +281,21 @@ def _result(
                     for number in topic.partitions
                 ],
             )
-            for topic in asked.topics
+            for topic in txn.topics
         ],
     )
 
 
-def _same_for_all(asked: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
-    return _result(asked, dict.fromkeys(_partitions_of(asked), known_code(version, _FIRST_VERSION_WITH_FENCED, code)))
+def _same_for_all(txn: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
+    return _result(txn, dict.fromkeys(_partitions_of(txn), known_code(version, _FIRST_VERSION_WITH_FENCED, code)))
 
 
-def _verified(asked: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]) -> AddPartitionsToTxnResult:
+def _verified(txn: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]) -> AddPartitionsToTxnResult:
     return _result(
-        asked,
+        txn,
         {
             partition: ErrorCode.NONE if partition in members else ErrorCode.TRANSACTION_ABORTABLE
-            for partition in _partitions_of(asked)
+            for partition in _partitions_of(txn)
         },
     )
 
@@ -309,7 +307,7 @@ def _added(version: int, results: Sequence[AddPartitionsToTxnResult]) -> AddPart
 
 
 def known_code(version: int, first: int, code: ErrorCode) -> ErrorCode:
-    """Before there was PRODUCER_FENCED, clients were told of a wrong epoch."""
+    """Map PRODUCER_FENCED to INVALID_PRODUCER_EPOCH in versions before `first`."""
     return ErrorCode.INVALID_PRODUCER_EPOCH if code is ErrorCode.PRODUCER_FENCED and version < first else code
 
 

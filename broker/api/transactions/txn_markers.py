@@ -1,12 +1,12 @@
-"""WriteTxnMarkers (27): write where transactions end, into the partitions that they wrote to.
+"""WriteTxnMarkers (27): write commit and abort markers to the partitions of transactions.
 
-Versions 1-2. Coordinators of transactions send it to the leaders of partitions, `kafka-transactions.sh abort` to one.
-- The answer says of each partition whether its marker is committed, for good or not: whoever asks repeats it then. A
-  marker that comes again is written again, and ends nothing twice.
-- 2 tells the version of transactions. From version 2 of those on a marker has an epoch above that of the data, and one
-  that comes too late is told from the next transaction's (KIP-1228).
+Versions 1-2. Transaction coordinators send it to partition leaders, as does `kafka-transactions.sh abort`.
+- The response has an error code for each partition. The sender retries unless the marker is committed. A repeated
+  marker is written again, but does not end a second transaction.
+- 2 adds the transaction version. With transactions version 2 a marker's epoch is above that of the data, so a late
+  marker cannot be mistaken for that of the next transaction (KIP-1228).
 
-Markers of one request that go to the same partition are one append.
+All markers of a request for the same partition are appended together.
 """
 
 import logging
@@ -39,10 +39,10 @@ _TIMEOUT_MS: Final = 30_000
 
 
 class Replicas(Protocol):
-    """The replicas of this broker, as far as writing markers needs them."""
+    """What WriteTxnMarkers needs from the replicas of this broker."""
 
     def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError when it is unknown, elsewhere or offline."""
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
         ...
 
     def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
@@ -59,8 +59,8 @@ class TxnMarkersApi:
     def write_txn_markers(
         self, request: WriteTxnMarkersRequest, context: RequestContext
     ) -> Answer[WriteTxnMarkersResponse]:
-        #: What each partition gets, in the order of the request, and where its outcome goes.
-        wanted: dict[tuple[str, int], list[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]]] = {}
+        #: For each partition, its markers in request order, each with the result to fill in.
+        by_partition: dict[tuple[str, int], list[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]]] = {}
         markers = []
         for marker in request.markers:
             topics = []
@@ -69,16 +69,16 @@ class TxnMarkersApi:
                     WritableTxnMarkerPartitionResult(partition_index=number) for number in topic.partition_indexes
                 ]
                 for result in results:
-                    wanted.setdefault((topic.name, result.partition_index), []).append((marker, result))
+                    by_partition.setdefault((topic.name, result.partition_index), []).append((marker, result))
                 topics.append(WritableTxnMarkerTopicResult(name=topic.name, partitions=results))
             markers.append(WritableTxnMarkerResult(producer_id=marker.producer_id, topics=topics))
         commits = _Commits(WriteTxnMarkersResponse(markers=markers))
-        for (name, number), items in wanted.items():
+        for (name, number), items in by_partition.items():
             try:
                 partition = self._replicas.partition(name, number)
                 partition.leader_role()
             except KafkaError as error:
-                _tell((result for _, result in items), error.code)
+                _set_error((result for _, result in items), error.code)
             else:
                 self._write(partition, items, commits)
         commits.on_written()
@@ -93,7 +93,7 @@ class TxnMarkersApi:
         batches = bytearray()
         written: dict[int, WritableTxnMarkerPartitionResult] = {}
         for marker, result in items:
-            # A second marker of a producer is judged by what the first one left.
+            # A producer's second marker is validated against the state after its first, so append the first now.
             if marker.producer_id in written or len(batches) > partition.log.config.segment_bytes // 2:
                 self._append(partition, batches, written.values(), commits)
                 batches, written = bytearray(), {}
@@ -133,19 +133,19 @@ class TxnMarkersApi:
             info = self._replicas.append_as_coordinator(partition, batches, self._clock.wall_ms())
             commits.wait_for(partition, info.last_offset + 1, self._clock.now_ms() + _TIMEOUT_MS, results)
         except KafkaError as error:
-            _tell(results, error.code)
+            _set_error(results, error.code)
 
 
 class _Commits(Waiting[WriteTxnMarkersResponse]):
-    """The answer, until everything that was written for it is committed."""
+    """Holds the response back until all of its markers are committed."""
 
     __slots__ = ("_complete_response", "_outstanding")
 
     def __init__(self, response: WriteTxnMarkersResponse) -> None:
         super().__init__()
-        #: But for error codes.
+        #: The response, in which only the error codes remain to be set.
         self._complete_response = response
-        #: Appends, and one for the handler itself.
+        #: The number of uncommitted appends, plus one until the handler has returned.
         self._outstanding = 1
 
     def wait_for(
@@ -155,7 +155,7 @@ class _Commits(Waiting[WriteTxnMarkersResponse]):
         deadline_ms: int,
         results: Iterable[WritableTxnMarkerPartitionResult],
     ) -> None:
-        """Raises KafkaError when there is nothing to wait for any more."""
+        """Wait for the markers up to `end_offset`. Raises KafkaError if the wait has already failed."""
         self._outstanding += 1
         try:
             partition.wait_for(end_offset, deadline_ms, partial(self._on_settled, tuple(results)))
@@ -164,7 +164,7 @@ class _Commits(Waiting[WriteTxnMarkersResponse]):
             raise
 
     def _on_settled(self, results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
-        _tell(results, code)
+        _set_error(results, code)
         self.on_written()
 
     def on_written(self) -> None:
@@ -173,6 +173,6 @@ class _Commits(Waiting[WriteTxnMarkersResponse]):
             self.answer(self._complete_response)
 
 
-def _tell(results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
+def _set_error(results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
     for result in results:
         result.error_code = code

@@ -1,11 +1,10 @@
-"""TxnOffsetCommit (28): how far a group has read, as part of the transaction that writes what came of it.
+"""TxnOffsetCommit (28): commit a group's offsets as part of a transaction.
 
-Versions 0-5: 2 leader epochs, 3 names the member (KIP-447), 4 TRANSACTION_ABORTABLE, 5 lets the partition of
-`__consumer_offsets` join the transaction by itself (KIP-890). Before, the producer has announced it with
-AddOffsetsToTxn, and the coordinator of the transaction confirms that. It is asked once a transaction: while that is
-open in the partition, it needs no second answer.
+Versions 0-5: 2 leader epochs, 3 the member's id (KIP-447), 4 TRANSACTION_ABORTABLE, 5 adds the partition of
+`__consumer_offsets` to the transaction implicitly (KIP-890). In earlier versions the producer adds it with
+AddOffsetsToTxn, and the transaction coordinator verifies that. The verification happens once per transaction.
 
-What is committed here counts when a marker ends the transaction; see `coordinator.groups.shard`.
+The offsets take effect when a marker commits the transaction; see `coordinator.groups.shard`.
 """
 
 from collections.abc import Callable
@@ -35,7 +34,7 @@ _FIRST_VERSION_THAT_JOINS: Final = 5
 
 
 class Groups(Protocol):
-    """The coordinator of groups, as far as transactions need it."""
+    """What TxnOffsetCommit needs from the group coordinator."""
 
     def home(self, key: str) -> Partition: ...
 
@@ -45,7 +44,7 @@ class Groups(Protocol):
 class TxnOffsetsApi:
     def __init__(self, *, groups: Groups, enlistment: Enlistment) -> None:
         self._groups = groups
-        self._enlisting = Enlisting(enlistment)
+        self._verification = Enlisting(enlistment)
 
     @serves(TXN_OFFSET_COMMIT, "0-5")
     def txn_offset_commit(
@@ -55,7 +54,7 @@ class TxnOffsetsApi:
         caller = caller_of(context)
 
         def commit(home: Partition) -> None:
-            # Nothing comes between this and the append.
+            # No other write can happen between this check and the append.
             home.log.producers.check_epoch(request.producer_id, request.producer_epoch)
             self._groups.submit(
                 request.group_id, lambda shard, now: shard.commit_in_transaction(now, caller, request, waiting), waiting
@@ -65,7 +64,7 @@ class TxnOffsetsApi:
             if not request.group_id:
                 raise KafkaError(ErrorCode.INVALID_GROUP_ID, "offsets of a transaction need a group")
             home = self._groups.home(request.group_id)
-            if self._enlisting.is_settled(home, request.producer_id, request.producer_epoch):
+            if self._verification.is_settled(home, request.producer_id, request.producer_epoch):
                 commit(home)
             else:
                 home.log.producers.check_epoch(request.producer_id, request.producer_epoch)
@@ -74,19 +73,19 @@ class TxnOffsetsApi:
                     join=context.api_version >= _FIRST_VERSION_THAT_JOINS,
                     knows_abortable=context.api_version >= _FIRST_VERSION_WITH_ABORTABLE,
                 )
-                self._enlisting.wait(home, question, b"", partial(_on_enlisted, waiting, partial(commit, home)))
+                self._verification.wait(home, question, b"", partial(_on_verified, waiting, partial(commit, home)))
         except KafkaError as error:
             waiting.refuse(error.code)
         return waiting.outcome
 
 
-def _on_enlisted(
+def _on_verified(
     waiting: Waiting[TxnOffsetCommitResponse],
     commit: Callable[[], None],
     _records: bytearray,
     refusal: KafkaError | None,
 ) -> None:
-    """The coordinator of the transaction has said whether this partition is part of it."""
+    """Commit or reject once the transaction coordinator has said whether this partition is in the transaction."""
     try:
         if refusal is not None:
             raise refusal
@@ -97,7 +96,7 @@ def _on_enlisted(
 
 def _refused(request: TxnOffsetCommitRequest, version: int, code: ErrorCode) -> TxnOffsetCommitResponse:
     if code is ErrorCode.NOT_ENOUGH_REPLICAS:
-        # The coordinator of the transaction could not be asked. By this code clients come again, and stay here.
+        # The transaction coordinator was unreachable. This code makes clients retry with the same group coordinator.
         code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     if code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS and version < _FIRST_VERSION_WITH_LOADING:
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE

@@ -17,7 +17,7 @@ Log = pytest.LogCaptureFixture
 @pytest.fixture
 def told(caplog: Log) -> Log:
     """Of a logger of its own, which a configuration can send elsewhere."""
-    caplog.set_level(logging.INFO, logger=Refusals.__module__)
+    caplog.set_level(logging.INFO, logger="broker.refusals")
     return caplog
 
 
