@@ -1,8 +1,8 @@
-"""The small text files beside the logs, in Kafka's formats.
+"""Renders and parses the small text files next to the logs, in Kafka's formats. No I/O.
 
-Owns parsing and rendering. Never reads a disk, and never trusts: every parser raises ValueError for content that is
-not exactly its format, and callers then go on as if the file were absent.
-Source: KIP-101 (leader epochs), KIP-516 (partition.metadata), KIP-858 and KIP-966 (meta.properties, clean shutdown).
+Every parser raises ValueError for content that does not match its format exactly. Callers then treat the file as
+absent. Source: KIP-101 (leader epochs), KIP-516 (partition.metadata), KIP-858 and KIP-966 (meta.properties, clean
+shutdown).
 """
 
 import json
@@ -12,17 +12,17 @@ from typing import Final
 from cluster.ids import TopicPartition, Uuid, format_uuid, parse_uuid
 from cluster.value_class import value_class
 
-#: No checkpoint that we write comes near this.
+#: A limit for reading, far above the size of any real checkpoint.
 CHECKPOINT_SIZE_MAX: Final = 64 * 1024 * 1024
 
 _VERSION: Final = "0"
 _META_VERSION: Final = "1"
-#: Kafka skips what it does not know.
+#: An extra key in meta.properties. Kafka ignores unknown keys.
 _FOUNDING: Final = "blumfeld.founding.id"
 
 
 def render_offsets(offsets: Mapping[TopicPartition, int]) -> bytes:
-    """A version, a count, and a line `topic partition offset` each."""
+    """Render a version, a count, and one line `topic partition offset` for each partition."""
     return _render_lines(
         f"{partition.topic} {partition.partition} {offset}" for partition, offset in sorted(offsets.items())
     )
@@ -38,12 +38,12 @@ def parse_offsets(content: bytes) -> dict[TopicPartition, int]:
 
 
 def render_epochs(entries: Sequence[tuple[int, int]]) -> bytes:
-    """A version, a count, and a line `epoch start-offset` each."""
+    """Render a version, a count, and one line `epoch start-offset` for each epoch."""
     return _render_lines(f"{epoch} {start_offset}" for epoch, start_offset in entries)
 
 
 def parse_epochs(content: bytes) -> list[tuple[int, int]]:
-    """The inverse of `render_epochs`; epochs and offsets must both grow. Raises ValueError."""
+    """The inverse of `render_epochs`. Raises ValueError, also unless epochs and offsets both increase."""
     entries: list[tuple[int, int]] = []
     for line in _parse_lines(content):
         epoch, start_offset = (_natural(field) for field in line.split(" "))
@@ -81,7 +81,7 @@ def render_partition_metadata(topic_id: Uuid) -> bytes:
 
 
 def parse_partition_metadata(content: bytes) -> Uuid:
-    """The topic id. Raises ValueError."""
+    """Return the topic id. Raises ValueError."""
     lines = content.decode("ascii").splitlines()
     fields = dict(line.split(": ", 1) for line in lines if ": " in line)
     if fields.get("version") != _VERSION or "topic_id" not in fields:
@@ -91,12 +91,12 @@ def parse_partition_metadata(content: bytes) -> Uuid:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class MetaProperties:
-    """Whose folder this is."""
+    """The cluster and node that a log directory belongs to."""
 
     cluster_id: str
     node_id: int
     directory_id: Uuid
-    #: Which founding of the cluster; None where an earlier release wrote this, or the broker never served.
+    #: Identifies the bootstrap of the cluster. None if an earlier release wrote the file, or the broker never served.
     founding_id: Uuid | None = None
 
 
@@ -113,7 +113,7 @@ def render_meta_properties(meta: MetaProperties) -> bytes:
 
 
 def parse_meta_properties(content: bytes) -> MetaProperties:
-    """Java's properties without escapes or continuation lines. Raises ValueError."""
+    """Parse Java properties without escapes or continuation lines. Raises ValueError."""
     fields = {}
     for line in content.decode("ascii").splitlines():
         if line and not line.startswith(("#", "!")):
@@ -139,7 +139,7 @@ def render_clean_shutdown(broker_epoch: int) -> bytes:
 
 
 def parse_clean_shutdown(content: bytes) -> int:
-    """The epoch under which the broker was registered when it stopped. Raises ValueError."""
+    """Return the broker epoch at the time of the shutdown. Raises ValueError."""
     fields = json.loads(content)
     if not isinstance(fields, dict) or fields.get("version") != 0 or not isinstance(fields.get("brokerEpoch"), int):
         raise ValueError("no version and broker epoch")

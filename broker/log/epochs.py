@@ -1,7 +1,6 @@
-"""Which leader epoch wrote which part of a log: the answer to "where do our logs part?".
+"""Records which leader epoch wrote which part of a log, to find where two logs diverge.
 
-Owns the list of (epoch, start offset). Never touches a disk: `partition_log` keeps the checkpoint.
-Source: KIP-101, KIP-279.
+No I/O: `partition_log` writes the checkpoint. Source: KIP-101, KIP-279.
 """
 
 from bisect import bisect_right
@@ -14,21 +13,21 @@ UNDEFINED_OFFSET: Final = -1
 
 
 class EpochEnd(NamedTuple):
-    """An epoch and the offset behind its last record; both -1 when nothing is known."""
+    """An epoch and the offset after its last record. Both are -1 if unknown."""
 
     epoch: int
     end_offset: int
 
 
 class LeaderEpochs:
-    """The epochs of one log. Epochs and start offsets both grow strictly along the list."""
+    """The epochs of one log. Epochs and start offsets both increase strictly."""
 
     def __init__(self, entries: Iterable[tuple[int, int]] = ()) -> None:
         self._epochs: list[int] = []
         self._starts: list[int] = []
-        #: Counts changes, so that a writer of checkpoints can tell whether one is due.
+        #: Incremented on every change, so that the log can tell when to write the checkpoint.
         self.version = 0
-        #: The last epoch; -1 without one. Not a property, as every append reads it.
+        #: The last epoch, or -1. It is a plain attribute because every append reads it.
         self.latest = UNDEFINED_EPOCH
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
@@ -39,11 +38,11 @@ class LeaderEpochs:
 
     @property
     def latest_start(self) -> int:
-        """Where the latest epoch begins; -1 without one."""
+        """The start offset of the latest epoch, or -1."""
         return self._starts[-1] if self._starts else UNDEFINED_OFFSET
 
     def assign(self, epoch: int, start_offset: int) -> None:
-        """Records from `start_offset` on belong to `epoch`. What was known of that epoch or offset before gives way."""
+        """Assign the records from `start_offset` on to `epoch`, replacing any conflicting entries."""
         assert epoch >= 0
         assert start_offset >= 0
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
@@ -62,10 +61,10 @@ class LeaderEpochs:
         return self._epochs[at] if at >= 0 else UNDEFINED_EPOCH
 
     def end_offset_for(self, epoch: int, log_end_offset: int) -> EpochEnd:
-        """The largest known epoch that is at most `epoch`, and where it ends.
+        """Return the largest known epoch that is at most `epoch`, and its end offset.
 
-        The latest epoch ends at `log_end_offset`. An epoch beyond the latest is unknown (-1, -1). One below the first
-        known ends where that begins: everything of it is gone.
+        The latest epoch ends at `log_end_offset`. An epoch beyond the latest is unknown (-1, -1). An epoch before the
+        first known one ends where that one starts, as all its records are deleted.
         """
         if epoch < 0 or not self._epochs or epoch > self._epochs[-1]:
             return EpochEnd(UNDEFINED_EPOCH, UNDEFINED_OFFSET)
@@ -84,7 +83,7 @@ class LeaderEpochs:
             self.version += 1
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """Forget what lies below `start_offset`; the epoch that reaches across it then starts there."""
+        """Drop the entries below `start_offset`. The epoch that spans it then starts there."""
         last_below = bisect_right(self._starts, start_offset) - 1
         if last_below < 0 or (last_below == 0 and self._starts[0] == start_offset):
             return

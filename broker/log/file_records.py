@@ -1,7 +1,4 @@
-"""Records on their way from the disk to a socket.
-
-Owns what makes them wrong: a log that was cut meanwhile, and a disk that fails.
-"""
+"""Records that are sent from a log file to a socket, and the two ways that can fail: truncation and a disk error."""
 
 from collections.abc import Callable
 
@@ -11,11 +8,11 @@ from cluster.seams import Buffer, Unread
 
 
 class RecordsCut(OSError):
-    """Records are gone that were to be sent."""
+    """The records were truncated while they were being sent."""
 
 
 class UnreadRecords:
-    """An `Unread` of `log`. After a failure, which `on_failure` hears of, part of it may have been sent."""
+    """An `Unread` of `log`. A disk error is passed to `on_failure`; some of the records may have been sent by then."""
 
     __slots__ = ("_file", "_generation", "_log", "_on_failure")
 
@@ -33,7 +30,7 @@ class UnreadRecords:
         try:
             return self._file.send(socket)
         except OSError:
-            # It may be the socket's. If the disk failed, `read` will hear of it.
+            # The error may be the socket's. If it is the disk's, `read` will raise it again.
             return 0
 
     def read(self, length: int) -> bytes:
@@ -61,7 +58,7 @@ def records_to_send(
     min_one_batch: bool,
     on_failure: Callable[[OSError], None],
 ) -> ToSend:
-    """What `log.read_to_send` finds, told of when it goes wrong later."""
+    """Like `log.read_to_send`, but pass later disk errors to `on_failure`."""
     found = log.read_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
     if isinstance(found.data, Buffer):
         return found

@@ -1,6 +1,6 @@
-"""Open files of sealed segments: few of them, the least recently used is closed first.
+"""A bounded LRU cache of the open files of sealed segments.
 
-Owns the limit. Never holds the file that is being written, and never syncs.
+It never holds the file that is being written, and never syncs.
 """
 
 from collections import OrderedDict
@@ -8,16 +8,16 @@ from typing import Final
 
 from cluster.seams import Disk, File
 
-#: Per log directory; a lookup in a sealed segment needs up to three at a time.
+#: Per log directory. A lookup in a sealed segment needs up to three files at a time.
 OPEN_FILES_MAX: Final = 256
 
 
 class SyncFailed(OSError):
-    """A sync failed, with the errno of why. Nothing is known of what the disk holds, also if it only lacked space."""
+    """A sync failed. The state of the disk is then unknown, even if the errno is only ENOSPC."""
 
 
 class FileCache:
-    """Files of one disk by path. What `get` returns may be closed by the next `get`: use it and let go."""
+    """The open files of one disk, by path. Do not keep a file from `get`: the next `get` may close it."""
 
     def __init__(self, disk: Disk, capacity: int = OPEN_FILES_MAX) -> None:
         assert capacity >= 4
@@ -41,17 +41,17 @@ class FileCache:
         return file
 
     def take(self, path: str) -> File | None:
-        """The file if it is open here; from now on it is the caller's to close."""
+        """Remove the file from the cache and return it, if it is open. The caller must close it."""
         return self._files.pop(path, None)
 
     def discard(self, path: str) -> None:
-        """Close the file before its name goes to another file or away."""
+        """Close the file. Call this before its path is renamed, replaced or deleted."""
         file = self._files.pop(path, None)
         if file is not None:
             file.close()
 
     def discard_folder(self, folder: str) -> None:
-        """Close every file in `folder` before it goes away."""
+        """Close every file in `folder`. Call this before the directory is renamed or deleted."""
         for path in [path for path in self._files if path.startswith(f"{folder}/")]:
             self.discard(path)
 

@@ -1,9 +1,9 @@
 """Sparse indexes of a segment: offset to position, and timestamp to offset.
 
-Owns the entries and the search; an index is a hint, and whoever follows one compares it with the batch that is there.
-The entries of the active segment are kept in memory and reach the disk when it is sealed or flushed, because after an
-unclean stop they are rebuilt anyway; those of sealed segments are searched in their file.
-Source: Kafka's index files: (relative offset i32, position i32) and (timestamp i64, relative offset i32), big endian.
+An index entry is a hint, which the reader checks against the batch that it points to. The active segment keeps its
+entries in memory and writes them when it is sealed or flushed, since they are rebuilt after an unclean shutdown anyway.
+The entries of sealed segments are searched in their files. Source: Kafka's index files: (relative offset i32, position
+i32) and (timestamp i64, relative offset i32), big endian.
 """
 
 from struct import Struct
@@ -17,7 +17,7 @@ INDEX_ENTRY_SIZE_MAX: Final = max(OFFSET_ENTRY.size, TIME_ENTRY.size)
 
 
 class Entries(Protocol):
-    """Pairs that grow strictly in their first part and do not fall in their second."""
+    """Pairs whose first values increase strictly and whose second values never decrease."""
 
     size_bytes: int
 
@@ -27,10 +27,10 @@ class Entries(Protocol):
 
 
 class MemoryEntries:
-    """Entries of an index that still grows, in the form that goes to disk."""
+    """The entries of an index that still grows, in their on-disk format."""
 
     def __init__(self, layout: Struct, content: bytes = b"") -> None:
-        """`content` is cut to whole entries."""
+        """A partial entry at the end of `content` is dropped."""
         self._layout = layout
         self._size = layout.size
         self._content = bytearray(content[: len(content) // layout.size * layout.size])
@@ -62,7 +62,7 @@ class MemoryEntries:
 
 
 class FileEntries:
-    """Entries of an index that no longer grows, read where they are needed."""
+    """The entries of a sealed index, read from its file on demand."""
 
     def __init__(self, layout: Struct, file: File) -> None:
         self._layout = layout
@@ -80,12 +80,12 @@ class FileEntries:
 
 
 def floor_by_first(entries: Entries, value: int) -> int:
-    """The number of the last entry whose first part is at most `value`, or -1."""
+    """Return the position of the last entry whose first value is at most `value`, or -1."""
     return _floor(entries, value, 0)
 
 
 def floor_by_second(entries: Entries, value: int) -> int:
-    """The number of the last entry whose second part is at most `value`, or -1."""
+    """Return the position of the last entry whose second value is at most `value`, or -1."""
     return _floor(entries, value, 1)
 
 

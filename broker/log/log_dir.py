@@ -1,8 +1,9 @@
 """One log directory: the logs of many partitions, and the files that describe them all.
 
-Owns the lock, whose directory it is, whether the last stop was clean, the checkpoints, and the making and removing of
-partitions. Never decides which partitions belong here. Blocks: for start, stop and small files.
-Source: KIP-112 (directories), KIP-858 (directory ids), KIP-966 (broker epoch in the clean shutdown file).
+This module handles the lock, meta.properties, the clean shutdown marker, the checkpoints, and creating and deleting
+partition directories. The replica manager decides which partitions belong here. Calls block, and are meant for startup,
+shutdown and small files. Source: KIP-112 (directories), KIP-858 (directory ids), KIP-966 (broker epoch in the clean
+shutdown file).
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -40,24 +41,24 @@ _OFFSET_CHECKPOINTS: Final = (
 
 
 class WrongDirectory(Exception):
-    """The directory belongs to another cluster or node, to another process, or does not say to whom."""
+    """The directory belongs to another cluster, node or process, or its owner cannot be determined."""
 
 
 class LogDir:
-    """Made by `open_log_dir`, which holds the lock until `close`."""
+    """Created by `open_log_dir`. Holds the directory lock until `close`."""
 
     def __init__(self, disk: Disk, lock: File, meta: MetaProperties, previous_broker_epoch: int | None) -> None:
         self.disk = disk
         self.meta = meta
-        #: The epoch of the registration that ended with a clean stop; None after any other stop, and the first time.
+        #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
         self.previous_broker_epoch = previous_broker_epoch
         self.logs: dict[TopicPartition, PartitionLog] = {}
         #: Partitions that could not be loaded, until they are deleted.
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
         found = disk.listdir("")
-        #: Folders of deleted partitions that are still here.
+        #: Directories of deleted partitions that have not been removed yet.
         self._deleted: dict[str, None] = dict.fromkeys(filter(names.is_deleted_folder, found))
-        #: Folders of logs that were set aside, by the partition's number and the topic's id. The user may remove them.
+        #: Directories of stray logs, by partition number and topic id. Only the user removes them.
         self.strays: dict[tuple[int, Uuid], str] = {
             (stray[0].partition, stray[1]): name
             for name in found
@@ -65,23 +66,23 @@ class LogDir:
         }
         self._lock = lock
         self._files = FileCache(disk)
-        #: What the offset checkpoints on disk say, by name.
+        #: The contents of the offset checkpoints on disk, by file name.
         self._checkpoints = {name: _read_offsets(disk, name) for name in _OFFSET_CHECKPOINTS}
-        #: Folders were renamed since the names here were last synced.
+        #: Whether partition directories were renamed since the log directory was last synced.
         self._has_unsynced_names = False
-        #: Of no use but to be closed when the process may open no more files: see `_certainly`.
+        #: A spare descriptor, closed when the process has run out of them: see `_with_spare_descriptor`.
         self._spare = disk.open(names.META_PROPERTIES)
         self._closed = False
 
     @property
     def high_watermarks(self) -> Mapping[TopicPartition, int]:
-        """As they were last written: hints, for partitions that may be gone and offsets that may be lost."""
+        """The checkpointed high watermarks. They may name deleted partitions, and offsets past the log end."""
         return self._checkpoints[names.HIGH_WATERMARK_CHECKPOINT]
 
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
-        """Open the log of every partition that has a folder here, into `logs` or else `corrupt`.
+        """Load every partition directory into `logs`, or into `corrupt` if it is damaged.
 
-        Files of corrupt logs stay as they were. Other names are left alone.
+        The files of corrupt logs are not changed, and unknown names are ignored.
         """
         clean = self.previous_broker_epoch is not None
         summaries = _take_summaries(self.disk, self.previous_broker_epoch)
@@ -92,7 +93,7 @@ class LogDir:
             self._load(partition, config_for(partition), clean=clean, summary=summaries.get(partition))
         for partition, recovery_point in self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].items():
             if recovery_point > 0 and partition not in self.logs and partition not in self.corrupt:
-                # An empty log in its place would be taken for the whole of it.
+                # Do not create an empty log here: it would be mistaken for the complete one.
                 folder = names.partition_folder(partition)
                 self.corrupt[partition] = LogCorrupt(folder, 0, recovery_point, "the folder is gone")
 
@@ -121,7 +122,7 @@ class LogDir:
             self.corrupt[partition] = error
             return
         if log.topic_id == ZERO_UUID and log.log_end_offset == 0:
-            # The power went before it said whose it is: it will be made again by whoever needs it.
+            # Power was lost before its topic id was written. The log is created again when it is needed.
             log.close()
             self._files.discard_folder(log.folder)
             self._unlink_all(log.folder)
@@ -130,13 +131,13 @@ class LogDir:
         log.rest()
 
     def create_partition(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> PartitionLog:
-        """A new, empty log. Its folder must not exist; a corrupt one goes by `delete_partition` first.
+        """Create an empty log. Its directory must not exist; remove a corrupt log with `delete_partition` first.
 
-        After an OSError nothing is left of it.
+        After an OSError no files of the log remain.
         """
         assert not self.disk.exists(names.partition_folder(partition)), f"{partition} exists already"
-        # A partition of the same name may have been here: what was true of its offsets is not true of these. Whoever
-        # makes one such partition makes more: what is said of logs that are gone goes at the same time.
+        # The checkpoints may have entries for an earlier partition of this name, which do not apply to the new one.
+        # Drop the entries of all deleted logs at once, as more partitions are usually created next.
         for name in _OFFSET_CHECKPOINTS:
             known = self._checkpoints[name]
             if partition in known:
@@ -150,9 +151,9 @@ class LogDir:
         return log
 
     def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
-        """Close the log and rename its folder, if it is there; returns it, for `remove_folder` after a while.
+        """Close the log and rename its directory, if it exists. Return the new name, to pass to `remove_folder` later.
 
-        `settle_names` must follow: one sync for all that are deleted together.
+        The caller must then call `settle_names`, once for all partitions that it deletes together.
         """
         target = names.deleted_folder(partition, topic_id)
         if self.disk.exists(names.partition_folder(partition)) and self.disk.exists(target):
@@ -160,27 +161,27 @@ class LogDir:
         return self._retire(partition, target)
 
     def topic_id_of(self, partition: TopicPartition) -> Uuid:
-        """Of which topic the log is that lies in the place of `partition`; ZERO_UUID where nothing says so."""
+        """Return the topic id of the log stored for `partition`, or ZERO_UUID if it is unknown."""
         log = self.logs.get(partition)
         return load_topic_id(self.disk, names.partition_folder(partition)) if log is None else log.topic_id
 
     def holds_anything(self, partition: TopicPartition) -> bool:
-        """Whether a log in the place of `partition` has or may have had records."""
+        """Return whether the log stored for `partition` has, or may have had, records."""
         log = self.logs.get(partition)
         return self.disk.exists(names.partition_folder(partition)) if log is None else log.log_end_offset > 0
 
     def set_aside(self, partition: TopicPartition) -> str:
-        """Close the log and rename its folder, which only the user removes; returns it. See `delete_partition`."""
+        """Close the log and rename its directory to a stray name, which is returned. See `delete_partition`."""
         topic_id = self.topic_id_of(partition)
         while (partition.partition, topic_id) in self.strays:
-            # Where the id could not be read, it is the same for every log.
+            # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
             topic_id = Uuid((int.from_bytes(topic_id) + 1).to_bytes(16))
         folder = self._retire(partition, names.stray_folder(partition, topic_id))
         self.strays[partition.partition, topic_id] = folder
         return folder
 
     def take_back(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> bool:
-        """Load the log of `partition` into `logs`, or `corrupt`, if it had been set aside."""
+        """Load the stray log of `partition` into `logs` or `corrupt`. Return whether there was one."""
         folder = self.strays.pop((partition.partition, topic_id), None)
         if folder is None or not self.disk.exists(folder):
             return False
@@ -190,11 +191,11 @@ class LogDir:
         return True
 
     def _retire(self, partition: TopicPartition, target: str) -> str:
-        """Close the log, rename its folder to `target` if it is there, and forget what was known of it."""
+        """Close the log, rename its directory to `target` if it exists, and drop its checkpoint entries."""
         log = self.logs.pop(partition, None)
         damaged = self.corrupt.pop(partition, None) is not None
         if not damaged:
-            # A recovery point without a folder would stand for a log that is lost, also in the way of a new one.
+            # A recovery point without a directory would look like a lost log, and would block a new one.
             self.forget_recovery_points([partition])
         folder = names.partition_folder(partition)
         if log is not None:
@@ -206,19 +207,19 @@ class LogDir:
             if names.is_deleted_folder(target):
                 self._deleted[target] = None
         if damaged:
-            # Not before its folder is gone: without its recovery point the next start would cut it.
+            # Sync the rename first. Without its recovery point, the next start would truncate the damaged log.
             self.settle_names()
             self.forget_recovery_points([partition])
         return target
 
     def settle_names(self) -> None:
-        """What was deleted or set aside is so for good."""
+        """Make the renames of deleted and stray partitions durable."""
         if self._has_unsynced_names:
-            self._certainly(lambda: self.disk.fsync_dir(""))
+            self._with_spare_descriptor(lambda: self.disk.fsync_dir(""))
             self._has_unsynced_names = False
 
     def forget_recovery_points(self, partitions: Iterable[TopicPartition]) -> None:
-        """The checkpoint vouches for nothing of `partitions` any more, which are about to be deleted."""
+        """Remove `partitions`, which are about to be deleted, from the recovery point checkpoint."""
         known = self._checkpoints[names.RECOVERY_POINT_CHECKPOINT]
         gone = {partition for partition in partitions if known.get(partition, 0) > 0}
         if gone:
@@ -226,16 +227,16 @@ class LogDir:
             self._write_offsets(names.RECOVERY_POINT_CHECKPOINT, offsets)
 
     def distrust(self, path: str) -> None:
-        """The log that the file at `path` belongs to is damaged: have the next start check every byte of it.
+        """Make the next start verify every byte of the log that contains the damaged file `path`.
 
-        A start that knows the leader epochs of a log reads only what may not have been on disk; without them, all.
+        Startup verifies only unsynced data if the log has a leader epoch checkpoint, so this deletes that checkpoint.
         """
         checkpoint = f"{path.partition('/')[0]}/{names.LEADER_EPOCH_CHECKPOINT}"
         if self.disk.exists(checkpoint):
             self.disk.unlink(checkpoint)
 
     def deleted_folders(self) -> list[str]:
-        """Folders of deleted partitions that are still here, from this process or an earlier one."""
+        """Return the directories of deleted partitions that remain, from this process or an earlier one."""
         return list(self._deleted)
 
     def remove_folder(self, folder: str) -> None:
@@ -251,7 +252,7 @@ class LogDir:
             self.disk.rmdir(folder)
 
     def remember_founding(self, founding_id: Uuid) -> None:
-        """What lies here belongs to the cluster that was founded so. Durable."""
+        """Durably record the bootstrap id of the cluster that this directory belongs to."""
         self.meta = replace(self.meta, founding_id=founding_id)
         replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
 
@@ -270,26 +271,28 @@ class LogDir:
         )
 
     def write_high_watermarks(self, high_watermarks: Mapping[TopicPartition, int]) -> None:
-        """`high_watermarks` is the whole new content; a partition that is left out has none any more."""
+        """Replace the whole checkpoint with `high_watermarks`."""
         self._write_offsets(names.HIGH_WATERMARK_CHECKPOINT, dict(high_watermarks))
 
     def write_clean_ends(self) -> None:
-        """Where compaction goes on in each log, and so which logs may have gaps at all."""
+        """Checkpoint where compaction resumes in each log. This also records which logs may have offset gaps."""
         self._write_offsets(
             names.CLEANER_CHECKPOINT,
             {partition: log.clean_end_offset for partition, log in self.logs.items() if log.may_have_gaps},
         )
 
     def _write_offsets(self, name: str, offsets: dict[TopicPartition, int]) -> None:
-        # What is known of a corrupt log must not be forgotten: it would be cut at the next start instead of refused.
+        # Keep the entries of corrupt logs. Otherwise the next start would truncate them rather than reject them.
         for partition in self.corrupt.keys() & self._checkpoints[name].keys():
             offsets.setdefault(partition, self._checkpoints[name][partition])
         if offsets != self._checkpoints[name]:
-            self._certainly(lambda: replace_file(self.disk, name, render_offsets(offsets)))
+            self._with_spare_descriptor(lambda: replace_file(self.disk, name, render_offsets(offsets)))
             self._checkpoints[name] = offsets
 
-    def _certainly(self, work: Callable[[], None]) -> None:
-        """Do what the metadata demands and needs a file for a moment, though clients and logs may have all of them."""
+    def _with_spare_descriptor(self, work: Callable[[], None]) -> None:
+        """Run `work`, which briefly needs a file descriptor and must succeed even if the process has run out of
+        them.
+        """
         try:
             work()
         except OSError as error:
@@ -309,12 +312,12 @@ class LogDir:
         offsets = {**self._checkpoints[names.CLEANER_CHECKPOINT], log.partition: log.clean_end_offset}
         self._write_offsets(names.CLEANER_CHECKPOINT, offsets)
 
-    # --- The end
+    # --- Flushing and closing
 
     def flush(self, log: PartitionLog, plan: FlushPlan) -> bool:
-        """Carry out a plan of `log` here and now. A shell that must not block syncs the files asynchronously instead.
+        """Execute a flush plan of `log`, blocking. Code on the event loop uses `Flusher` instead.
 
-        Returns whether it still counted.
+        Returns whether the plan was still valid.
         """
         self.sync(plan)
         if names.ROOT in plan.folders:
@@ -322,7 +325,7 @@ class LogDir:
         return log.mark_flushed(plan)
 
     def sync(self, plan: FlushPlan) -> None:
-        """Bring to the disk what `plan` names, but for `names.ROOT`: once is enough for the folders of many logs."""
+        """Sync everything in `plan` except `names.ROOT`, which the caller syncs once for many logs."""
         for file in plan.files:
             file.sync()
         for path in plan.paths:
@@ -339,9 +342,9 @@ class LogDir:
                 self.disk.fsync_dir(folder)
 
     def close(self, high_watermarks: Mapping[TopicPartition, int], broker_epoch: int | None) -> None:
-        """Make everything durable, and with a broker epoch say that it is. Logs must not be used from now on.
+        """Flush all logs and, given a broker epoch, write the clean shutdown marker. The logs are unusable afterwards.
 
-        After an OSError the directory counts as stopped uncleanly; `abandon` releases it.
+        After an OSError the shutdown counts as unclean; call `abandon` to release the directory.
         """
         summaries = {}
         for partition, log in self.logs.items():
@@ -361,7 +364,9 @@ class LogDir:
         self.abandon()
 
     def _write_summaries(self, content: bytes) -> None:
-        """On a full disk there are none: the next start takes longer, and the stop is a clean one all the same."""
+        """Write the summaries, unless the disk is full. Without them the shutdown is still clean, but startup is
+        slower.
+        """
         try:
             replace_file(self.disk, names.SUMMARIES, content)
         except OSError as error:
@@ -370,7 +375,7 @@ class LogDir:
             self.disk.unlink(names.SUMMARIES + TEMPORARY_SUFFIX)
 
     def abandon(self) -> None:
-        """Close every file and release the lock without writing anything; idempotent."""
+        """Close every file and release the lock without writing anything. Idempotent."""
         if not self._closed:
             self._closed = True
             for log in self.logs.values():
@@ -381,10 +386,9 @@ class LogDir:
 
 
 def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id: Uuid) -> LogDir:
-    """Take possession of the directory that is the root of `disk`; an empty one becomes `new_directory_id`.
+    """Lock and open the root directory of `disk`. An empty directory gets the id `new_directory_id`.
 
-    The clean shutdown file is read once and is gone, durably, before anything is trusted because of it. Raises
-    WrongDirectory.
+    The clean shutdown marker is read and durably deleted before anything relies on it. Raises WrongDirectory.
     """
     try:
         lock = disk.lock(names.LOCK)
@@ -399,9 +403,9 @@ def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id:
 
 
 def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProperties | None:
-    """Who the directory says that it belongs to; None when it belongs to nobody yet.
+    """Return the directory's meta.properties, or None if it has no owner yet.
 
-    Raises WrongDirectory when that is another node or another cluster; without a `cluster_id` any cluster will do.
+    Raises WrongDirectory if the owner is another node or cluster. Without a `cluster_id` any cluster is accepted.
     """
     content = read_file(disk, names.META_PROPERTIES, _SMALL_FILE_MAX)
     if content is None:
@@ -448,7 +452,7 @@ def _take_clean_shutdown(disk: Disk) -> int | None:
 
 
 def _take_summaries(disk: Disk, broker_epoch: int | None) -> dict[TopicPartition, LogSummary]:
-    """Those of the clean stop under `broker_epoch`."""
+    """Return the summaries written by the clean shutdown under `broker_epoch`."""
     content = read_derived(disk, names.SUMMARIES, CHECKPOINT_SIZE_MAX)
     if content is None:
         return {}
@@ -460,7 +464,7 @@ def _take_summaries(disk: Disk, broker_epoch: int | None) -> dict[TopicPartition
 
 
 def _read_offsets(disk: Disk, name: str) -> dict[TopicPartition, int]:
-    """An unreadable checkpoint says as little as an absent one."""
+    """Read an offset checkpoint. An unreadable one is treated as absent."""
     content = read_derived(disk, name, CHECKPOINT_SIZE_MAX)
     try:
         return parse_offsets(content) if content is not None else {}

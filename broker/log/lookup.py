@@ -1,8 +1,6 @@
-"""Finding offsets by timestamp, and aborted transactions by offset.
+"""Finds offsets by timestamp, and aborted transactions by offset.
 
-Owns the search across segments and inside a batch; for a timestamp the answer is the record itself, so the batch is
-opened.
-Source: KIP-79, KIP-734 (the largest timestamp).
+A timestamp lookup returns the exact record, so it decodes the batch. Source: KIP-79, KIP-734 (the largest timestamp).
 """
 
 from typing import NamedTuple
@@ -18,7 +16,7 @@ from cluster.records.record import Record, decode_records
 
 
 class TimestampOffset(NamedTuple):
-    """A record's offset, timestamp and leader epoch; -1 for what is not known or not asked for."""
+    """A record's offset, timestamp and leader epoch. A value that is unknown or not requested is -1."""
 
     offset: int
     timestamp: int = NO_TIMESTAMP
@@ -40,7 +38,7 @@ def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) ->
 
 
 def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | None:
-    """The first record with the largest timestamp of those that batches at or above `log_start_offset` have."""
+    """Return the first record with the largest timestamp among the batches at or above `log_start_offset`."""
     newest: Segment | None = None
     for segment in segments.from_offset(log_start_offset):
         if segment.size and (newest is None or segment.max_timestamp > newest.max_timestamp):
@@ -49,13 +47,13 @@ def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | N
         return None
     found = newest.locate(newest.offset_of_max_timestamp)
     if found is None or found[1].last_offset < log_start_offset:
-        # The newest record was deleted from the front of the log; what is left of the segment is searched.
+        # That record is below the log start offset, so search the rest of the segment.
         return _largest_in(newest, log_start_offset)
     return _largest_of_batch(newest, *found)
 
 
 def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: int) -> list[AbortedTxn]:
-    """Those with records in `first_offset <= offset < end_offset`, by first offset."""
+    """Return the aborted transactions with records in `first_offset <= offset < end_offset`, by first offset."""
     found = []
     for segment in segments.from_offset(first_offset):
         for aborted in segment.txn_index.entries():
@@ -67,7 +65,7 @@ def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: i
 
 
 def _may_be_later(segment: Segment) -> bool:
-    """Whether the batch with the largest timestamp does not say what it is, but for that of its first record."""
+    """Return whether the segment's newest batch has an unreliable max timestamp in its header."""
     found = segment.locate(segment.offset_of_max_timestamp) if segment.size else None
     return found is not None and found[1].max_timestamp != found[1].latest_timestamp
 
@@ -88,13 +86,13 @@ def _largest_of_batch(segment: Segment, position: int, header: BatchHeader) -> T
     records = _readable_records(segment, position, header)
     if not records:
         return TimestampOffset(header.last_offset, header.latest_timestamp, header.leader_epoch)
-    # Not what the header says, which once was the producer's word.
+    # Use the records' timestamps. In logs of earlier releases, the header's value came from the producer unchecked.
     newest = max(records, key=lambda record: record.timestamp)
     return TimestampOffset(newest.offset, newest.timestamp, header.leader_epoch)
 
 
 def _readable_records(segment: Segment, position: int, header: BatchHeader) -> list[Record]:
-    """The records of the batch, or none: a producer may have sent what passes its checksum and cannot be opened."""
+    """Return the batch's records, or an empty list: a batch can have a valid checksum and undecodable records."""
     try:
         return records_at(segment, position, header)
     except KafkaError:
@@ -102,9 +100,9 @@ def _readable_records(segment: Segment, position: int, header: BatchHeader) -> l
 
 
 def records_at(segment: Segment, position: int, header: BatchHeader) -> list[Record]:
-    """The records of the batch at `position`.
+    """Return the records of the batch at `position`.
 
-    Raises LogCorrupt when it is not whole any more, and KafkaError when it is and its records cannot be read.
+    Raises LogCorrupt if the batch is damaged, and KafkaError if it is intact but its records cannot be decoded.
     """
     data = segment.file.pread(header.size, position)
     if len(data) != header.size or not checksum_matches(data, header):

@@ -1,6 +1,6 @@
-"""What the files and folders of a log are called, Kafka's way.
+"""The names of a log's files and directories, which are the same as Kafka's.
 
-Owns the mapping between names and what they mean. Never touches a disk; a name that means nothing here is None.
+No I/O. The parsers return None for a name that they do not recognize.
 """
 
 import re
@@ -13,12 +13,12 @@ INDEX_SUFFIX: Final = ".index"
 TIME_INDEX_SUFFIX: Final = ".timeindex"
 TXN_INDEX_SUFFIX: Final = ".txnindex"
 SNAPSHOT_SUFFIX: Final = ".snapshot"
-#: Behind the suffix of a file that a removed segment leaves, and of a folder of a removed partition.
+#: Appended to the file names of a removed segment.
 DELETED_SUFFIX: Final = ".deleted"
-#: Behind the suffix of a file of a compacted segment: while it is made, and once it only waits to take its place.
+#: Appended to the file names of a compacted segment: while it is written, and while it waits to be swapped in.
 CLEANED_SUFFIX: Final = ".cleaned"
 SWAP_SUFFIX: Final = ".swap"
-#: Everything that one segment may own besides the log itself.
+#: The files that a segment may have besides its log file.
 COMPANION_SUFFIXES: Final = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, SNAPSHOT_SUFFIX)
 
 LEADER_EPOCH_CHECKPOINT: Final = "leader-epoch-checkpoint"
@@ -26,13 +26,13 @@ PARTITION_METADATA: Final = "partition.metadata"
 RECOVERY_POINT_CHECKPOINT: Final = "recovery-point-offset-checkpoint"
 HIGH_WATERMARK_CHECKPOINT: Final = "replication-offset-checkpoint"
 LOG_START_CHECKPOINT: Final = "log-start-offset-checkpoint"
-#: Names the partitions that compaction has touched, whatever their settings are now.
+#: Lists the partitions that were ever compacted, whatever their current settings.
 CLEANER_CHECKPOINT: Final = "cleaner-offset-checkpoint"
 META_PROPERTIES: Final = "meta.properties"
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 SUMMARIES: Final = ".blumfeld-logs"
 LOCK: Final = ".lock"
-#: The folder that holds the folders of all logs, as a `Disk` names it.
+#: The path of the log directory itself on its `Disk`.
 ROOT: Final = ""
 
 FOLDER_NAME_MAX: Final = 255
@@ -44,7 +44,7 @@ _STRAY_FOLDER: Final = re.compile(r"([a-zA-Z0-9._-]+)-(0|[1-9][0-9]{0,9})\.([0-9
 
 
 def segment_file(base_offset: int, suffix: str) -> str:
-    """Twenty digits and `suffix`: the names of a folder sort as their offsets do."""
+    """Return the offset as twenty digits plus `suffix`, so that names sort by offset."""
     return f"{base_offset:020d}{suffix}"
 
 
@@ -55,14 +55,14 @@ def parse_segment_file(name: str) -> tuple[int, str] | None:
 
 
 def partition_folder(partition: TopicPartition) -> str:
-    """The topic's name must have been validated: it becomes part of a path."""
+    """Return the directory name. The topic name must be validated, as it becomes part of a path."""
     name = str(partition)
     assert _FOLDER.fullmatch(name), f"not a partition: {name!r}"
     return name
 
 
 def parse_partition_folder(name: str) -> TopicPartition | None:
-    """The partition a folder belongs to; the number is behind the last dash. None for any other name."""
+    """Return the partition that a directory name stands for, or None. The number follows the last dash."""
     match = _FOLDER.fullmatch(name)
     if match is None or match[1] in (".", ".."):
         return None
@@ -70,7 +70,7 @@ def parse_partition_folder(name: str) -> TopicPartition | None:
 
 
 def deleted_folder(partition: TopicPartition, topic_id: Uuid) -> str:
-    """What the folder of a deleted partition is renamed to: `topic-0.<hex>-delete`, at most 255 bytes long."""
+    """Return the directory name of a deleted partition: `topic-0.<hex>-delete`, at most 255 bytes long."""
     return _renamed(partition, topic_id, "delete")
 
 
@@ -79,12 +79,12 @@ def is_deleted_folder(name: str) -> bool:
 
 
 def stray_folder(partition: TopicPartition, topic_id: Uuid) -> str:
-    """What the folder of a partition is renamed to that the metadata does not know: `topic-0.<hex>-stray`."""
+    """Return the directory name of a partition that is not in the metadata: `topic-0.<hex>-stray`."""
     return _renamed(partition, topic_id, "stray")
 
 
 def parse_stray_folder(name: str) -> tuple[TopicPartition, Uuid] | None:
-    """The partition and its topic's id; the end of a very long topic name is cut off. None for any other name."""
+    """Return the partition and topic id of a stray directory, or None. A very long topic name is truncated."""
     match = _STRAY_FOLDER.fullmatch(name)
     return None if match is None else (TopicPartition(match[1], int(match[2])), Uuid(bytes.fromhex(match[3])))
 

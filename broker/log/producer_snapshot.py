@@ -1,10 +1,8 @@
-"""Producer state as a file, in Kafka's .snapshot format.
+"""Producer state in Kafka's .snapshot file format. Source: Kafka's ProducerSnapshot, version 1.
 
-Owns the bytes. Source: Kafka's ProducerSnapshot, version 1.
-
-Differs from Kafka: of the producers that wrote last, all batches are kept that may come again, each in an entry of its
-own. Kafka keeps the last one, and after a start it refuses a retry of an earlier one, although that is in the log:
-librdkafka gives up then, or sends it as something new. Of several entries for a producer Kafka goes by the last.
+Differs from Kafka: for the most recent producers, every batch that may be retried is stored, each in its own entry.
+Kafka stores only the last batch, so after a restart it rejects the retry of an earlier one that is in the log, and
+librdkafka then fails or resends it as new. Kafka reads such a file by using each producer's last entry.
 """
 
 from struct import Struct
@@ -21,14 +19,14 @@ _COUNT: Final = Struct(">i")
 _ENTRY: Final = Struct(">qhiqiqiq")
 _VERSION: Final = 1
 _NO_OFFSET: Final = -1
-#: Larger than a snapshot of as many producers as are remembered.
+#: Larger than the snapshot of the maximum number of producers.
 SNAPSHOT_SIZE_MAX: Final = 16 * 1024 * 1024
-#: Producers of which more than the last batch is kept: those that may be waiting for an answer, and not all there are.
+#: The number of recent producers for which more than the last batch is stored. Older ones have no requests in flight.
 WINDOWS_MAX: Final = 1000
 
 
 def render_snapshot(states: ProducerStates) -> bytes:
-    """The whole file."""
+    """Return the contents of the snapshot file."""
     rows = []
     idle = len(states.entries) - WINDOWS_MAX
     for place, (producer_id, entry) in enumerate(states.entries.items()):
@@ -44,7 +42,7 @@ def render_snapshot(states: ProducerStates) -> bytes:
 
 
 def parse_snapshot(content: bytes) -> ProducerStates:
-    """The inverse of `render_snapshot`, as far as the format goes. Raises ValueError for anything else."""
+    """The inverse of `render_snapshot`, for the fields that the format has. Raises ValueError."""
     fixed = _PREFIX.size + _COUNT.size
     if len(content) < fixed:
         raise ValueError(f"{len(content)} bytes are no producer snapshot")

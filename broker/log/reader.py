@@ -1,7 +1,8 @@
-"""Reading whole batches out of a log.
+"""Reads whole batches from a log.
 
-Owns the way from an offset to bytes: the tail first, then where the last reader stopped, then the index. What this
-process has not written or checked itself is checked before it is handed out, so that a rotten byte is never served.
+To find an offset it tries the in-memory tail, then the position where an earlier read ended, then the index. Bytes that
+this process did not write or verify itself are checksummed before they are returned, so that corrupt data is never
+served.
 """
 
 from struct import Struct
@@ -18,11 +19,11 @@ from broker.log.tail import BatchTail
 from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_OVERHEAD, MAGIC
 from cluster.seams import Buffer, Payload
 
-#: From here on it is worth leaving records on the disk until a socket takes them.
+#: From this size on, records are sent straight from the file rather than read into memory.
 UNREAD_SIZE_MIN: Final = 64 * 1024
 #: A leader keeps up to so many bytes of its latest appends in memory until they are replicated.
 FRESH_SIZE_MAX: Final = 16 * 1024
-#: Readers whose place is remembered.
+#: The number of read positions that are remembered.
 HINTS_MAX: Final = 64
 
 #: base offset, batch length, leader epoch, magic, crc, attributes, last offset delta.
@@ -30,15 +31,15 @@ _STEP: Final = Struct(">qiibIhi")
 
 
 class LogSlice(NamedTuple):
-    """Whole batches as they stand in one segment file; `data` may be empty."""
+    """Whole batches from one segment file. `data` may be empty."""
 
     data: bytes
-    #: Of the first batch: at or below the offset that was asked for.
+    #: The base offset of the first batch, at or below the requested offset.
     base_offset: int
-    #: Behind the last batch: where the next read goes on.
+    #: The offset after the last batch, where the next read starts.
     next_offset: int
     segment_base_offset: int
-    #: Of the first byte, in its segment file.
+    #: The position of the first byte in its segment file.
     position: int
 
 
@@ -46,12 +47,12 @@ class ToSend(NamedTuple):
     """Whole batches for a client; `data` may be empty."""
 
     data: Payload
-    #: Behind the last batch: where the next read goes on.
+    #: The offset after the last batch, where the next read starts.
     next_offset: int
 
 
 class _Range(NamedTuple):
-    """Where whole batches stand in a segment file, of which nothing has to be checked."""
+    """A range of whole batches in a segment file that need no verification."""
 
     segment: Segment
     start: int
@@ -61,31 +62,31 @@ class _Range(NamedTuple):
 
 
 class LogReader:
-    """Reads of one log."""
+    """Serves the reads of one log."""
 
     def __init__(self, segments: SegmentList, tail: BatchTail, epochs: LeaderEpochs) -> None:
         self._segments = segments
         self._tail = tail
         self._epochs = epochs
         self._hints: dict[int, tuple[Segment, int]] = {}
-        #: (base offset, batches) of a leader's latest appends that are not replicated, without gaps up to `_fresh_end`.
-        #: Every follower is about to be sent them.
+        #: (base offset, batches) of a leader's latest unreplicated appends, contiguous up to `_fresh_end`. They are
+        #: about to be sent to every follower.
         self._fresh: list[tuple[int, bytes]] = []
         self._fresh_end = -1
         self._fresh_size = 0
 
     def forget(self) -> None:
-        """Positions have changed: something was cut off or removed."""
+        """Drop all cached positions and batches after a truncation or a segment removal."""
         self._hints.clear()
         self.forget_fresh()
 
     def forget_fresh(self) -> None:
-        """Needed when a segment ends, as no read spans two."""
+        """Drop the cached batches. Call this when a segment is rolled, as a read never spans two."""
         self._fresh.clear()
         self._fresh_size = 0
 
     def on_append(self, batches: Buffer, base_offset: int, next_offset: int) -> None:
-        """A leader has appended `batches`, of which no reference is kept."""
+        """Cache a copy of `batches`, which the leader has just appended, if they are small."""
         size = len(batches)
         if base_offset != self._fresh_end or self._fresh_size + size > FRESH_SIZE_MAX:
             self.forget_fresh()
@@ -103,7 +104,7 @@ class LogReader:
     def read(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> LogSlice:
-        """The batches from the one that holds `offset` on, as `PartitionLog.read` promises."""
+        """Implement `PartitionLog.read`."""
         if offset >= limit_offset:
             return self._nothing(offset)
         segment = self._segments.active
@@ -122,7 +123,7 @@ class LogReader:
     def read_to_send(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> ToSend:
-        """The same batches as `read` finds, or fewer; many of them stay on the disk until a socket takes them."""
+        """Return the batches that `read` would, or fewer. Large ranges stay in the file until they are sent."""
         if self._fresh and limit_offset >= log_end_offset == self._fresh_end and self._fresh_size <= max_bytes:
             pieces: list[bytes] = []
             for base_offset, batches in self._fresh:
@@ -144,13 +145,13 @@ class LogReader:
     def _range(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, min_one_batch: bool
     ) -> _Range | None:
-        """Batches that can be found without reading them; None when they must be read."""
+        """Return a range of batches that can be located without reading them, or None."""
         segment = self._segments.active
         known = self._tail.batch_of(offset) if offset >= segment.base_offset else None
         if known is not None:
             return self._range_in_tail(segment, known, max_bytes, limit_offset, log_end_offset, min_one_batch)
         segment = self._segments.floor(offset)
-        # To look into the index pays for many records only, and for none that have to be checked.
+        # An index lookup is only worthwhile for a large read of batches that need no verification.
         if max_bytes < UNREAD_SIZE_MIN or segment.trusted_from >= segment.size:
             return None
         start = self._position_in(segment, offset)
@@ -175,12 +176,12 @@ class LogReader:
         log_end_offset: int,
         min_one_batch: bool,
     ) -> _Range | None:
-        """The batches from `known` on, of which every boundary is remembered; None when there are none."""
+        """Return the range of batches from `known` on, using the boundaries in the tail, or None if it is empty."""
         base_offset, start = known
         if limit_offset >= log_end_offset:
             next_offset, end = log_end_offset, segment.size
         else:
-            # The batch that holds the limit, or starts there, is the first that must stay out.
+            # The batch that contains the limit, or starts at it, is the first to exclude.
             next_offset, end = self._tail.batch_of(limit_offset) or known
         if end <= start:
             return None
@@ -203,7 +204,7 @@ class LogReader:
         return LogSlice(data, base_offset, next_offset, segment.base_offset, start)
 
     def _position_in(self, segment: Segment, offset: int) -> int | None:
-        """Where the batch that holds `offset` starts in `segment`, or the first one behind it; None without one."""
+        """Return the position in `segment` of the batch that contains `offset` or follows it, or None."""
         hint = self._hints.get(offset)
         if hint is not None and hint[0] is segment and hint[1] < segment.size:
             return hint[1]
@@ -213,7 +214,7 @@ class LogReader:
     def _read_walking(
         self, segment: Segment, start: int, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
     ) -> LogSlice:
-        """Read, then step from header to header to see where the last whole batch ends."""
+        """Read a chunk, and follow the batch headers to find the end of its last whole batch."""
         file = segment.file
         left = segment.size - start
         data = file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
@@ -240,7 +241,7 @@ class LogReader:
                 same_epoch = self._epochs.epoch_of(last_offset) in (epoch, UNDEFINED_EPOCH)
                 if not (intact and follows and same_epoch):
                     raise LogCorrupt(file.path, start + end, base, "this batch was whole when it was written")
-            # Only now is it certain that the last offset is the batch's own.
+            # The last offset can be trusted only now that the batch is verified.
             if last_offset >= limit_offset:
                 break
             if end == 0:
@@ -253,14 +254,14 @@ class LogReader:
         return LogSlice(data if end == len(data) else data[:end], base_offset, next_offset, segment.base_offset, start)
 
     def _remember(self, offset: int, segment: Segment, position: int) -> None:
-        """Somebody will go on reading at `offset`."""
+        """Remember the position of `offset`, where the next read is likely to start."""
         if len(self._hints) >= HINTS_MAX:
             del self._hints[next(iter(self._hints))]
         self._hints[offset] = (segment, position)
 
     @staticmethod
     def _step(data: bytes, at: int, segment: Segment, position: int) -> tuple[int, int, int, int, int]:
-        """(base offset, size, epoch, last offset, checksum) of the batch at `data[at:]`, `position` of the file."""
+        """Return (base offset, size, epoch, last offset, checksum) of the batch at `data[at:]`, at file `position`."""
         if len(data) - at < HEADER_SIZE:
             raise LogCorrupt(segment.file.path, position, -1, "the file is shorter than the log")
         base_offset, batch_length, epoch, magic, crc, _, last_offset_delta = _STEP.unpack_from(data, at)

@@ -1,6 +1,6 @@
-"""Producer state out of the log: what each batch does to it, and how it is had again from a snapshot and the log.
+"""Rebuilds producer state from a snapshot and the batches after it, and manages the snapshot files.
 
-Owns the files of snapshots in a partition's folder. Never checks sequences: what stands in the log counts.
+Sequences are not checked here: whatever is in the log is applied.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +23,7 @@ from cluster.storage import read_derived, replace_file
 def count_batch(
     states: ProducerStates, header: BatchHeader, base_offset: int, read_records: Callable[[], list[Record]]
 ) -> CompletedTxn | None:
-    """Let a batch that stands in the log at `base_offset` take effect; the transaction it ended, if any.
+    """Apply a batch that is in the log at `base_offset`. Return the transaction that it ended, if any.
 
     `read_records` is called for control batches only.
     """
@@ -37,7 +37,7 @@ def count_batch(
 
 
 def index_completed(segment: Segment, states: ProducerStates, completed: CompletedTxn | None) -> None:
-    """Keep an aborted transaction for consumers; `segment` holds its marker."""
+    """Add an aborted transaction to the index of `segment`, which holds its marker."""
     if completed is not None and completed.aborted:
         segment.txn_index.append(
             AbortedTxn(
@@ -54,14 +54,14 @@ def snapshot_path(folder: str, offset: int) -> str:
 
 
 def write_snapshot(disk: Disk, folder: str, offset: int, states: ProducerStates) -> str:
-    """Keep the state of a log that ends at `offset`; not synced. Returns the path."""
+    """Write the state of a log that ends at `offset`, without syncing. Return the path."""
     path = snapshot_path(folder, offset)
     replace_file(disk, path, render_snapshot(states), durable=False)
     return path
 
 
 def snapshot_offsets(disk: Disk, folder: str) -> list[int]:
-    """The offsets that there are snapshots of, ascending."""
+    """Return the offsets of the snapshots, in ascending order."""
     parsed = (names.parse_segment_file(name) for name in disk.listdir(folder))
     return [found[0] for found in parsed if found is not None and found[1] == names.SNAPSHOT_SUFFIX]
 
@@ -75,10 +75,10 @@ def restore_producers(
     snapshots: Sequence[int],
     index_from: int | None = None,
 ) -> ProducerStates:
-    """The producer state of the log up to `end_offset`, from the newest usable snapshot and the batches behind it.
+    """Return the producer state at `end_offset`, from the newest usable snapshot and the batches after it.
 
-    `snapshots` are the offsets of those that can be trusted, ascending. Aborted transactions whose marker is at or
-    above `index_from` are put into the index of their segment again.
+    `snapshots` holds the offsets of the trusted snapshots, in ascending order. Aborted transactions whose marker is at
+    or above `index_from` are added to their segment's index again.
     """
     states, offset = _newest_snapshot(files.disk, folder, segments.first.base_offset, snapshots)
     if offset == end_offset:
@@ -113,7 +113,7 @@ def _newest_snapshot(
 
 
 def load_snapshot(disk: Disk, folder: str, offset: int) -> ProducerStates | None:
-    """The state at `offset`; None where no snapshot says it: an older one and more of the log give the same."""
+    """Return the state at `offset`, or None without a valid snapshot. The caller can then replay from an older one."""
     path = snapshot_path(folder, offset)
     content = read_derived(disk, path, SNAPSHOT_SIZE_MAX)
     if content is None:

@@ -1,6 +1,6 @@
-"""Walking over the batches of a log file, and telling a whole batch from what is not one.
+"""Iterates over the batches of a log file, and detects bytes that are not a valid batch.
 
-Owns the rules that make bytes a batch of this log. Never decides what to do with bytes that are none: recovery does.
+`recovery` decides what to do about such bytes.
 """
 
 from collections.abc import Iterator
@@ -21,17 +21,17 @@ from cluster.seams import File, Unreadable
 
 #: Bytes read at a time when batches are checked.
 VERIFY_CHUNK: Final = 1024 * 1024
-#: Bytes read at a time when only headers are wanted: about what two index entries lie apart.
+#: Bytes read at a time when only headers are needed: about the distance between two index entries.
 WALK_CHUNK: Final = 8 * 1024
 
 
 class LogCorrupt(Unreadable):
-    """Bytes that must be whole batches are not. The partition must not be served from this log."""
+    """A log file has damaged batches. The partition must not be served from this log."""
 
     def __init__(self, path: str, position: int, offset: int, reason: str) -> None:
         super().__init__(path, f"{path}, byte {position}, expected offset {offset}: {reason}")
         self.position = position
-        #: The offset that should have been at `position`: the log is good below it.
+        #: The offset expected at `position`. The log is intact below it.
         self.offset = offset
         self.reason = reason
 
@@ -50,11 +50,11 @@ def scan_batches(
     leader_epoch_min: int = -1,
     chunk_size: int = WALK_CHUNK,
 ) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of every batch in `file[start:end]`; `start` must be where a batch starts.
+    """Yield (position, header) for every batch in `file[start:end]`. A batch must begin at `start`.
 
-    The first one must not start below `expected_offset`, and with `dense` must start there, and so on; leader epochs
-    must not fall. With `verify` every checksum is computed. Raises LogCorrupt where a batch breaks this or `end` cuts
-    it off; what was yielded before is good.
+    Offsets must continue from `expected_offset`, without gaps if `dense`, and leader epochs must not decrease. With
+    `verify` every checksum is checked. Raises LogCorrupt at the first batch that breaks these rules or extends past
+    `end`; the batches yielded before it are valid.
     """
     position = start
     epoch = leader_epoch_min
@@ -86,7 +86,7 @@ def scan_batches(
 
 
 def batch_fault(header: BatchHeader, remaining: int, expected_offset: int, dense: bool, leader_epoch_min: int) -> str:
-    """Why this cannot be the next batch of a log of which `remaining` bytes are left, or nothing."""
+    """Return why this cannot be the next batch of a log with `remaining` bytes left, or "" if it can."""
     if header.batch_length == 0 and header.magic == 0:
         return "zeros"
     if header.magic != MAGIC:
@@ -103,7 +103,7 @@ def batch_fault(header: BatchHeader, remaining: int, expected_offset: int, dense
 
 
 def _read(file: File, length: int, position: int, expected_offset: int) -> bytes:
-    """Up to `length` bytes at `position`: fewer where the disk cannot read what comes behind them."""
+    """Read up to `length` bytes at `position`. Return fewer if the disk cannot read the rest."""
     while True:
         try:
             return file.pread(length, position)
@@ -114,7 +114,7 @@ def _read(file: File, length: int, position: int, expected_offset: int) -> bytes
 
 
 def _long_checksum_matches(file: File, position: int, header: BatchHeader) -> bool:
-    """The checksum of a batch longer than a chunk, a piece at a time: its length is not trusted for an allocation."""
+    """Verify the checksum of a long batch chunk by chunk, so that a corrupt length cannot cause a huge allocation."""
     at = position + CRC_START
     end = position + header.size
     checksum = 0

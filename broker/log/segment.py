@@ -1,8 +1,8 @@
 """One segment: a log file with its offset index and its time index.
 
-Owns the positions inside one file. The active segment, the last of a log, keeps its file open and its indexes in
-memory; `seal` writes them out. Never knows about epochs, producers or other segments. Fails with OSError, or with
-LogCorrupt when bytes are not what they must be. Source: KIP-33 (time index).
+The active segment, the last of a log, keeps its file open and its indexes in memory; `seal` writes them out. A segment
+knows nothing about epochs, producers or other segments. Methods raise OSError, or LogCorrupt for damaged bytes. Source:
+KIP-33 (time index).
 """
 
 from collections.abc import Iterator
@@ -27,16 +27,16 @@ from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_T
 from cluster.seams import Buffer, File
 from cluster.storage import read_derived
 
-#: Offsets in an index are relative to the segment's first; positions have the same limit.
+#: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
 RELATIVE_MAX: Final = (1 << 31) - 1
-#: Entries of both indexes where their files are missing.
+#: The entry counts of both indexes when their files are missing.
 _NO_ENTRIES: Final = (0, 0)
-#: A larger index is not one of ours.
+#: A larger index file cannot be valid.
 INDEX_SIZE_MAX: Final = 1 << 30
 
 
 class Segment:
-    """A segment of the log in `folder`; sealed until `create` or `activate` is called."""
+    """A segment of the log in `folder`. It is sealed until `create` or `activate` is called."""
 
     def __init__(
         self,
@@ -53,31 +53,31 @@ class Segment:
     ) -> None:
         self._files = files
         self._folder = folder
-        #: Behind the name of each file of a segment that is not part of its log yet.
+        #: Appended to the file names of a segment that is not part of its log yet.
         self._ending = ending
         self._interval_bytes = interval_bytes
         self._file: File | None = None
         self._offsets: MemoryEntries | None = None
         self._times: MemoryEntries | None = None
-        #: How many entries of each index its file holds, all that is there of them; None while that is not known.
+        #: The number of entries in each index file, or None if unknown.
         self._written: tuple[int, int] | None = None if has_indexes else _NO_ENTRIES
         self._bytes_since_entry = 0
         self._max_timestamp: int | None = None
         self._offset_of_max_timestamp = base_offset
         self._last_batch: BatchHeader | None = None
         self.base_offset = base_offset
-        #: Whether offsets have no gaps, which only compaction makes.
+        #: Whether the offsets have no gaps. Only compaction creates gaps.
         self.dense = dense
         #: Bytes of whole batches. After a failed write the file may be longer.
         self.size = size
-        #: Bytes from here on were written or checked by this process; earlier ones are checked when they are read.
+        #: Bytes from here on were written or verified by this process. Earlier bytes are verified when they are read.
         self.trusted_from = size
-        #: Bytes of the larger of the two indexes, while active.
+        #: The size of the larger of the two indexes, while the segment is active.
         self.index_bytes = 0
-        #: Nothing may be written here before `settle_cut`: the file was cut, or may have been by the process before. A
-        #: power cut can bring back what was cut off, in pieces, and what was written in its place would stand among it.
+        #: The file was truncated, possibly by the previous process, and must not be written before `settle_cut`. A
+        #: power loss could otherwise bring back pieces of the truncated data, mixed with the new.
         self.is_final = False
-        #: What `segment.ms` counts from: the timestamp of the first batch; None while there is none.
+        #: The timestamp of the first batch, from which `segment.ms` counts. None while the segment is empty.
         self.first_timestamp: int | None = None
         self.txn_index = TxnIndex(files, self.path(names.TXN_INDEX_SUFFIX), exists=has_txn_index)
 
@@ -97,23 +97,23 @@ class Segment:
 
     @property
     def file(self) -> File:
-        """The log file. Unless it is held, it may be closed by the next use of another segment's."""
+        """The log file. Unless it is held, the file cache may close it when another segment is used."""
         return self._file if self._file is not None else self._files.get(self.path(names.LOG_SUFFIX))
 
-    # --- The life of a segment
+    # --- Lifecycle
 
     def create(self) -> None:
-        """Become the new, empty, active segment; what was in a file of this name is gone."""
+        """Create the segment as an empty active one, truncating any existing file of this name."""
         self.hold().truncate(0)
         self.size = self.trusted_from = 0
         self._reset_entries()
-        # There are no files of indexes: those of an earlier segment of this name went with it.
+        # There are no index files: those of an earlier segment of this name were removed with it.
         self._written = _NO_ENTRIES
 
     def activate(self, end: int) -> int:
-        """Cut the file to `end`, where a batch must end, and become active; returns the next offset.
+        """Truncate the file to the batch boundary `end`, make the segment active, and return the next offset.
 
-        The indexes are loaded, cut, and completed by a walk from the last entry to the end; unusable ones are rebuilt.
+        The indexes are loaded, truncated, and completed by scanning from their last entry. Invalid ones are rebuilt.
         """
         self._last_batch = None
         file = self.hold()
@@ -135,7 +135,7 @@ class Segment:
         return self._complete_entries() if self._cut_entries() else self.rebuild_indexes()
 
     def sum_up(self) -> ActiveSummary | None:
-        """For `resume` in the next process; None where the files of the indexes may say something else."""
+        """Return a summary for `resume` in the next process, or None if the index files may be out of date."""
         offsets, times = self._entries_in_memory()
         if self._written != (len(offsets), len(times)):
             return None
@@ -148,7 +148,7 @@ class Segment:
         )
 
     def resume(self, summary: ActiveSummary) -> bool:
-        """Become active without a look at the batches; False, and sealed as before, if the indexes have changed."""
+        """Become active without reading any batch. Return False, and stay sealed, if the index files have changed."""
         written = (summary.offset_entries, summary.time_entries)
         self._reset_entries()
         if written != _NO_ENTRIES:
@@ -174,21 +174,21 @@ class Segment:
         self._written = self._offsets = self._times = self._last_batch = None
 
     def write_indexes(self) -> bool:
-        """Write the indexes out as they are, and stay active; False, and nothing is done, if their files say so."""
+        """Write the indexes and stay active. Return False, without writing, if their files are up to date."""
         offsets, times = self._entries_in_memory()
         entries = (len(offsets), len(times))
         if entries == self._written:
             return False
         self._written = entries
         indexes = ((names.INDEX_SUFFIX, offsets), (names.TIME_INDEX_SUFFIX, times))
-        # After a kill they were made again, and mostly are what they were.
+        # Indexes that were rebuilt after a crash usually equal their files.
         outdated = [index for index in indexes if self._read_index(index[0]) != index[1].content]
         for suffix, index in outdated:
             self._write_index(suffix, index)
         return bool(outdated)
 
     def detach(self) -> File | None:
-        """Give up the log file, still open, if it is held; `file` opens it again where it is needed."""
+        """Hand over the open log file, if it is held. `file` reopens it on demand."""
         file, self._file = self._file, None
         return file
 
@@ -199,14 +199,14 @@ class Segment:
             file.close()
 
     def remove(self) -> list[str]:
-        """Rename every file of the segment out of the way; returns their new names, for unlinking at leisure.
+        """Rename every file of the segment to `.deleted`, and return the new paths, to be unlinked later.
 
         The log file must have been released or detached.
         """
         assert self._file is None
         self._offsets = self._times = None
         removed = []
-        # The log goes first: without it the other files mean nothing.
+        # Rename the log file first, as the other files are ignored without it.
         for suffix in (names.LOG_SUFFIX, *names.COMPANION_SUFFIXES):
             path = self.path(suffix)
             self._files.discard(path)
@@ -218,7 +218,7 @@ class Segment:
         return removed
 
     def rename_files(self, ending: str) -> None:
-        """Give the files of a sealed segment whose log file was released another ending, the log the last of them."""
+        """Change the ending of a sealed, released segment's files. The log file is renamed last."""
         assert self._file is None
         sources = [*self.companion_paths(), self.path(names.LOG_SUFFIX)]
         targets = [source.removesuffix(self._ending) + ending for source in sources]
@@ -235,11 +235,12 @@ class Segment:
         return (*paths, self.txn_index.path) if self.txn_index.exists else paths
 
     def recover(self, leader_epoch_min: int, settle_from: int | None = None) -> Iterator[tuple[int, BatchHeader]]:
-        """Check every byte of the file and rebuild the indexes; (position, header) of every good batch, once counted.
+        """Verify the whole file and rebuild the indexes. Yield (position, header) for each valid batch once it is
+        indexed.
 
-        What lies at or above the offset `settle_from` is read from the disk, whatever the system has in memory; None:
-        from either. The segment is active from the first step on. Raises LogCorrupt at the first bad batch, with the
-        segment, not the file, ending before it.
+        Data at or above the offset `settle_from` is read from the disk rather than the page cache; None allows either.
+        The segment is active from the first step on. Raises LogCorrupt at the first damaged batch. The segment then
+        ends before that batch, but the file is not truncated.
         """
         file = self.hold()
         self._reset_entries()
@@ -272,9 +273,9 @@ class Segment:
     # --- Writing
 
     def append(self, buffer: Buffer) -> int:
-        """Write whole batches at the end and return their position; `note` must follow for each of them.
+        """Write whole batches at the end and return their position. The caller must call `note` for each of them.
 
-        A failed write leaves the segment as it was.
+        A failed write leaves the segment unchanged.
         """
         file = self._file or self.hold()
         position = self.size
@@ -287,7 +288,7 @@ class Segment:
         return position
 
     def settle_cut(self) -> None:
-        """Bring a cut to the disk: what was there never comes back beside what is written in its place. Blocks."""
+        """Sync a truncation, so that the old data cannot reappear among new data. Blocks."""
         try:
             self.hold().sync()
         except OSError as error:
@@ -295,7 +296,7 @@ class Segment:
         self.is_final = False
 
     def note(self, header: BatchHeader, last_offset: int) -> None:
-        """Count one batch that now stands at the end, and keep the indexes."""
+        """Add a batch that was just written to the segment's size and indexes."""
         timestamp = header.latest_timestamp
         if self.first_timestamp is None:
             self.first_timestamp = timestamp
@@ -317,16 +318,16 @@ class Segment:
         if max_timestamp > (NO_TIMESTAMP if last is None else last[0]):
             times.append(max_timestamp, self._offset_of_max_timestamp - self.base_offset)
 
-    # --- Looking things up
+    # --- Lookups
 
     @property
     def index_file_bytes(self) -> int:
-        """Bytes of the larger of the two indexes of a sealed segment."""
+        """The size of the larger of the two indexes of a sealed segment."""
         offsets = self._sealed_entries(OFFSET_ENTRY, names.INDEX_SUFFIX)
         return _larger(offsets, self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX))
 
     def load_first_timestamp(self) -> int:
-        """`first_timestamp`, read where it is not known; -1 for an empty segment."""
+        """Return `first_timestamp`, reading it if necessary, or -1 for an empty segment."""
         if self.first_timestamp is None:
             header = self._header_at(0)
             self.first_timestamp = header.latest_timestamp if header is not None else NO_TIMESTAMP
@@ -349,7 +350,7 @@ class Segment:
 
     @property
     def last_batch(self) -> BatchHeader | None:
-        """The header of the last batch; None when there is none. Of a sealed segment it is read once."""
+        """The header of the last batch, or None. A sealed segment reads it only once."""
         if self._last_batch is not None:
             return self._last_batch
         last = None
@@ -360,7 +361,7 @@ class Segment:
         return last
 
     def walk(self, start: int, expected_offset: int) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of the batches from `start` on, where one starts; checksums are not computed."""
+        """Yield (position, header) for the batches from the batch boundary `start` on, without verifying checksums."""
         return scan_batches(
             self.file, start, self.size, expected_offset=expected_offset, dense=self.dense, verify=False
         )
@@ -384,7 +385,7 @@ class Segment:
         return None if header is None else (entry[1], header.base_offset)
 
     def batches_since(self, timestamp: int) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of the batches with a timestamp of at least `timestamp`, or of which that is not known."""
+        """Yield (position, header) for the batches that have, or may have, a timestamp of at least `timestamp`."""
         times = self._times if self._times is not None else self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX)
         number = floor_by_first(times, timestamp)
         start_offset = self.base_offset
@@ -403,7 +404,7 @@ class Segment:
         )
 
     def rebuild_indexes(self) -> int:
-        """Make both indexes anew from the batches; returns the next offset. Raises LogCorrupt."""
+        """Rebuild both indexes from the batches, and return the next offset. Raises LogCorrupt."""
         was_active = self.active
         end = self.size
         self._reset_entries()
@@ -473,14 +474,14 @@ class Segment:
         self._written = (len(self._offsets), len(self._times))
 
     def _cut_entries(self) -> bool:
-        """Drop index entries of batches that are gone; False when what is left does not fit the batches."""
+        """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
         offsets, times = self._entries_in_memory()
         count = len(offsets)
         while count and offsets[count - 1][1] >= self.size:
             count -= 1
         last_indexed = offsets[count - 1][0] if count else -1
         time_count = len(times)
-        # A timestamp is indexed together with an offset that is not below its own, or when the segment is sealed.
+        # A time entry is written together with an offset entry at or above its offset, or when the segment is sealed.
         while time_count and times[time_count - 1][1] > last_indexed:
             time_count -= 1
         if (count, time_count) != (len(offsets), len(times)):
@@ -494,7 +495,7 @@ class Segment:
         return bool(time_count) and self._time_entry_fits(times[time_count - 1])
 
     def _complete_entries(self) -> int:
-        """Walk from the last index entry to the end as if the batches there were being appended; the next offset."""
+        """Index the batches after the last index entry as if they were being appended. Return the next offset."""
         offsets, times = self._entries_in_memory()
         self._max_timestamp = NO_TIMESTAMP
         self._offset_of_max_timestamp = self.base_offset
@@ -532,7 +533,7 @@ class Segment:
             return FileEntries(layout, self._files.get(self.path(suffix)))
 
     def _start_for(self, offset: int) -> tuple[int, int]:
-        """(position, base offset) of an indexed batch that starts at or below `offset`, the nearest there is."""
+        """Return (position, base offset) of the nearest indexed batch that starts at or below `offset`."""
         for _ in range(2):
             entries = self._offset_entries
             number = floor_by_first(entries, offset - self.base_offset)
@@ -546,7 +547,7 @@ class Segment:
         raise AssertionError("a rebuilt index does not fit its segment")
 
     def _follow(self, entry: tuple[int, int]) -> BatchHeader | None:
-        """The header of the batch that an offset entry points to; None when it is another batch or none."""
+        """Return the header of the batch that an offset entry points to, or None if the entry is wrong."""
         relative, position = entry
         header = self._header_at(position)
         return header if header is not None and header.last_offset == self.base_offset + relative else None
@@ -567,7 +568,7 @@ class Segment:
         return header if header.magic == MAGIC else None
 
     def _load_max_timestamp(self) -> None:
-        """Of a sealed segment: the last entry of the time index, which sealing put there."""
+        """Read a sealed segment's max timestamp from the last entry of its time index."""
         times = self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX)
         last = times[len(times) - 1] if len(times) else None
         if last is not None and self._time_entry_fits(last) and self._latest_at_end() <= last[0]:
@@ -577,11 +578,11 @@ class Segment:
             self.rebuild_indexes()
 
     def _latest_at_end(self) -> int:
-        """The latest timestamp behind the last index entry: an index may be older than `latest_timestamp` is."""
+        """Return the latest timestamp after the last index entry. Indexes of earlier releases may understate it."""
         headers = self.walk(*self._start_for(self.base_offset + RELATIVE_MAX))
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)
 
 
 def _larger(offsets: Entries, times: Entries) -> int:
-    """Bytes of the larger of the two indexes."""
+    """Return the size of the larger of the two indexes."""
     return max(offsets.size_bytes, times.size_bytes)

@@ -1,7 +1,4 @@
-"""The segments of one log in the order of their offsets; the last one is active.
-
-Owns finding the segment of an offset. Never opens a file.
-"""
+"""The segments of one log, sorted by offset. The last one is active. No I/O."""
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
@@ -10,9 +7,9 @@ from broker.log.segment import Segment
 
 
 class SegmentList:
-    """Never empty once its log is loaded; base offsets grow strictly."""
+    """Never empty once its log is loaded. Base offsets increase strictly."""
 
-    #: The last segment, while there is one. Not a property, as every append reads it several times.
+    #: The last segment. It is a plain attribute because every append reads it several times.
     active: Segment
 
     def __init__(self) -> None:
@@ -47,7 +44,7 @@ class SegmentList:
         return last
 
     def replace(self, old: Sequence[Segment], new: Segment) -> None:
-        """Put `new` in the place of `old`, which are neighbours, and none of them active."""
+        """Replace the adjacent sealed segments `old` with `new`."""
         at = self._segments.index(old[0])
         assert self._segments[at : at + len(old)] == list(old)
         self._segments[at : at + len(old)] = [new]
@@ -58,10 +55,10 @@ class SegmentList:
         return self._segments[max(bisect_right(self._bases, offset) - 1, 0)]
 
     def from_offset(self, offset: int) -> list[Segment]:
-        """The segment that `offset` belongs to, and all behind it."""
+        """Return the segment that contains `offset`, and all later ones."""
         return self._segments[max(bisect_right(self._bases, offset) - 1, 0) :]
 
     def end_of(self, segment: Segment, log_end_offset: int) -> int:
-        """The base offset of the segment behind `segment`, or `log_end_offset`."""
+        """Return the base offset of the segment after `segment`, or `log_end_offset`."""
         at = bisect_right(self._bases, segment.base_offset)
         return self._bases[at] if at < len(self._bases) else log_end_offset

@@ -1,8 +1,8 @@
-"""What a clean stop writes down of every log, so that the next start need not read them one by one.
+"""Summaries of all logs, written at a clean shutdown so that the next start does not have to read each log.
 
-Owns the file and its format. It counts for the one start after the stop that wrote it, which the broker epoch tells:
-an earlier release stops cleanly too and leaves this file as it is. Never says anything that the folder of the log does
-not say as well, so that a log without a summary is loaded from there.
+The file is valid only for the start that follows the shutdown that wrote it. The broker epoch checks this, since an
+earlier release can shut down cleanly and leave the file in place. A summary is only a cache: a log without one is
+loaded from its directory.
 """
 
 import json
@@ -17,7 +17,7 @@ _VERSION: Final = 1
 
 
 class ActiveSummary(NamedTuple):
-    """Of the last segment: what its indexes and the batches behind their last entries say."""
+    """The state of the active segment, which would otherwise be read from its indexes and last batches."""
 
     #: None while there is no batch.
     first_timestamp: int | None
@@ -38,16 +38,16 @@ class SegmentSummary(NamedTuple):
 class LogSummary(NamedTuple):
     topic_id: Uuid
     end_offset: int
-    #: What the checkpoint of leader epochs says.
+    #: The contents of the leader epoch checkpoint.
     epochs: tuple[tuple[int, int], ...]
     segments: tuple[SegmentSummary, ...]
     active: ActiveSummary
-    #: There is a snapshot of them at the end of the log.
+    #: Whether there is a producer snapshot at the log end offset.
     has_producers: bool
 
 
 def render_summaries(summaries: Mapping[TopicPartition, LogSummary], broker_epoch: int) -> bytes:
-    """A checksum, and one line of JSON for each log behind a line with the version and the epoch."""
+    """Render a checksum, a line with the version and the epoch, and one line of JSON for each log."""
     lines = [json.dumps([_VERSION, broker_epoch])]
     for (topic, number), summary in summaries.items():
         lines.append(json.dumps([topic, number, summary.topic_id.hex(), *summary[1:]], separators=(",", ":")))
@@ -56,7 +56,7 @@ def render_summaries(summaries: Mapping[TopicPartition, LogSummary], broker_epoc
 
 
 def parse_summaries(content: bytes, broker_epoch: int) -> dict[TopicPartition, LogSummary]:
-    """Those of the stop of `broker_epoch`. Raises ValueError for another one's, and for anything but the format."""
+    """Parse the summaries of the shutdown under `broker_epoch`. Raises ValueError for another epoch or format."""
     checksum, _, body = content.partition(b"\n")
     if checksum != b"%08x" % crc32c(body):
         raise ValueError("the checksum does not fit")

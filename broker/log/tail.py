@@ -1,18 +1,18 @@
-"""Where the newest batches of a log start: reads at its end need neither index nor search on disk.
+"""The positions of a log's newest batches, so that reads at the log end need no index lookup.
 
-Owns two sorted arrays of bounded length. Never reads the disk; forgetting is always allowed.
+This is a bounded cache in two sorted arrays, and may be cleared at any time.
 """
 
 from array import array
 from bisect import bisect_right
 from typing import Final
 
-#: Batches remembered; half of them are forgotten at a time.
+#: The number of batches kept. At the limit, the older half is dropped.
 TAIL_BATCHES_MAX: Final = 2048
 
 
 class BatchTail:
-    """(base offset, position) of the last batches of the active segment, without gaps up to its end."""
+    """(base offset, position) of the active segment's last batches, contiguous up to its end."""
 
     def __init__(self) -> None:
         self._offsets = array("q")
@@ -47,6 +47,6 @@ class BatchTail:
         return (self._offsets[at], self._positions[at]) if at >= 0 else None
 
     def batch_after(self, position: int) -> tuple[int, int] | None:
-        """(base offset, position) of the first batch that starts behind `position`; None when there is none."""
+        """(base offset, position) of the first batch that starts after `position`; None when there is none."""
         at = bisect_right(self._positions, position)
         return (self._offsets[at], self._positions[at]) if at < len(self._positions) else None

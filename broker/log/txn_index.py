@@ -1,7 +1,7 @@
 """The aborted transactions of a segment, in Kafka's .txnindex format.
 
-Owns the entries and their file, which exists only once there is an entry. Consumers that read committed records get
-the ones that overlap what they fetch. Source: KIP-98.
+The file exists only once there is an entry. read_committed consumers get the entries that overlap what they fetch.
+Source: KIP-98.
 """
 
 from struct import Struct
@@ -24,7 +24,7 @@ class AbortedTxn(NamedTuple):
 
 
 class TxnIndex:
-    """The file at `path`, whose name need not exist."""
+    """The index in the file at `path`, which need not exist."""
 
     def __init__(self, files: FileCache, path: str, *, exists: bool) -> None:
         self._files = files
@@ -32,7 +32,7 @@ class TxnIndex:
         self.exists = exists
 
     def entries(self) -> list[AbortedTxn]:
-        """In the order of their markers. Entries of another version, and half an entry at the end, are left out."""
+        """Return the entries in marker order, skipping those of another version and a partial one at the end."""
         if not self.exists:
             return []
         file = self._files.get(self.path)
@@ -55,7 +55,7 @@ class TxnIndex:
             self._files.get(self.path).truncate(kept * _ENTRY.size)
 
     def remove(self) -> None:
-        """Forget all, the file included."""
+        """Delete the index and its file."""
         if self.exists:
             self._files.discard(self.path)
             self._files.disk.unlink(self.path)

@@ -1,9 +1,8 @@
-"""What a leader demands of batches before it appends them: Kafka's checks, in Kafka's order, with Kafka's errors.
+"""Validates batches before a leader appends them, with Kafka's checks, order and errors.
 
-Owns header, size, checksum and timestamp rules, and what records must be for everybody to read them. Whatever the
-header says of the records is compared with them, and set right where it may differ. Never looks at producer state,
-epochs or offsets.
-Pure but for the buffer, whose header it may change. Source: KIP-32, KIP-280, KIP-467, KIP-937.
+This covers the header, size, checksum and timestamps, and that every client can decode the records. Header fields that
+describe the records are compared with them, and corrected where Kafka does so. Producer state, epochs and offsets are
+checked elsewhere. No I/O, but headers may be modified in the buffer. Source: KIP-32, KIP-280, KIP-467, KIP-937.
 """
 
 from enum import Enum
@@ -18,17 +17,17 @@ from cluster.records.record import DECOMPRESSED_SIZE_MAX, assemble, iterate_shap
 from cluster.records.survey import survey_records
 from cluster.seams import Buffer
 
-#: Record errors that one answer names.
+#: The maximum number of record errors in one response.
 RECORD_ERRORS_MAX: Final = 64
-#: By their numbers.
+#: The codecs, indexed by their ids.
 _CODECS: Final = tuple(CompressionType)
 _CODEC_MAX: Final = len(_CODECS) - 1
-#: What of a batch's attributes its producer decides.
+#: The batch attributes that the producer sets.
 _PRODUCERS_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
 
 
 class AppendOrigin(Enum):
-    """Who wants to append: a producer, or a coordinator of this broker, which may also write control batches."""
+    """The source of an append. Only a coordinator of this broker may write control batches."""
 
     CLIENT = "client"
     #: Several requests of one producer together, outside of transactions.
@@ -37,14 +36,14 @@ class AppendOrigin(Enum):
 
 
 class RecordError(NamedTuple):
-    """Why one record was refused; `batch_index` is its number in the batch, as KIP-467 calls it."""
+    """The error of one record. `batch_index` is its position in the batch, as KIP-467 calls it."""
 
     batch_index: int
     message: str
 
 
 class RecordsRejected(KafkaError):
-    """Single records of a batch are at fault, and so the whole batch is refused (KIP-467)."""
+    """The whole batch is rejected because some of its records are invalid (KIP-467)."""
 
     def __init__(self, code: ErrorCode, message: str, record_errors: tuple[RecordError, ...]) -> None:
         super().__init__(code, message)
@@ -52,12 +51,12 @@ class RecordsRejected(KafkaError):
 
 
 class CheckedBatches(NamedTuple):
-    """Batches that may be appended: in the buffer that was given, or in a new one when they had to change."""
+    """Validated batches, in the original buffer, or in a new one if they had to be recompressed."""
 
     buffer: bytearray | memoryview
-    #: (position in `buffer`, header) of each, as it stands there.
+    #: (position in `buffer`, header) of each batch.
     batches: list[tuple[int, BatchHeader]]
-    #: What a producer is told: -1 when its own timestamps count.
+    #: The append time for the response, or -1 if the topic uses CreateTime.
     log_append_time: int
 
 
@@ -66,8 +65,8 @@ def check_batches(
 ) -> CheckedBatches:
     """Check everything that can be checked without the log. `buffer` must be writable; `now_ms` is wall time.
 
-    A client's request has exactly one batch. Raises KafkaError, or RecordsRejected when single records are at fault:
-    without a key on a compacted topic, or with a timestamp out of range.
+    A client's request has exactly one batch. Raises KafkaError, or RecordsRejected for records that have no key on a
+    compacted topic or a timestamp out of range.
     """
     size = len(buffer)
     if size == 0:
@@ -99,7 +98,7 @@ def check_batches(
         max_timestamp = header.max_timestamp
         if not header.attributes & batch.CONTROL_BIT:
             max_timestamp = _check_records(payload, header, config, now_ms)
-        checked.append((position, _set_right(buffer, position, header, config, max_timestamp, append_time)))
+        checked.append((position, _correct_header(buffer, position, header, config, max_timestamp, append_time)))
     if config.compression_type is not None and _recompresses(checked, config.compression_type):
         buffer, checked = _recompress(buffer, checked, payloads, config)
     return CheckedBatches(buffer, checked, append_time)
@@ -143,19 +142,19 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
 
 
 def _decompress(header: BatchHeader, payload: Buffer, size_bytes_max: int) -> Buffer:
-    """The records of a compressed batch. Raises KafkaError when some client could not decompress them."""
+    """Return the decompressed records. Raises KafkaError if some client could not decompress them."""
     try:
         return decompress_portable(_CODECS[header.attributes & batch.COMPRESSION_MASK], payload, size_bytes_max)
     except KafkaError as error:
         if error.code is not ErrorCode.CORRUPT_MESSAGE:
             raise
-        # Differs from Kafka, which answers UNKNOWN_SERVER_ERROR. CORRUPT_MESSAGE would have the same bytes sent again.
+        # Differs from Kafka, which responds UNKNOWN_SERVER_ERROR. CORRUPT_MESSAGE would cause useless retries.
         raise KafkaError(ErrorCode.INVALID_RECORD, error.message) from error
 
 
 def _check_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_ms: int) -> int:
-    """The largest timestamp of the records. Raises KafkaError."""
-    # Differs from Kafka, which looks at the offset deltas of compressed batches alone, and writes repeated ones.
+    """Validate the records and return their largest timestamp. Raises KafkaError."""
+    # Differs from Kafka, which checks offset deltas only in compressed batches and so can store repeated ones.
     delta_min, delta_max, all_keyed = survey_records(payload, header.record_count)
     earliest = header.base_timestamp + delta_min
     latest = header.base_timestamp + delta_max
@@ -176,7 +175,7 @@ def _is_timely(earliest: int, latest: int, config: LogConfig, now_ms: int) -> bo
 
 
 def _reject_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_ms: int) -> None:
-    """Raise RecordsRejected for the records that are at fault, if there are any after all."""
+    """Raise RecordsRejected for the invalid records, if there are any."""
     keyless: list[RecordError] = []
     untimely: list[RecordError] = []
     create_time = config.message_timestamp_type is TimestampType.CREATE_TIME
@@ -197,7 +196,7 @@ def _reject_records(payload: Buffer, header: BatchHeader, config: LogConfig, now
         raise RecordsRejected(ErrorCode.INVALID_TIMESTAMP, "timestamps are out of range", tuple(untimely))
 
 
-def _set_right(
+def _correct_header(
     buffer: bytearray | memoryview,
     position: int,
     header: BatchHeader,
@@ -205,7 +204,7 @@ def _set_right(
     max_timestamp: int,
     append_time: int,
 ) -> BatchHeader:
-    """The header as it must stand in the log, where it is written if that is another."""
+    """Return the header that the log must store, and write it to the buffer if it differs."""
     producers = header.attributes & _PRODUCERS_ATTRIBUTES
     attributes = producers
     if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME:
@@ -228,7 +227,7 @@ def _recompress(
     payloads: list[Buffer],
     config: LogConfig,
 ) -> tuple[bytearray, list[tuple[int, BatchHeader]]]:
-    """New batches in a new buffer, all but control batches with the topic's codec."""
+    """Return the batches in a new buffer, all except control batches compressed with the topic's codec."""
     target = config.compression_type
     assert target is not None
     out = bytearray()

@@ -1,8 +1,8 @@
-"""Brings logs to the disk, off the event loop.
+"""Syncs logs to disk without blocking the event loop.
 
-Two customers: group commit (topics with flush.messages=1, where an offset counts only when it is on disk) and the
-periodic flushes of all other logs. While one sync of a log runs, whatever is appended meanwhile gathers for the next.
-A failed sync is never repeated: the error goes to the caller, who gives the log directory up.
+It serves group commit (topics with flush.messages=1) and the periodic flushes of all other logs. Records appended
+during a sync are covered by the next one. A failed sync is never retried: the error goes to the caller, which takes the
+log directory offline.
 """
 
 import asyncio
@@ -19,11 +19,11 @@ CONCURRENT_SYNCS = 8
 
 
 @dataclass(slots=True)
-class _Turns:
-    """Those who want to sync one log, one after the other."""
+class _SyncLock:
+    """Serializes the syncs of one log."""
 
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    #: Who has the lock or waits for it.
+    #: The number of tasks that hold the lock or wait for it.
     count: int = 0
 
 
@@ -31,41 +31,43 @@ class Flusher:
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self._slots = asyncio.Semaphore(CONCURRENT_SYNCS)
-        #: Of logs that somebody syncs now, and no others.
-        self._turns: dict[PartitionLog, _Turns] = {}
+        #: Holds only the logs that are being synced.
+        self._locks: dict[PartitionLog, _SyncLock] = {}
 
     async def flush(self, partitions: Iterable[Partition]) -> None:
-        """Make everything appended so far durable. Raises SyncFailed, or OSError when it did not come to a sync."""
+        """Make everything appended so far durable. Raises SyncFailed, or OSError for a failure before the sync."""
         await asyncio.gather(*(self.flush_log(partition.log) for partition in partitions))
 
     async def flush_log(self, log: PartitionLog) -> None:
-        """Like `flush`. A log that is closed meanwhile is left as it is: its partition was deleted."""
+        """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
         wanted = log.log_end_offset
-        turns = self._turns.setdefault(log, _Turns())
+        turns = self._locks.setdefault(log, _SyncLock())
         turns.count += 1
         try:
             async with turns.lock:
-                # Somebody else's sync may have covered it while this one waited.
+                # Another task's sync may have covered these records while this one waited.
                 if log.recovery_point < wanted:
                     async with self._slots:
                         if not log.closed:
-                            await self._carry_out(log, log.flush_plan())
+                            await self._execute(log, log.flush_plan())
         finally:
             turns.count -= 1
             if not turns.count:
-                del self._turns[log]
+                del self._locks[log]
 
-    async def _carry_out(self, log: PartitionLog, plan: FlushPlan) -> None:
+    async def _execute(self, log: PartitionLog, plan: FlushPlan) -> None:
         try:
             await self.sync(plan.files, plan.paths, plan.folders)
         except OSError as error:
-            # The files of a log that was closed are gone, or another's by now.
+            # Ignore errors of a closed log: its files were deleted or belong to a new log by now.
             if not log.closed:
                 raise SyncFailed(*error.args) from error
         log.mark_flushed(plan)
 
     async def sync(self, files: Sequence[File], paths: Sequence[str], folders: Sequence[str]) -> None:
-        """Sync open files, then the files at `paths` that exist, then the names in `folders`. Raises OSError."""
+        """Sync the open `files`, then the files at `paths` that exist, then the directories `folders`. Raises
+        OSError.
+        """
         for file in files:
             await file.sync_async()
         for path in paths:

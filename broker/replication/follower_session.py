@@ -1,7 +1,7 @@
-"""The follower's half of one replication stream: the partitions that it follows at one leader broker.
+"""The follower's side of one replication stream, for all partitions that it follows on one leader broker.
 
-A state machine: frames in, frames out. It truncates where the leader's log says so, appends what is pushed, and owes
-an acknowledgement for each partition that grew. Never waits; never sends.
+A state machine without I/O on the stream: frames in, frames out. It truncates where the leader reports divergence,
+appends the pushed batches, and acknowledges each partition that grew.
 """
 
 from collections.abc import Callable
@@ -22,7 +22,7 @@ from cluster.ids import TopicIdPartition
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, Refusal, Subscribe
 from cluster.seams import Buffer
 
-#: Refusals after which the same subscription is tried again later: either side waits for newer metadata.
+#: The delay before a rejected subscription is retried, while either side waits for newer metadata.
 RETRY_MS = 50
 
 
@@ -36,10 +36,10 @@ class _Followed:
 
 
 class FollowerSession:
-    """`wake` is called when `next_frame` or `take_unsynced` has something.
+    """`wake` is called when `next_frame` or `take_unsynced` has something to return.
 
-    `retry_later(key)` asks for `follow` after a while; so does `on_bad_batches(partition, error)`, when what the leader
-    sent of that partition is damaged or does not follow its log.
+    `retry_later(key)` must call `follow` after a delay. So must `on_bad_batches(partition, error)`, which reports
+    batches that are damaged or do not continue the log.
     """
 
     def __init__(
@@ -62,15 +62,15 @@ class FollowerSession:
         self._hello: Hello | None = Hello(
             broker_id=broker_id, broker_epoch=broker_epoch, echoes=True, reads_short_frames=True
         )
-        #: Known once the leader has sent one. Leaders of earlier releases never do.
+        #: Set once the leader has sent a short frame. Leaders of earlier releases never do.
         self._leader_reads_short_frames = False
         self._subscribe: list[Subscribe] = []
         self._unsubscribe: list[int] = []
-        #: Handle -> end offset, the acknowledgements that are due.
+        #: The pending acknowledgements: the end offset for each handle.
         self._acknowledge: dict[int, int] = {}
-        #: What the leader wants to hear back; 0: nothing.
+        #: The echo number to send back to the leader, or 0.
         self._echo = 0
-        #: Partitions under group commit that grew and wait for their disk.
+        #: Partitions with group commit that have appended records and wait for a sync.
         self._unsynced: dict[int, _Followed] = {}
 
     def follow(self, partition: Partition) -> None:
@@ -118,7 +118,7 @@ class FollowerSession:
         return bool(self._unsynced)
 
     def on_frame(self, frame: Buffer) -> None:
-        """What the leader sent; nothing of it is kept. Raises FrameError and OSError."""
+        """Handle a frame from the leader, keeping no reference to it. Raises FrameError and OSError."""
         if is_short(frame):
             self._leader_reads_short_frames = True
             self._on_parts(decode_short_leader_frame(frame))
@@ -142,7 +142,7 @@ class FollowerSession:
         try:
             partition.append_from_leader(batches, high_watermark, log_start)
         except KafkaError as error:
-            # The other partitions of the stream have nothing to do with it.
+            # Unsubscribe only this partition. The others on the stream are not affected.
             self.unfollow(partition.key)
             self._on_bad_batches(partition, error)
             return
@@ -150,7 +150,7 @@ class FollowerSession:
             self._owe_acknowledgement(followed)
 
     def next_frame(self) -> bytes | None:
-        """All that is to be said; None when nothing is due."""
+        """Return a frame with everything that is pending, or None."""
         hello, self._hello = self._hello, None
         acknowledge, self._acknowledge = self._acknowledge, {}
         if hello is None and not (self._subscribe or self._unsubscribe or self._echo):
@@ -170,7 +170,7 @@ class FollowerSession:
         return encode_frame(frame)
 
     def take_unsynced(self) -> list[Partition]:
-        """Partitions whose log must reach the disk before it is acknowledged; `on_synced` follows for them."""
+        """Return the partitions that must be synced before they are acknowledged. Call `on_synced` afterwards."""
         unsynced, self._unsynced = self._unsynced, {}
         return [followed.partition for followed in unsynced.values()]
 
@@ -219,16 +219,16 @@ class FollowerSession:
 
 
 def _known(offset: int) -> int:
-    """`offset`, which a log is to be cut to. Raises FrameError when the leader did not say one."""
+    """Return the truncation offset `offset`. Raises FrameError if the leader did not send one."""
     if offset < 0:
         raise FrameError("a refusal that does not say where the log is to be cut")
     return offset
 
 
 def _truncation_offset(partition: Partition, refusal: Refusal) -> int:
-    """Where to cut: at the end of the last epoch that both logs have, as far as both have it (KIP-279).
+    """Return the truncation offset: the lower of the two logs' end offsets for their last common epoch (KIP-279).
 
-    The next subscription shows whether that was enough; each round goes back by at least one epoch, so it ends.
+    The next subscription shows whether that was enough. Each round goes back at least one epoch, so this terminates.
     """
     _, own_end_offset = partition.log.end_offset_for_epoch(refusal.diverging_epoch)
     return min(refusal.diverging_end_offset, own_end_offset)

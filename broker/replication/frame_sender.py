@@ -1,4 +1,4 @@
-"""Sends the frames of one replication stream, whenever its session has something to say."""
+"""Sends the frames of one replication stream whenever its session has one."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -10,10 +10,10 @@ Frame = bytes | Sequence[Payload]
 
 
 class FrameSender:
-    """`next_frame` gives what is due, None for nothing. Whoever has more to say calls `wake`.
+    """`next_frame` returns the pending frame or None. Call `wake` when there may be a new one.
 
-    A frame leaves in the next turn of the event loop, and so do all that came up for it until then. Only where the
-    stream has no room for it, the task that runs `run` waits.
+    The frame is built and sent in the next event loop iteration, so it includes everything that arose until then. The
+    task that executes `run` is only involved when the stream's send window is full.
     """
 
     def __init__(self, stream: Stream, next_frame: Callable[[], Frame | None]) -> None:
@@ -21,7 +21,7 @@ class FrameSender:
         self._next_frame = next_frame
         self._loop = asyncio.get_running_loop()
         self._is_woken = False
-        #: What the task is to send or to raise.
+        #: The frame that the task must send, or the error that it must raise.
         self._left: Frame | Exception | None = None
         self._has_left = Wakeup()
 
@@ -32,7 +32,7 @@ class FrameSender:
 
     def _send_at_once(self) -> None:
         if self._left is not None:
-            # `run` comes back to it.
+            # `run` sends the next frame when it has finished with this one.
             return
         self._is_woken = False
         try:
@@ -46,7 +46,7 @@ class FrameSender:
         self._has_left.set()
 
     async def run(self) -> None:
-        """Raises StreamBroken at the end, and what `next_frame` raises."""
+        """Send until the stream ends. Raises StreamBroken, and the errors of `next_frame`."""
         while True:
             await self._has_left.wait()
             left = self._left

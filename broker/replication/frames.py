@@ -1,6 +1,6 @@
-"""Frames of the replication stream: a header, and behind it record batches that are never copied into it.
+"""Frames of the replication stream: a header, followed by record batches that are not copied into it.
 
-The layout is described in `replication.proto`. Bytes come from another node, so lengths are checked before use.
+The layout is described in `replication.proto`. The bytes come from another node, so lengths are checked before use.
 """
 
 from collections.abc import Sequence
@@ -24,17 +24,16 @@ _FOLLOWER_ROW: Final = Struct(">Iq")
 _FOLLOWER_ROW_SIZE: Final = 12
 
 _Header = TypeVar("_Header", bound=Message)
-#: What a leader says of one partition: its handle, the high watermark, the start of the log, and batches, a view into
-#: the frame.
+#: One partition in a leader's frame: handle, high watermark, log start offset, and a view of its batches.
 PartitionPart = tuple[int, int, int, memoryview]
-#: The same with the length of the batches.
+#: The same, with the length of the batches instead of the view.
 LeaderRow = tuple[int, int, int, int]
-#: A handle, and the offset below which the follower has everything.
+#: A handle, and the follower's end offset for that partition.
 Acknowledgement = tuple[int, int]
 
 
 class FrameError(ValueError):
-    """The other side sent something that is not a frame."""
+    """The peer sent an invalid frame."""
 
 
 def encode_frame(header: Message, payload: Sequence[Buffer] = ()) -> bytes:
@@ -51,7 +50,7 @@ def decode_follower_frame(frame: Buffer) -> FollowerFrame:
 
 
 def encode_leader_header(header: LeaderFrame, rows: list[LeaderRow]) -> bytes:
-    """Add `rows` to `header`; returns what stands before their batches."""
+    """Add `rows` to `header`, and return the encoded bytes that precede the batches."""
     for handle, high_watermark, log_start, length in rows:
         header.handles.append(handle)
         header.high_watermarks.append(high_watermark)
@@ -61,7 +60,7 @@ def encode_leader_header(header: LeaderFrame, rows: list[LeaderRow]) -> bytes:
 
 
 def decode_leader_frame(frame: Buffer) -> tuple[LeaderFrame, list[PartitionPart]]:
-    """The header, and what it says of partitions taken together. Raises FrameError."""
+    """Return the header and the parts of all partitions. Raises FrameError."""
     header, payload = _split(frame, LeaderFrame)
     try:
         rows = list(zip(header.handles, header.high_watermarks, header.log_start_offsets, header.lengths, strict=True))
@@ -71,12 +70,12 @@ def decode_leader_frame(frame: Buffer) -> tuple[LeaderFrame, list[PartitionPart]
 
 
 def is_short(frame: Buffer) -> bool:
-    """Whether it has rows instead of a protobuf header."""
+    """Return whether the frame has fixed-size rows instead of a protobuf header."""
     return len(frame) >= _LENGTH_SIZE and frame[0] >= 0x80
 
 
 def encode_short_leader_header(rows: list[LeaderRow]) -> bytes:
-    """What stands before the batches."""
+    """Return the encoded bytes that precede the batches."""
     pieces = [_LENGTH.pack(_SHORT | len(rows))]
     for handle, high_watermark, log_start, length in rows:
         pieces.append(_LEADER_ROW.pack(handle, high_watermark, log_start, length))

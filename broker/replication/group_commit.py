@@ -1,4 +1,4 @@
-"""Syncs the logs of leaders that must not count what is not on disk, batch after batch."""
+"""Group commit: syncs the logs of leaders whose records count as written only once they are on disk."""
 
 from collections.abc import Callable
 
@@ -7,12 +7,14 @@ from broker.replication.partition import Partition
 from cluster.seams import Clock
 from cluster.wakeup import Wakeup
 
-#: Pause after a round that failed and did not end the process: the disk is full.
+#: The backoff after a round of syncs failed because the disk is full.
 RETRY_MS = 1000
 
 
 class GroupCommit:
-    """While one round of syncs runs, the appends that come gather for the next; each round wakes who waited for it."""
+    """Appends that arrive during one round of syncs share the next. Each round completes the requests that waited for
+    it.
+    """
 
     def __init__(self, flusher: Flusher, clock: Clock, on_storage_error: Callable[[OSError], None]) -> None:
         self._flusher = flusher
@@ -22,7 +24,7 @@ class GroupCommit:
         self._wake = Wakeup()
 
     def request(self, partition: Partition) -> None:
-        """`partition` grew. Returns at once."""
+        """Schedule a sync of `partition`, which has new records. Returns at once."""
         self._dirty[partition] = None
         self._wake.set()
 

@@ -1,8 +1,8 @@
-"""The in-sync replicas of a partition as its leader sees them, and the pure rules about them.
+"""The in-sync replicas of a partition as its leader sees them, and the rules for them. No I/O.
 
-A change of the ISR is proposed to the controller and may or may not have become true until its answer is known. Until
-then the leader reckons with every ISR that could be true: the high watermark waits for the *maximal* one. The three
-situations are three types. All broker ids are in ascending order. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
+The leader proposes an ISR change to the controller, and cannot know whether it took effect until the response arrives.
+Until then the high watermark waits for the *maximal* ISR, the union of the old and the new. Each of the three states is
+a type. Broker ids are sorted. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
 """
 
 from collections.abc import Iterable
@@ -24,7 +24,7 @@ class CommittedIsr:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PendingExpand:
-    """`joining` was proposed. It must not be left behind any more, and does not count for min.insync.replicas yet."""
+    """Adding `joining` was proposed. The high watermark waits for it, but min.insync.replicas does not count it yet."""
 
     committed: CommittedIsr
     joining: int
@@ -44,7 +44,7 @@ class PendingExpand:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class PendingShrink:
-    """The departure of `leaving` was proposed. They are still waited for until the controller has confirmed it."""
+    """Removing `leaving` was proposed. The high watermark waits for them until the controller confirms."""
 
     committed: CommittedIsr
     leaving: tuple[int, ...]
@@ -66,10 +66,10 @@ IsrState = CommittedIsr | PendingExpand | PendingShrink
 
 
 def advanced_high_watermark(current: int, end_offsets: Iterable[int], isr_size: int, min_isr: int) -> int:
-    """The high watermark after the replicas of the maximal ISR (the leader among them) reported `end_offsets`.
+    """Return the high watermark, given the `end_offsets` of the maximal ISR including the leader.
 
-    It never falls, and stands still while the committed ISR is smaller than min.insync.replicas (KIP-966): what is
-    acknowledged is always on that many replicas.
+    It never decreases, and does not advance while the committed ISR is smaller than min.insync.replicas (KIP-966). So
+    acknowledged records are always on at least that many replicas.
     """
     if isr_size < min_isr:
         return current
@@ -77,9 +77,9 @@ def advanced_high_watermark(current: int, end_offsets: Iterable[int], isr_size: 
 
 
 def may_join(end_offset: int, high_watermark: int, epoch_start_offset: int) -> bool:
-    """Whether a follower holds everything that a new leader could need it for.
+    """Return whether a follower has caught up far enough to join the ISR.
 
-    Reaching the high watermark is not enough right after an election, when it may lag: the follower must also hold
-    all of the earlier epochs (KIP-497).
+    Reaching the high watermark is not enough, as it may lag right after an election. The follower must also have all
+    records of earlier epochs (KIP-497).
     """
     return end_offset >= max(high_watermark, epoch_start_offset)

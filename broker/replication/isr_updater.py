@@ -1,7 +1,7 @@
-"""Keeps the ISR of every partition led here in step with the facts, and answers produce requests that wait too long.
+"""Updates the ISR of every partition that this broker leads, and times out waiting produce requests.
 
-The shell around `Partition.decide_isr`: it looks at the clock, asks the controller, and brings the answer back. One
-command is under way at a time and holds the changes of many partitions.
+This is the I/O shell around `Partition.decide_isr`: it reads the clock, sends proposals to the controller and applies
+the responses. One command is in flight at a time, with the changes of many partitions.
 """
 
 import logging
@@ -17,16 +17,16 @@ from cluster.seams import Clock
 log = logging.getLogger(__name__)
 
 TICK_MS = 50
-#: Looking after thousands of partitions takes as long as several ticks. It rests so many times as long as it took.
-REST = 9
+#: A pass over thousands of partitions takes several ticks. After a pass, sleep this many times its duration.
+SLEEP_FACTOR = 9
 #: Partitions in one command.
 CHANGES_MAX = 1000
-#: As good as for ever: a change keeps its one command until it is answered. A second command for the same change could
-#: be refused while the first, delayed, is still carried out: the leader would count without a member that there is.
+#: Effectively infinite: a change keeps its one command until there is a response. A second command for the same change
+#: could be rejected while the delayed first one still succeeds, and the leader would then ignore an ISR member.
 SUBMIT_TIMEOUT_MS = 24 * 3600 * 1000
-#: Changes of one proposal with a line of their own in the log; thousands would keep this broker from its work.
+#: How many changes of one command are logged individually. Logging thousands would stall the broker.
 CHANGES_TOLD = 100
-#: Pause after the controller could not be asked.
+#: The backoff after the controller was unreachable.
 RETRY_MS = 200
 
 
@@ -40,24 +40,24 @@ class IsrKeeper:
     async def run(self) -> None:
         began_ms = self._clock.now_ms()
         while True:
-            began_ms = await self._rest_since(began_ms)
+            began_ms = await self._sleep_after_work(began_ms)
             proposals = self._decide()
             if proposals:
                 await self._propose(proposals)
-                # There may be more than one command holds.
+                # More changes may be pending than fit in one command.
                 began_ms = self._clock.now_ms()
 
     async def watch_time(self) -> None:
-        """Answer produce requests whose time is up, and notice followers that are gone."""
+        """Time out waiting produce requests, and detect disconnected followers."""
         began_ms = self._clock.now_ms()
         while True:
-            began_ms = await self._rest_since(began_ms)
+            began_ms = await self._sleep_after_work(began_ms)
             self._replicas.attention.tick(began_ms)
 
-    async def _rest_since(self, began_ms: int) -> int:
-        """Rest after the work that began then; returns when the next begins."""
+    async def _sleep_after_work(self, began_ms: int) -> int:
+        """Sleep in proportion to the work that began at `began_ms`, and return the time afterwards."""
         took_ms = self._clock.now_ms() - began_ms
-        await self._clock.sleep_ms(max(TICK_MS, REST * took_ms))
+        await self._clock.sleep_ms(max(TICK_MS, SLEEP_FACTOR * took_ms))
         return self._clock.now_ms()
 
     def _decide(self) -> list[tuple[Partition, PartitionAlteration]]:
@@ -65,7 +65,7 @@ class IsrKeeper:
         image = self._replicas.image
         epochs = {broker.broker_id: broker.broker_epoch for broker in image.brokers.values()}
         proposals = []
-        # A replica that nobody has to look at has the ISR that it should have.
+        # Idle partitions need no ISR change.
         for partition in tuple(self._replicas.attention.partitions):
             proposal = partition.decide_isr(now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs)
             if proposal is not None:
@@ -75,7 +75,9 @@ class IsrKeeper:
         return proposals
 
     async def _propose(self, proposals: list[tuple[Partition, PartitionAlteration]]) -> None:
-        """Ask once. What stays without an answer is asked again: until then every ISR that might be true counts."""
+        """Send the proposals once. Those without a response are proposed again, and the maximal ISR applies
+        meanwhile.
+        """
         command = AlterPartitions(
             broker_id=self._broker_id,
             broker_epoch=self._replicas.broker_epoch,

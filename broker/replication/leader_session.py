@@ -1,9 +1,9 @@
-"""The leader's half of one replication stream: which partitions a follower subscribed to, and what it is owed.
+"""The leader's side of one replication stream: the partitions that a follower subscribed to, and what to send it.
 
-A state machine: frames in, frames out. It builds a frame only when the stream can take one, so that whatever was
-appended meanwhile, by any connection and to any partition, leaves together. After a small frame it also waits for the
-follower's acknowledgement, for a few milliseconds at most: many small requests then share one frame, one write on the
-follower and one acknowledgement. Never sleeps; never sends.
+A state machine without I/O on the stream: frames in, frames out. A frame is built only when the stream can take one, so
+it carries everything appended meanwhile, to any partition. After a small frame the session also waits a few
+milliseconds at most for the follower's acknowledgement. Many small requests then share one frame, one write on the
+follower and one acknowledgement.
 """
 
 from collections import deque
@@ -30,19 +30,19 @@ from cluster.seams import Buffer, Payload
 
 #: Partitions that one follower may follow on one stream.
 SUBSCRIPTIONS_MAX = 100_000
-#: Who is held back is looked at again after this time, as rates may change.
+#: A throttled subscription is checked again after at most this time, as the rate may change.
 PAUSE_MS_MAX = 1000
-#: Below so many bytes of batches, a frame costs more than its content, and the next one waits for its acknowledgement.
+#: A frame with fewer bytes of batches is mostly overhead, so the next frame waits for its acknowledgement.
 SMALL_FRAME_BYTES = 16 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionLimits:
-    #: Soft limit of the batches in one frame: the first of a partition goes whole.
+    #: A soft limit for the batches in one frame. The first batch of a partition is always sent whole.
     frame_bytes: int
-    #: Bytes sent and not yet acknowledged, from which no more are sent.
+    #: Sending stops while this many bytes are unacknowledged.
     in_flight_bytes: int
-    #: Refusals that may wait to be sent when more requests come: as many as a whole round of subscriptions, twice.
+    #: The limit of queued refusals at which the stream is closed: two full rounds of subscriptions.
     refusals: int = 2 * SUBSCRIPTIONS_MAX
 
 
@@ -65,14 +65,14 @@ class Subscription:
         self.session = session
         self.handle = handle
         self.partition = partition
-        #: First offset that was not sent yet.
+        #: The first offset that has not been sent.
         self.next_offset = next_offset
         self.high_watermark_sent = -1
         self.log_start_sent = -1
-        #: Whether it stands in the session's queue, and whether for records or only for its offsets.
+        #: Whether it is in the session's queue, and whether records are due or only offsets.
         self.queued = False
         self.data_due = False
-        #: (end offset, bytes) of what was sent and not acknowledged.
+        #: (end offset, bytes) of each send that is not acknowledged yet.
         self._in_flight: deque[tuple[int, int]] = deque()
 
     def on_append(self) -> None:
@@ -88,10 +88,10 @@ class Subscription:
         self.session.on_role_change(self)
 
     def ask_echo(self) -> int:
-        """Have the follower say that it still follows this leader.
+        """Ask the follower to confirm that it still follows this leader.
 
-        Returns the number with which `Partition.on_echo` hears of it; 0 for a follower of an earlier release, which
-        cannot say so.
+        Returns the number that `Partition.on_echo` will be called with, or 0 for a follower of an earlier release,
+        which cannot confirm.
         """
         return self.session.ask_echo(self)
 
@@ -100,7 +100,7 @@ class Subscription:
         self._in_flight.append((end_offset, size))
 
     def acknowledged(self, end_offset: int) -> int:
-        """Bytes that are no longer in flight."""
+        """Record an acknowledgement, and return the bytes that are no longer in flight."""
         freed = 0
         in_flight = self._in_flight
         while in_flight and in_flight[0][0] <= end_offset:
@@ -112,12 +112,12 @@ class Subscription:
 
 
 class LeaderSession:
-    """One follower, identified by its broker id and epoch.
+    """The session of one follower, identified by its broker id and epoch.
 
-    `find` gives the local replica of a partition. `wake` is called when `next_frame` has something; `wake_later` when
-    that may wait a few milliseconds: offsets without records, or records behind an unacknowledged small frame;
-    `wake_after` when `on_pause_end` is due in so many ms. `shares` tells what throttles a follower of a partition that
-    is behind. `on_failure` hears of a log that cannot be read while it is being sent.
+    `find` returns the local replica of a partition. `wake` is called when `next_frame` has a frame. `wake_later` is
+    called when the frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame.
+    `wake_after` must call `on_pause_end` after the given milliseconds. `shares` returns the throttles for an
+    out-of-sync follower of a partition. `on_failure` is called when a log cannot be read while it is being sent.
     """
 
     def __init__(
@@ -143,35 +143,37 @@ class LeaderSession:
         self._wake_after = wake_after
         self._shares = shares
         self._subscriptions: dict[int, Subscription] = {}
-        #: What the follower's Hello says that it can do. One of an earlier release may do neither.
+        #: The capabilities from the follower's Hello. A follower of an earlier release may have neither.
         self._echoes = False
         self._reads_short_frames = False
-        #: The latest number that it was, or is to be, asked to send back, and whether that is still due.
+        #: The latest echo number, and whether it still has to be sent.
         self._echo = 0
         self._echo_due = False
-        #: For which subscriptions, in order of the numbers.
+        #: The subscriptions that wait for an echo, by ascending number.
         self._asked: deque[tuple[int, Subscription]] = deque()
         self._queue: deque[Subscription] = deque()
         self._refusals: list[Refusal] = []
-        #: When `wake_after` is to call.
+        #: When the timer set with `wake_after` fires.
         self._resumes_ms = 0.0
         #: 0 <= in_flight; data is held back while it is at the limit.
         self._in_flight_bytes = 0
-        #: The last frame with records was small and no acknowledgement has come since; and records wait for that.
+        #: Whether the last frame with records was small and is unacknowledged, and whether records wait for that.
         self._awaits_acknowledgement = False
         self._records_wait = False
-        #: The frame being built has records that the follower acknowledges only when they are on its disk.
+        #: Whether the frame being built has records that the follower acknowledges only after a sync.
         self._needs_sync = False
 
     def receive(self, frame: Buffer, now_ms: int) -> None:
-        """A frame of either kind, as it was received. Raises FrameError."""
+        """Handle a received frame, short or protobuf. Raises FrameError."""
         if is_short(frame):
             self._on_acknowledgements(decode_short_follower_frame(frame), now_ms)
         else:
             self.on_frame(decode_follower_frame(frame), now_ms)
 
     def on_frame(self, frame: FollowerFrame, now_ms: int) -> None:
-        """What the follower says. Raises FrameError when it breaks the protocol, or asks and does not take answers."""
+        """Handle a protobuf frame. Raises FrameError if the follower breaks the protocol or does not read its
+        refusals.
+        """
         if len(self._refusals) > self._limits.refusals:
             raise FrameError(f"{len(self._refusals)} refusals wait to be taken")
         self._echoes |= frame.hello.echoes
@@ -203,7 +205,7 @@ class LeaderSession:
         return self._echo
 
     def _resume(self, now_ms: int, pause_ms: float) -> None:
-        """Look again after a pause. Whoever has to wait longer than others is looked at with them, and waits on."""
+        """Check the throttled subscriptions after `pause_ms`. One timer serves all of them, at the earliest time."""
         if not now_ms < self._resumes_ms <= now_ms + pause_ms:
             self._resumes_ms = now_ms + pause_ms
             self._wake_after(pause_ms)
@@ -213,7 +215,7 @@ class LeaderSession:
         self._resumes_ms = 0.0
         self._wake()
 
-    # What Subscription calls.
+    # Called by `Subscription`.
 
     def enqueue(self, subscription: Subscription) -> None:
         if not subscription.queued:
@@ -263,13 +265,13 @@ class LeaderSession:
         subscription.on_append()
 
     def _diverges(self, partition: Partition, request: Subscribe) -> bool:
-        """Refuse a follower whose log is not a prefix of the leader's (KIP-101, KIP-279, KIP-595)."""
+        """Reject a follower whose log is not a prefix of the leader's (KIP-101, KIP-279, KIP-595)."""
         log = partition.log
         if request.end_offset < log.log_start_offset:
             self._refuse(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=log.log_start_offset)
             return True
         if request.last_epoch < 0:
-            # Nothing in the follower's log, so nothing can differ; but it may begin beyond the leader's end.
+            # The follower's log is empty, so it cannot diverge, but it may start beyond the leader's end.
             epoch, end_offset = -1, log.log_end_offset
         else:
             epoch, end_offset = log.end_offset_for_epoch(request.last_epoch)
@@ -285,7 +287,7 @@ class LeaderSession:
         self._wake()
 
     def _end(self, handle: int, now_ms: int) -> None:
-        """The follower does not follow any more, unless it has subscribed on another stream meanwhile."""
+        """End a subscription, and report the follower as gone unless it has subscribed on another stream meanwhile."""
         subscription = self._drop(handle)
         if subscription is None:
             return
@@ -294,7 +296,7 @@ class LeaderSession:
             partition.on_follower_gone(self.broker_id, self.broker_epoch, now_ms)
 
     def _drop(self, handle: int) -> Subscription | None:
-        """Returns it, if there was one."""
+        """Remove the subscription and return it, or None if there is none."""
         subscription = self._subscriptions.pop(handle, None)
         if subscription is None:
             return None
@@ -321,7 +323,7 @@ class LeaderSession:
             subscription.partition.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
 
     def _release(self, size: int) -> None:
-        """So many bytes are no longer in flight."""
+        """Release `size` bytes from the in-flight window."""
         held_back = self._in_flight_bytes >= self._limits.in_flight_bytes
         self._in_flight_bytes -= size
         if held_back and self._queue:
@@ -330,9 +332,9 @@ class LeaderSession:
     # Sending.
 
     def next_frame(self, now_ms: int) -> bytes | Sequence[Payload] | None:
-        """The next frame to send, in pieces if some of it is still on the disk; None when nothing is due.
+        """Return the next frame, or None. It is a sequence of pieces if some of its batches are sent from a file.
 
-        When more may be due, `wake` is called. Raises OSError when a log cannot be read.
+        `wake` is called if more may be due. Raises OSError if a log cannot be read.
         """
         limits = self._limits
         self._records_wait = self._needs_sync = False
@@ -356,7 +358,7 @@ class LeaderSession:
         return b"".join(whole) if len(whole) == len(payload) else payload
 
     def _header(self, rows: list[LeaderRow]) -> bytes:
-        """With the refusals and the echo that are due."""
+        """Encode the frame header, with any pending refusals and echo request."""
         if self._reads_short_frames and not (self._refusals or self._echo_due):
             return encode_short_leader_header(rows)
         header = LeaderFrame(refusals=self._refusals, echo=self._echo if self._echo_due else 0)
@@ -366,13 +368,13 @@ class LeaderSession:
     def _add(
         self, rows: list[LeaderRow], payload: list[Payload], subscription: Subscription, room: int, now_ms: int
     ) -> int:
-        """Add what `subscription` is due; returns its bytes. Queues it again when something is left."""
+        """Add the pending data of `subscription` to the frame and return its size. Requeue it if more remains."""
         subscription.queued = False
         partition = subscription.partition
         log = partition.log
         size = 0
         if subscription.next_offset < log.log_start_offset:
-            # What it needs next was deleted meanwhile.
+            # The records that the follower needs next were deleted meanwhile.
             self._end(subscription.handle, now_ms)
             self._refuse(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log.log_start_offset)
             return 0

@@ -1,4 +1,4 @@
-"""The housekeeping of a log directory: checkpoints, periodic flushes, retention, compaction, and files to unlink."""
+"""Background work on a log directory: checkpoints, periodic flushes, retention, compaction and unlinking files."""
 
 import logging
 from collections.abc import Callable, Coroutine, Iterator
@@ -21,22 +21,22 @@ from cluster.storage import FULL
 
 log = logging.getLogger(__name__)
 
-#: How often due flushes and files to unlink are looked for.
+#: How often to check for due flushes and for files to unlink.
 TICK_MS = 1000
-#: Logs that keep a file open although nobody has written to them for a second.
+#: The number of logs that may keep a file open after a second without writes.
 OPEN_LOGS_MAX = 500
-#: Of those that are too many, how many are brought to the disk in one go.
+#: How many of the excess logs are flushed at a time, so that their files can be closed.
 FLUSHED_AT_ONCE = 200
-#: Logs whose files are open at the same time before the end.
+#: How many logs have their files open at a time during the shutdown flush.
 SYNCED_TOGETHER = 256
-#: How often it is looked whether there are logs to be made.
+#: How often to check for logs whose creation was deferred.
 MAKE_MS = 50
-#: What a compaction leaves to others between two of its steps, each of which takes about as long.
+#: The pause between two compaction steps, each of which takes about as long.
 PAUSE_MS = 1
 
 
 class LogKeeper:
-    """Five endless tasks. What the disk refuses goes to the replica manager, which decides what to do about it."""
+    """Five background tasks. Disk errors are passed to the replica manager, which decides how to react."""
 
     def __init__(
         self,
@@ -52,16 +52,16 @@ class LogKeeper:
         self._flusher = flusher
         self._clock = clock
         self._properties = properties
-        #: When a log was first seen with records that are not on disk.
+        #: When each log was first seen with unsynced records.
         self._unflushed_since: dict[PartitionLog, int] = {}
-        #: Where the logs that keep a file open ended at the last tick.
+        #: The end offset, at the last tick, of each log that has an open file.
         self._ends: dict[PartitionLog, int] = {}
-        #: When files of removed segments, and folders of deleted partitions, are unlinked.
-        self._doomed_files: dict[str, int] = {}
-        self._doomed_folders: dict[str, int] = {}
+        #: When to unlink the files of removed segments and the directories of deleted partitions.
+        self._files_to_unlink: dict[str, int] = {}
+        self._folders_to_remove: dict[str, int] = {}
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
-        """Each of them, with its name."""
+        """Yield each task with its name."""
         yield "checkpoints", self.checkpoint()
         yield "retention", self.apply_retention()
         yield "compaction", self.compact()
@@ -69,9 +69,9 @@ class LogKeeper:
         yield "log-maker", self.make_logs()
 
     async def write_out(self) -> None:
-        """Before the end: bring to the disk what the logs hold, many at a time, so that closing them is quick.
+        """Flush all logs at shutdown, many at a time, so that closing them is quick.
 
-        Nothing may be appended any more. Raises OSError.
+        Nothing may be appended afterwards. Raises OSError.
         """
         logs, disk = self._logs, self._logs.disk
         changed = [each for each in logs.logs.values() if each.finish()]
@@ -87,7 +87,7 @@ class LogKeeper:
                 each.rest()
 
     async def checkpoint(self) -> None:
-        """High watermarks often, so that a restarted broker knows most of what is committed; the rest less often."""
+        """Write the checkpoints. High watermarks are written more often, so that they are recent after a restart."""
         interval_ms = self._properties.integer("replica.high.watermark.checkpoint.interval.ms")
         full_interval_ms = self._properties.integer("log.flush.offset.checkpoint.interval.ms")
         last_full_ms = self._clock.now_ms()
@@ -109,7 +109,7 @@ class LogKeeper:
                 self._guarded(partial(self._clean, partition))
 
     async def compact(self) -> None:
-        """Compact the logs that are due, one at a time, the one with the largest share of dirt first."""
+        """Compact the logs that are due, one at a time, the one with the highest dirty ratio first."""
         while self._properties.boolean("log.cleaner.enable"):
             backoff_ms = self._properties.integer("log.cleaner.backoff.ms")
             due = self._dirtiest()
@@ -117,16 +117,18 @@ class LogKeeper:
                 await self._clock.sleep_ms(backoff_ms)
 
     async def tick(self) -> None:
-        """Flush logs whose flush.ms has passed, close the files of idle ones, unlink what is dead for long enough."""
+        """Flush logs whose flush.ms has passed, close the files of idle logs, and unlink deleted files after their
+        delay.
+        """
         while True:
             await self._clock.sleep_ms(TICK_MS)
             await self._flush(self._overdue())
             await self._rest_idle_logs()
             self._replicas.open_missing()
-            self._guarded(self._unlink_doomed)
+            self._guarded(self._unlink_expired)
 
     async def make_logs(self) -> None:
-        """Make the logs of new replicas that were too many to be made when the metadata came."""
+        """Create the logs of new replicas that were deferred because too many arrived at once."""
         while True:
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.make_some() else MAKE_MS)
 
@@ -154,7 +156,7 @@ class LogKeeper:
         return max(due, key=lambda entry: entry[1].ratio, default=None)
 
     async def _compact_log(self, log_: PartitionLog, dirty: DirtyPart) -> bool:
-        """Whether it was taken to its end."""
+        """Compact one log, and return whether the compaction completed."""
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
         cleaning = Cleaning(log_, dirty, latest, self._clock.wall_ms())
         started_ms = self._clock.now_ms()
@@ -168,12 +170,12 @@ class LogKeeper:
                 self._logs.write_clean_ends()
         except OSError as error:
             if log_.closed:
-                # Its partition was deleted, and the files with it.
+                # The partition and its files were deleted.
                 return False
             if error.errno not in FULL:
                 self._replicas.on_storage_error(error)
                 return False
-            # Nothing that counts was to be written: others may need the space more.
+            # Compaction is optional, so give up and leave the space to appends.
             log.warning("%s: no space to compact it (%s)", log_.partition, error)
             self._guarded(cleaning.abandon)
         if cleaning.completed:
@@ -202,7 +204,7 @@ class LogKeeper:
         self._ends = awake
         for each in idle:
             each.rest()
-        # A file stays open until what was written to it is on the disk, which only matters when there are many.
+        # A file stays open until its data is synced. Force the sync only when too many files are open.
         too_many = sum(not each.is_resting for each in awake) - OPEN_LOGS_MAX
         if too_many > 0:
             written = [each for each in idle if not each.is_resting][: min(too_many, FLUSHED_AT_ONCE)]
@@ -218,19 +220,19 @@ class LogKeeper:
             except OSError as error:
                 self._replicas.on_storage_error(error)
 
-    def _unlink_doomed(self) -> None:
+    def _unlink_expired(self) -> None:
         now_ms = self._clock.now_ms()
         for partition in self._replicas.partitions():
             for path in partition.log.take_removed_files():
-                self._doomed_files[path] = now_ms + partition.log.config.file_delete_delay_ms
-        for path in [path for path, due_ms in self._doomed_files.items() if due_ms <= now_ms]:
-            del self._doomed_files[path]
+                self._files_to_unlink[path] = now_ms + partition.log.config.file_delete_delay_ms
+        for path in [path for path, due_ms in self._files_to_unlink.items() if due_ms <= now_ms]:
+            del self._files_to_unlink[path]
             if self._logs.disk.exists(path):
                 self._logs.disk.unlink(path)
         folders = self._logs.deleted_folders()
         delay_ms = LogConfig().file_delete_delay_ms
-        self._doomed_folders = {folder: self._doomed_folders.get(folder, now_ms + delay_ms) for folder in folders}
-        for folder, due_ms in self._doomed_folders.items():
+        self._folders_to_remove = {folder: self._folders_to_remove.get(folder, now_ms + delay_ms) for folder in folders}
+        for folder, due_ms in self._folders_to_remove.items():
             if due_ms <= now_ms:
                 self._logs.remove_folder(folder)
 

@@ -1,14 +1,14 @@
-"""Whether a broker's replicas are in sync, so that the next node of the cluster may be stopped. Pure."""
+"""Checks that a broker's replicas are in sync, so that a rolling restart may stop the next node. No I/O."""
 
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import NO_LEADER
 
 
 def out_of_sync(image: MetadataImage, broker_id: int) -> str | None:
-    """Says which replicas of a broker have yet to catch up; None when none has.
+    """Describe the broker's replicas that have not caught up, or return None if all have.
 
-    A partition without a leader does not count: it waits for another node, and there is nobody to catch up with. Nor
-    does a replica that a reassignment is adding: the partition has its earlier replicas until then.
+    A partition without a leader is ignored, as there is no leader to catch up with. So is a replica that a reassignment
+    is adding, as the partition still has its earlier replicas.
     """
     behind = [
         (topic.name, number)

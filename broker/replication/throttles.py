@@ -1,10 +1,8 @@
-"""How fast replicas that are behind may catch up, so that moving partitions leaves room for everybody else.
+"""Replication throttles, which limit how fast out-of-sync replicas catch up so that reassignments leave bandwidth.
 
-Topics name the replicas that are held back, brokers the rates. Leaders obey both their own rate and the follower's: of
-the latter each leader of a replica that the follower has to catch up with gets an equal part. Who is in sync is never
-held back, as writes wait for it.
-
-Pure. Source: KIP-73.
+Topic configs list the throttled replicas, and broker configs set the rates. A leader enforces both its own rate and the
+follower's. The follower's rate is split equally among the leaders that it has to catch up with. In-sync replicas are
+never throttled, as writes wait for them. No I/O. Source: KIP-73.
 """
 
 from collections.abc import Mapping
@@ -19,19 +17,19 @@ _FOLLOWER: Final = "follower.replication.throttled"
 
 
 class Throttles:
-    """Of what one broker sends to its followers."""
+    """The throttles on what one broker sends to its followers."""
 
     def __init__(self, broker_id: int) -> None:
         self._broker_id = broker_id
         self._image = MetadataImage()
-        #: Topics that hold replicas back, with the configuration that says which.
+        #: The configs of the topics that have throttled replicas.
         self._topics: Mapping[str, Mapping[str, str]] = {}
-        #: For all followers together, and for each on its own.
+        #: The bucket for all followers together, and one for each follower.
         self._own: Share | None = None
         self._of_followers: dict[int, Share] = {}
 
     def on_image(self, image: MetadataImage) -> None:
-        """These settings hold from now on."""
+        """Apply the throttle configs in `image`."""
         before, self._image = self._image, image
         if image.configs is not before.configs:
             self._topics = {
@@ -51,7 +49,7 @@ class Throttles:
             }
 
     def of(self, topic: str, partition: int, follower: int) -> tuple[Share, ...]:
-        """What a follower that is not in sync uses up by its next records; () when nothing holds it back."""
+        """Return the buckets to charge for records sent to an out-of-sync follower, or () if it is not throttled."""
         values = self._topics.get(topic)
         if values is None:
             return ()
@@ -67,7 +65,7 @@ class Throttles:
         return None if rate is None else max(float(rate), 1.0)
 
     def _part_of(self, follower: int) -> float | None:
-        """Every leader comes to the same result, as all see the same metadata."""
+        """Return this leader's share of the follower's rate. All leaders compute the same split from the metadata."""
         rate = self._rate(_FOLLOWER, follower)
         if rate is None:
             return None
@@ -81,7 +79,7 @@ class Throttles:
 
 
 def _at(share: Share | None, rate: float | None) -> Share | None:
-    """The same share at another rate: what is owed stays owed."""
+    """Return the bucket with its rate changed and its deficit kept."""
     if share is None or rate is None:
         return None if rate is None else Share(rate)
     share.rate = rate
@@ -97,6 +95,6 @@ def _leaders_to_catch_up_with(topic: TopicImage, values: Mapping[str, str], foll
 
 
 def _names(values: Mapping[str, str], side: str, partition: int, broker_id: int) -> bool:
-    """Whether a list, such as `0:1,2:3` or `*`, has this replica."""
+    """Return whether a replica list, such as `0:1,2:3` or `*`, includes this replica."""
     listed = values.get(f"{side}.replicas", "").strip()
     return listed == "*" or f"{partition}:{broker_id}" in listed.split(",")

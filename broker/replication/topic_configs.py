@@ -1,4 +1,4 @@
-"""What a topic's configuration means on this broker: its own keys, then the broker's, then the defaults (P)."""
+"""Resolves a topic's effective config on this broker: its own keys, then the broker's, then the defaults. No I/O."""
 
 from collections.abc import Mapping
 
@@ -27,12 +27,12 @@ _LEVELS = {
 }
 _TIMESTAMPS = {"CreateTime": TimestampType.CREATE_TIME, "LogAppendTime": TimestampType.LOG_APPEND_TIME}
 
-#: Larger batches are refused, whatever is configured: one must fit into a message between nodes, with what else a frame
-#: holds. It is the default limit of a request. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
+#: Larger batches are rejected whatever is configured, because a batch and its frame must fit in one message between
+#: nodes. It is the default request size limit. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
 BATCH_BYTES_MAX = 100 * 2**20
 #: The limit of earlier releases, whose brokers could not copy the largest batches.
 EARLIER_BATCH_BYTES_MAX = 32 * 2**20
-#: Different configurations that are remembered.
+#: The number of distinct configs that are cached.
 KEPT_MAX = 1000
 
 
@@ -49,7 +49,7 @@ class TopicConfigs:
     def __init__(self, properties: BrokerProperties, broker_id: int) -> None:
         self._properties = properties
         self._broker_id = broker_id
-        #: By the topic's own keys; most topics have none. Valid until the broker's keys or the batch limit change.
+        #: A cache keyed by the topic's own overrides. It is valid until the broker's keys or the batch limit change.
         self._of_topics: dict[frozenset[tuple[str, str]], tuple[LogConfig, ReplicationConfig]] = {}
         self._broker_keys: Mapping[str, str] = {}
         self._batch_bytes_max = BATCH_BYTES_MAX
@@ -62,7 +62,7 @@ class TopicConfigs:
         return own if own is not None else self.default_text(image, name)
 
     def default_text(self, image: MetadataImage, name: str) -> str:
-        """What a topic that does not set the key gets."""
+        """Return the value for a topic that does not set the key."""
         key = TOPIC_KEYS[name]
         dynamic = image.broker_config(self._broker_id).get(key.broker_key) if key.broker_key else None
         return dynamic if dynamic is not None else self._properties.topic_default(key)
@@ -140,7 +140,7 @@ class _Values:
         try:
             return key.parse(text)
         except ConfigError:
-            # Written by a later version with wider bounds: this one keeps working with what it knows.
+            # A later release with wider bounds wrote this value. Fall back to the default.
             return key.parse(key.default or "")
 
     def integer(self, name: str) -> int:

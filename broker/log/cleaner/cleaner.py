@@ -1,9 +1,8 @@
-"""Compacting one log: the latest record of each key stays, at its offset, and all others go.
+"""Compacts one log: keeps the latest record of each key at its offset, and removes the others.
 
-Owns one cleaning from beginning to end: which segments are walked, in which order, and when their successors take
-their place. It works in steps that are each short, reads and writes through the log's own files, and never waits: where
-something must reach the disk it says so. A log that is truncated, deleted or loses segments meanwhile stops it.
-Source: KIP-58 (compaction lag), KIP-354 (maximal lag), KIP-534 (tombstones).
+This module decides which segments are read, in which order, and when the compacted segments replace them. It works in
+short steps and never blocks on a sync: it yields a `SyncDue` instead. Compaction stops if the log is truncated, deleted
+or loses segments meanwhile. Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,25 +25,25 @@ from cluster.records.record import decode_records, parse_end_txn_marker, records
 from cluster.seams import Buffer, File
 from cluster.value_class import value_class
 
-#: Bytes of a segment that are read, and of its successor that are written, at a time.
+#: Bytes read from an old segment, or written to a new one, at a time.
 CHUNK_BYTES: Final = 128 * 1024
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class SyncDue:
-    """The cleaning must not go on before these are on disk: an open file, files by path, then the names in a folder."""
+    """What the caller must sync before the next step: open files, then files by path, then directories."""
 
     files: tuple[File, ...] = ()
     paths: tuple[str, ...] = ()
     folders: tuple[str, ...] = ()
 
 
-#: None: a good moment to let others work.
+#: None marks a point at which the caller may yield to other tasks.
 Step = SyncDue | None
 
 
 def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> DirtyPart | None:
-    """What of `log` may be compacted now; None when it is nothing. `now_ms` is wall time."""
+    """Return the part of `log` that may be compacted now, or None. `now_ms` is wall time."""
     start_offset = log.clean_end_offset
     return find_dirty_part(
         [facts for _, facts in _sealed_segments(log)],
@@ -86,7 +85,7 @@ def _has_leftover(log: PartitionLog, segment: Segment) -> bool:
 
 
 class Cleaning:
-    """One cleaning of `dirty`, which `dirty_part_of` found. `latest` is empty, and bounds how far this one comes."""
+    """One compaction of `dirty`, from `dirty_part_of`. `latest` is an empty map, whose size limits how far it gets."""
 
     def __init__(self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, now_ms: int) -> None:
         self._log = log
@@ -95,16 +94,16 @@ class Cleaning:
         self._now_ms = now_ms
         self._layout = log.layout
         self._new: Segment | None = None
-        #: Of the segments that were replaced, and of their successors.
+        #: The sizes of the replaced segments and of their replacements.
         self.bytes_before = 0
         self.bytes_written = 0
-        #: Whether everything that `dirty` promised, or fitted the map, is compacted.
+        #: Whether all of `dirty`, or as much as fit the map, has been compacted.
         self.completed = False
 
     def steps(self) -> Iterator[Step]:
-        """Work until the next step; the caller may do anything between two of them.
+        """Compact in steps. The caller may do anything between two steps.
 
-        After an OSError, and where it is not taken to its end, `abandon` must follow.
+        Call `abandon` after an OSError, or if the iterator is not exhausted.
         """
         for step in self._run():
             yield step
@@ -114,7 +113,7 @@ class Cleaning:
         self.completed = True
 
     def abandon(self) -> None:
-        """Remove what was written and did not take its place; idempotent."""
+        """Remove the files that were written but not swapped in. Idempotent."""
         if self._new is not None:
             self._new.release()
             self._new = None
@@ -144,7 +143,7 @@ class Cleaning:
             at += count
         log.clean_end_offset = end_offset
 
-    # --- The map
+    # --- Building the offset map
 
     def _build_map(self, sealed: Sequence[tuple[Segment, SealedSegment]]) -> Iterator[Step]:
         latest, start_offset = self._latest, self._dirty.start_offset
@@ -176,13 +175,13 @@ class Cleaning:
                 if record.key is not None and base_offset + record.offset_delta >= start_offset:
                     latest.put(record.key, base_offset + record.offset_delta)
         except KafkaError:
-            # Whoever cannot be opened stays, and is nobody's newer value.
+            # A batch whose records cannot be decoded is kept, and does not supersede any key.
             return
 
-    # --- The new segments
+    # --- Writing the new segments
 
     def _replace(self, old: Sequence[Segment], end_offset: int, rewriter: Rewriter) -> Iterator[Step]:
-        """Make one segment of `old`, which reach to `end_offset`, and put it in their place."""
+        """Merge the segments `old`, which end at `end_offset`, into one, and swap it in."""
         log = self._log
         self._new = new = log.cleaned_segment(old[0].base_offset)
         new.create()
@@ -200,7 +199,7 @@ class Cleaning:
                 for aborted in rewriter.take_aborted():
                     new.txn_index.append(aborted)
                 if kept is not None and len(kept) >= CHUNK_BYTES:
-                    # A large batch is not copied: one step would take too long.
+                    # Write a large batch directly, because copying it would make this step too long.
                     self._write(new, out, headers)
                     new.append(kept)
                     self._note(new, BatchHeader._make(HEADER.unpack_from(kept)))
@@ -231,9 +230,9 @@ class Cleaning:
         self.bytes_written += header.size
 
     def _walk(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
-        """(header, bytes, is last) of each batch of a sealed segment, all of them checked; None where a pause is due.
+        """Yield (header, bytes, is last) for each verified batch of a sealed segment, and None when a pause is due.
 
-        The bytes are good until the next step.
+        The bytes are valid until the next step.
         """
         position, expected_offset, records = 0, segment.base_offset, 0
         chunk, at = memoryview(b""), 0

@@ -1,6 +1,6 @@
-"""Which part of a log is to be compacted, when, and which segments are then made into one.
+"""Decides which part of a log to compact, when, and which segments to merge.
 
-Owns the rules of min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms. Pure: `cleaner` does it.
+These are the rules of min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms. No I/O.
 """
 
 from collections.abc import Sequence
@@ -12,28 +12,28 @@ from cluster.records.batch import NO_TIMESTAMP
 
 
 class SealedSegment(NamedTuple):
-    """What compaction looks at. `next_offset` is exclusive; timestamps are -1 where none is known or needed."""
+    """The facts about a segment that compaction uses. `next_offset` is exclusive; an unknown timestamp is -1."""
 
     base_offset: int
     next_offset: int
     size: int
-    #: Of the larger of its two indexes.
+    #: The size of the larger of its two indexes.
     index_bytes: int = 0
     first_timestamp: int = NO_TIMESTAMP
     max_timestamp: int = NO_TIMESTAMP
-    #: It ends in a batch without records that nobody needs: earlier versions left one in each segment.
+    #: Whether it ends in an unneeded empty batch. Earlier releases left one in each segment.
     has_leftover: bool = False
 
 
 class DirtyPart(NamedTuple):
-    """The part of a log that may be compacted now, all of it in whole segments but for its start."""
+    """The part of a log that may be compacted now. It may start within a segment."""
 
     start_offset: int
-    #: Exclusive; where a segment ends.
+    #: Exclusive, and always a segment boundary.
     end_offset: int
     clean_bytes: int
     dirty_bytes: int
-    #: A record has been there for longer than max.compaction.lag.ms, or there are leftovers.
+    #: Whether a record is older than max.compaction.lag.ms, or a segment has a leftover empty batch.
     overdue: bool
 
     @property
@@ -47,10 +47,10 @@ class DirtyPart(NamedTuple):
 def find_dirty_part(
     segments: Sequence[SealedSegment], config: LogConfig, *, now_ms: int, start_offset: int, stable_offset: int
 ) -> DirtyPart | None:
-    """What of `segments`, all but the active one, may be compacted; None when it is nothing.
+    """Return the part of the sealed `segments` that may be compacted, or None.
 
-    `start_offset` is where the last compaction ended. Nothing at or above `stable_offset`, where transactions may be
-    open and records not replicated, is touched; nor is what is younger than min.compaction.lag.ms.
+    `start_offset` is where the last compaction ended. Records at or above `stable_offset` are excluded, as they may be
+    unreplicated or in open transactions. So are records younger than min.compaction.lag.ms.
     """
     clean_bytes = dirty_bytes = 0
     end_offset = start_offset
@@ -73,7 +73,7 @@ def find_dirty_part(
 
 
 def group_segments(segments: Sequence[SealedSegment], config: LogConfig) -> list[int]:
-    """How many neighbours each become one, in order: together no larger than one segment may be."""
+    """Return the sizes of the groups of adjacent segments to merge. Each group fits in one segment."""
     counts: list[int] = []
     size = index_bytes = base_offset = 0
     for segment in segments:

@@ -1,7 +1,7 @@
-"""The records of a batch as compaction sees them, and the batch that is made of those that stay.
+"""Reads the keys of a batch's records, and builds a batch from the records that compaction keeps. No I/O.
 
-Owns what of a batch outlives its records: base offset, last offset, producer id, epoch and sequence, so that neither
-offsets nor producer state change. Lengths are checked before they are used. Pure. Source: KIP-534 (delete horizon).
+The new batch keeps base offset, last offset, producer id, epoch and sequence, so that offsets and producer state do not
+change. Lengths are checked before use. Source: KIP-534 (delete horizon).
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,28 +15,28 @@ from cluster.records.record import RECORD_SIZE_MIN, assemble
 from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
-#: What stays of the attributes of a batch without records: who wrote it and what for.
+#: The attributes that an empty batch keeps.
 _LASTING_ATTRIBUTES: Final = batch.LOG_APPEND_TIME_BIT | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
 
 
 class KeyedRecord(NamedTuple):
-    """One record of a payload, at `payload[start:end]` with its length before it."""
+    """One record at `payload[start:end]`, including its length prefix."""
 
     start: int
-    #: Behind the timestamp, where what does not depend on the batch's base timestamp begins.
+    #: The position after the timestamp delta. The bytes from here on do not depend on the batch's base timestamp.
     rest: int
     end: int
     timestamp_delta: int
     offset_delta: int
-    #: None for a record that compaction cannot place.
+    #: None for a record without a key.
     key: bytes | None
     has_value: bool
 
 
 def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
-    """The `record_count` records of a decompressed payload; their headers are not looked into.
+    """Yield the `record_count` records of a decompressed payload, without parsing their headers.
 
-    Raises KafkaError(INVALID_RECORD) when it is not exactly that many records.
+    Raises KafkaError(INVALID_RECORD) unless the payload is exactly that many records.
     """
     size = len(payload)
     if not 0 <= record_count * RECORD_SIZE_MIN <= size:
@@ -51,7 +51,7 @@ def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
                 raise _invalid(f"a record of {length} bytes at byte {start}")
             rest = at + 2
             if payload[at + 1] == payload[rest] == 0:
-                # The first record of its batch, and most batches have no other: worth two calls less.
+                # Fast path for the first record of a batch, which is often the only one.
                 timestamp_delta = offset_delta = 0
                 at = rest + 1
             else:
@@ -77,15 +77,15 @@ def _invalid(reason: str) -> KafkaError:
 
 
 def empty_batch(header: BatchHeader) -> bytearray:
-    """A batch without records in place of the one with `header`."""
+    """Return an empty batch that replaces the batch with `header`."""
     attributes = header.attributes & _LASTING_ATTRIBUTES
     return assemble(header._replace(attributes=attributes, base_timestamp=batch.NO_TIMESTAMP, record_count=0), b"")
 
 
 def shrunk_batch(header: BatchHeader, payload: Buffer, kept: Sequence[KeyedRecord], delete_horizon: int) -> bytearray:
-    """The batch with `header` and, of its decompressed records, `kept`: at least one.
+    """Return the batch with `header`, reduced to the records in `kept`, of which there must be at least one.
 
-    With a `delete_horizon`, -1 for none, it tells from when on its tombstones, or its marker, may go.
+    `delete_horizon` is the time from which its tombstones or its marker may be removed, or -1 for none.
     """
     assert kept, "a batch that keeps nothing is empty or gone"
     view = memoryview(payload)
@@ -94,7 +94,7 @@ def shrunk_batch(header: BatchHeader, payload: Buffer, kept: Sequence[KeyedRecor
         if delete_horizon < 0:
             records += view[record.start : record.end]
         else:
-            # The horizon takes the place of the base timestamp, which those of the records are relative to.
+            # The horizon replaces the base timestamp, so the record's timestamp delta must be recomputed.
             timestamp = encode_varint(header.base_timestamp + record.timestamp_delta - delete_horizon)
             records += encode_varint(1 + len(timestamp) + record.end - record.rest)
             records.append(0)

@@ -1,10 +1,9 @@
-"""What compaction leaves of one batch.
+"""The rules by which compaction rewrites one batch.
 
-Owns the rules: the latest record of each key stays; a tombstone stays until its delete horizon, which the first
-compaction that meets it sets; what was aborted goes; a marker goes some time after the last batch of its transaction.
-A batch that keeps no record goes, unless it is the last of its producer: some clients come to an empty batch and stay
-there. Pure; works in steps, so that its caller may pause.
-Source: KIP-98, KIP-534.
+The latest record of each key is kept. A tombstone is kept until its delete horizon, which the first compaction that
+sees it sets. Aborted records are removed. A marker is removed some time after the last batch of its transaction. A
+batch without remaining records is removed unless it is its producer's last, because some clients stall at an empty
+batch. No I/O; works in steps so that the caller can pause. Source: KIP-98, KIP-534.
 """
 
 from collections.abc import Generator, Mapping
@@ -20,16 +19,16 @@ from cluster.records.batch import BatchHeader
 from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
 from cluster.seams import Buffer
 
-#: Records that are looked at between two pauses.
+#: Records processed between two pauses.
 STEP_RECORDS: Final = 256
 _NO_HORIZON: Final = -1
 
-#: Yields where its caller may pause, and returns the batch that stays, or None.
+#: Yields where the caller may pause, and returns the remaining batch or None.
 Rewritten = Generator[None, None, Buffer | None]
 
 
 def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHeader) -> bool:
-    """Whether the sequence number that its producer goes on from stands in this batch alone."""
+    """Return whether this batch is the only record of its producer's current sequence number or epoch."""
     entry = producers.get(header.producer_id)
     if entry is None:
         return False
@@ -39,7 +38,7 @@ def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHea
 
 
 class Rewriter:
-    """For one walk over a log from its start. `producers` is its producer state, by id; `now_ms` is wall time."""
+    """Rewrites the batches of one pass over a log. `producers` is the log's producer state; `now_ms` is wall time."""
 
     def __init__(
         self,
@@ -55,18 +54,18 @@ class Rewriter:
         self._producers = producers
         self._now_ms = now_ms
         self._delete_horizon = now_ms + delete_retention_ms
-        #: Of markers that stayed, since `take_aborted`.
+        #: The transactions of the abort markers kept since the last `take_aborted`.
         self._aborted: list[AbortedTxn] = []
 
     def take_aborted(self) -> list[AbortedTxn]:
-        """The aborted transactions whose markers were met and stayed; each is told once."""
+        """Return and clear the aborted transactions whose markers were kept."""
         aborted, self._aborted = self._aborted, []
         return aborted
 
     def rewrite(self, data: Buffer, header: BatchHeader, *, is_last: bool) -> Rewritten:
-        """What stays of the batch `data`, whose checksum was found right: `data` itself if nothing changes.
+        """Return what remains of the verified batch `data`, which is `data` itself if nothing changes.
 
-        `is_last`: it is the last batch of the log, which says where that ends, and stays until there is another.
+        `is_last` marks the last batch of the log. It defines the log end offset, so it is kept.
         """
         must_stay = is_last or is_last_of_producer(self._producers, header)
         if header.is_control:
@@ -74,7 +73,7 @@ class Rewriter:
         else:
             result = yield from self._rewrite_data(data, header)
         if result is None and must_stay:
-            # A marker stays whole: the epochs of its producer and of the coordinator may stand there alone.
+            # Keep a marker whole: it may be the only record of the producer epoch and the coordinator epoch.
             return data if header.record_count == 0 or header.is_control else empty_batch(header)
         return result
 
@@ -117,7 +116,7 @@ class Rewriter:
                 kept.append(record)
                 has_tombstones = has_tombstones or not record.has_value
         except KafkaError:
-            # A producer may have sent what passes its checksum and cannot be opened. It is nobody's older value.
+            # A batch can have a valid checksum and undecodable records. Keep it unchanged.
             return data
         if not kept:
             return None

@@ -1,8 +1,8 @@
-"""Putting a compacted segment in the place of the segments that it was made of, whatever moment a crash comes at.
+"""Replaces segments with their compacted segment, safely across a crash at any point.
 
-Owns the order of the renames, and what a start makes of each state that they pass through:
-`.cleaned` files are unfinished and go; once the log file is called `.swap`, everything of the new segment is on disk,
-and the old ones go. Which they are stands in its name, `FIRST.log.END.swap`: those from one offset to the other.
+This module defines the order of the renames, and how startup recovers from each intermediate state. `.cleaned` files
+are unfinished and are deleted. Once the log file is renamed to `.swap`, the new segment is complete on disk and the old
+ones are deleted. Its name, `FIRST.log.END.swap`, gives the offset range that it replaces.
 """
 
 import errno
@@ -17,16 +17,15 @@ from broker.log.scan import VERIFY_CHUNK, scan_batches
 from broker.log.segment import Segment
 
 _OFFERED_LOG: Final = re.compile(r"(?P<base>[0-9]{20})\.log(?P<ending>(\.(?P<end>[0-9]{20}))?\.swap)")
-#: What of a segment is made anew; its snapshot of producer state is not.
+#: The files of a segment that are rewritten. Its producer snapshot is kept.
 _RENEWED_SUFFIXES: Final = (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX, names.TXN_INDEX_SUFFIX)
 
 
 class SegmentSwap:
-    """One new segment, sealed and on disk under its `.cleaned` names, for `replaced`, neighbours in ascending order.
+    """Replaces the adjacent segments `replaced` with one new segment, which is on disk under its `.cleaned` names.
 
-    The segment behind them, or the end of the log, is at `end_offset`.
-
-    `offer`, then have the names in the folder synced, then `complete`. Until then `withdraw` leaves all as it was.
+    `end_offset` is the base offset of the next segment, or the log end offset. Call `offer`, sync the directory, then
+    call `complete`. Until then `withdraw` undoes the swap.
     """
 
     def __init__(
@@ -40,25 +39,25 @@ class SegmentSwap:
         self._end_offset = end_offset
 
     def offer(self) -> None:
-        """From the next sync of the folder on, a start completes the swap. An OSError is of errno EIO, whatever it was.
+        """Rename the files to `.swap`. After the next directory sync, a restart would complete the swap.
 
-        Only a start knows what to make of files that are half renamed.
+        Any OSError is raised with errno EIO, because only startup recovery can handle half-renamed files.
         """
-        with _needs_a_start(self._folder):
+        with _as_fatal_error(self._folder):
             self.segment.rename_files(f".{self._end_offset:020d}{names.SWAP_SUFFIX}")
 
     def withdraw(self) -> None:
-        """Undo `offer`: the replaced segments are about to change. Blocks until that is on disk."""
+        """Undo `offer` because the replaced segments are about to change. Blocks until that is on disk."""
         _unlink(self._files, self.segment.path(names.LOG_SUFFIX))
         self._files.disk.fsync_dir(self._folder)
 
     def complete(self) -> list[str]:
-        """Rename the old files out of the way, whose log files were released, and the new ones into their place.
+        """Rename the old files, which must be released, out of the way, and the new files into their place.
 
-        Returns the new names of the old ones, for unlinking at leisure. An OSError is as with `offer`.
+        Returns the new paths of the old files, to be unlinked later. Raises OSError as `offer` does.
         """
         removed = []
-        with _needs_a_start(self._folder):
+        with _as_fatal_error(self._folder):
             for segment in reversed(self.replaced):
                 is_first = segment.base_offset == self.segment.base_offset
                 removed += _move_away(self._files, self._folder, segment.base_offset, keep_snapshot=is_first)
@@ -67,7 +66,7 @@ class SegmentSwap:
 
 
 @contextmanager
-def _needs_a_start(folder: str) -> Iterator[None]:
+def _as_fatal_error(folder: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
@@ -75,9 +74,9 @@ def _needs_a_start(folder: str) -> Iterator[None]:
 
 
 def finish_interrupted_swaps(files: FileCache, folder: str) -> list[str]:
-    """Before a log is loaded: complete the swaps that were offered, remove what is left of all others.
+    """Complete the offered swaps and delete the remains of all others, before a log is loaded.
 
-    Returns the names that the folder then holds. Raises LogCorrupt when an offered segment is damaged.
+    Returns the names that are then in the directory. Raises LogCorrupt if an offered segment is damaged.
     """
     found = files.disk.listdir(folder)
     if not any(name.endswith((names.CLEANED_SUFFIX, names.SWAP_SUFFIX)) for name in found):
@@ -95,16 +94,16 @@ def finish_interrupted_swaps(files: FileCache, folder: str) -> list[str]:
 
 
 def remove_unfinished(files: FileCache, folder: str) -> None:
-    """Remove what a compaction that did not come to its end has written."""
+    """Delete the files of an unfinished compaction."""
     for name in files.disk.listdir(folder):
         if name.endswith(names.CLEANED_SUFFIX):
             _unlink(files, f"{folder}/{name}")
 
 
 def _finish(files: FileCache, folder: str, base_offset: int, ending: str, end_offset: int | None) -> None:
-    """Put the segment with `ending` in the place of those from `base_offset` to `end_offset`, exclusive.
+    """Replace the segments from `base_offset` to `end_offset` (exclusive) with the segment whose files have `ending`.
 
-    None: an earlier version offered it, which made new segments end where the old ones did.
+    `end_offset` is None for a swap by an earlier release, whose new segments ended where the old ones did.
     """
     file = files.get(f"{folder}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{ending}")
     found_end = base_offset
@@ -117,7 +116,7 @@ def _finish(files: FileCache, folder: str, base_offset: int, ending: str, end_of
         end_offset = found_end
     for name in reversed(files.disk.listdir(folder)):
         parsed = names.parse_segment_file(name)
-        # While the first of the old logs is there, so are all of its other files, or they are away already.
+        # While the first old log file exists, its companion files are either old or already moved away.
         if parsed is not None and parsed[1] == names.LOG_SUFFIX and base_offset <= parsed[0] < end_offset:
             _move_away(files, folder, parsed[0], keep_snapshot=parsed[0] == base_offset)
     for suffix in (*_RENEWED_SUFFIXES, names.LOG_SUFFIX):
@@ -128,7 +127,7 @@ def _finish(files: FileCache, folder: str, base_offset: int, ending: str, end_of
 
 
 def _move_away(files: FileCache, folder: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
-    """Rename the files of an old segment. Its log goes last: until then its other files may be told from new ones."""
+    """Rename the files of an old segment. The log file goes last, as its presence marks the others as old."""
     companions = _RENEWED_SUFFIXES if keep_snapshot else names.COMPANION_SUFFIXES
     moved = []
     for suffix in (*companions, names.LOG_SUFFIX):

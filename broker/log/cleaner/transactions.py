@@ -1,7 +1,6 @@
-"""Which batches of a log belong to aborted transactions, and which markers nobody needs any more.
+"""Tracks transactions during compaction: which batches were aborted, and which markers are no longer needed.
 
-Owns what is known of the transactions that are open at one place of the log, as compaction walks over it. Pure.
-Source: KIP-98; KIP-534 (a marker goes some time after the last batch of its transaction).
+No I/O. Source: KIP-98; KIP-534 (a marker is removed some time after the last batch of its transaction).
 """
 
 from collections import deque
@@ -13,17 +12,17 @@ from cluster.records.record import ControlType, EndTxnMarker
 
 
 class TransactionTracker:
-    """Told of every batch in the order of the log. `aborted` are the transactions of that part of the log."""
+    """Must see every batch in log order. `aborted` holds the aborted transactions of that part of the log."""
 
     def __init__(self, aborted: Iterable[AbortedTxn]) -> None:
         self._coming = deque(sorted(aborted, key=lambda entry: entry.first_offset))
-        #: By producer id: the aborted transaction that it is in, and whether one of its batches was met.
+        #: For each producer id, its current aborted transaction and whether a batch of it was seen.
         self._aborted: dict[int, tuple[AbortedTxn, bool]] = {}
-        #: Producers in a transaction that was committed, or is not decided, with batches that were met.
+        #: Producers with a batch seen in a transaction that is committed or still open.
         self._committed: set[int] = set()
 
     def on_data(self, header: BatchHeader) -> bool:
-        """Whether the records of this batch were aborted: nobody who may see them is left."""
+        """Return whether the batch belongs to an aborted transaction."""
         self._begin_up_to(header.last_offset)
         if not header.is_transactional:
             return False
@@ -35,9 +34,9 @@ class TransactionTracker:
         return True
 
     def on_marker(self, header: BatchHeader, marker: EndTxnMarker | None) -> tuple[bool, AbortedTxn | None]:
-        """Whether this control batch has outlived its transaction, and what it aborted where it has not.
+        """Return whether no batch of this marker's transaction remains and, if one does, the transaction it aborted.
 
-        `marker` is None for a control record that ends no transaction; it stays.
+        `marker` is None for a control record that does not end a transaction. Such a record is kept.
         """
         self._begin_up_to(header.last_offset)
         if marker is None:
