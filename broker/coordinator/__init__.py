@@ -1,4 +1,4 @@
-"""The coordinators of this broker: each keeps its state in an internal topic, of which it serves what is led here.
+"""The coordinators of this broker. Each keeps its state in an internal topic, and serves the partitions led here.
 
-What all of them share is here. Each has a folder of its own beside it: `groups`.
+The shared runtime is in this package. The state machines are in `groups` and `transactions`.
 """

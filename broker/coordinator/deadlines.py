@@ -1,12 +1,12 @@
-"""Many deadlines, moved far more often than they pass: one for each member of a group.
+"""A set of deadlines that are moved far more often than they expire, such as the session timeouts of members.
 
-Owns when each key is due and which key is due next. Never reads a clock. A heartbeat moves its member's deadline
-further away; the heap learns of that only when the old one comes up, so that a heartbeat costs a dictionary entry.
+A heartbeat moves its member's deadline later. The heap is only updated when the old entry reaches the top, so a
+heartbeat costs one dict assignment. The caller passes in the time.
 """
 
 from heapq import heapify, heappop, heappush
 
-#: Stale entries that the heap may hold beside the live ones before it is built anew.
+#: How many stale entries the heap may hold before it is rebuilt.
 _STALE_MAX = 64
 
 
@@ -17,7 +17,7 @@ class Deadlines:
 
     def __init__(self) -> None:
         self._due: dict[str, int] = {}
-        #: At least one entry for each key of `_due`, never later than its deadline.
+        #: At least one entry for each key of `_due`, none of them later than its deadline.
         self._heap: list[tuple[int, str]] = []
 
     def __contains__(self, key: str) -> bool:
@@ -27,7 +27,7 @@ class Deadlines:
         return len(self._due)
 
     def set(self, key: str, at_ms: int) -> None:
-        """`key` is due at `at_ms`, whatever it was before."""
+        """Set or move the deadline of `key`."""
         before = self._due.get(key)
         self._due[key] = at_ms
         if before is not None and before <= at_ms:
@@ -59,7 +59,7 @@ class Deadlines:
         return None
 
     def pop_due(self, now_ms: int) -> str | None:
-        """The key that has been due for longest, no later than `now_ms`; it has no deadline any more."""
+        """Remove and return the key with the earliest deadline, if that is at or before `now_ms`."""
         at_ms = self.next_ms
         if at_ms is None or at_ms > now_ms:
             return None

@@ -1,18 +1,16 @@
-"""What a coordinator's state machine is told, and what follows from it: records to write and answers to give.
+"""The inputs and outputs of a coordinator's state machines: time and caller in, records and replies out.
 
-Owns the small types between the pure groups, the runtime that writes and loads their partition, and the API handlers
-that bring the requests. Never does I/O.
-
-The rules that hold for every event:
-- The runtime hands an event to a group only while the partition would take a write, and it appends the records of the
-  event in the same step, before the next event: so a group changes its own state at once, and what it says is what a
-  replay of its records would say. Questions, which change nothing, come at any time.
-- A reply leaves only when everything that was appended up to this event is committed (the high watermark passed it),
-  reads included: nobody ever learns what a failover could take back.
-- A request that cannot be served raises KafkaError before anything was changed, and its waiter hears the code.
-- The records of one event are one batch of at most `GroupConfig.batch_bytes_max`. What may grow beyond it is measured
-  with `size_bytes` before anything is changed. Should an append fail all the same, the whole partition is loaded
-  again from its log, and everybody who waits hears COORDINATOR_NOT_AVAILABLE.
+These types connect the state machines, the runtime that writes and loads their partition, and the API handlers. These
+rules hold for every event:
+- The runtime delivers an event only while the partition accepts writes, and appends the event's records before the
+  next event. So a state machine changes its state at once, and that state equals a replay of its records. Queries,
+  which change nothing, may come at any time.
+- A reply is sent only when everything appended up to its event is committed. This includes reads, so a client never
+  sees state that a failover could roll back.
+- A request that cannot be served raises KafkaError before anything is changed, and its waiter gets the error code.
+- The records of one event are one batch of at most `GroupConfig.batch_bytes_max`. Records that may exceed it are
+  measured with `size_bytes` before anything is changed. If an append fails anyway, the partition is reloaded from its
+  log, and all waiting requests get COORDINATOR_NOT_AVAILABLE.
 """
 
 from collections.abc import Iterable
@@ -23,7 +21,7 @@ from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode
 from cluster.security.principals import ANONYMOUS
 
-#: What a record adds to its key and its value in a batch, at most, and what the batch adds to its records.
+#: The maximum overhead of a record beyond its key and value, and of a batch beyond its records.
 _RECORD_OVERHEAD = 32
 _BATCH_OVERHEAD = 61
 
@@ -31,18 +29,18 @@ _BATCH_OVERHEAD = 61
 class Now(NamedTuple):
     """The time of an event by both clocks."""
 
-    #: What deadlines are set by. Stands still while the coordinator cannot work, so that no session ends meanwhile.
+    #: The clock for deadlines. It pauses while the coordinator cannot work, so that no session expires meanwhile.
     monotonic_ms: int
-    #: What records say.
+    #: The clock for the timestamps in records.
     wall_ms: int
 
 
 class Caller(NamedTuple):
-    """Who sends a request, and in which version of its API."""
+    """The sender of a request, and the API version that it used."""
 
-    #: "" where the client gave none.
+    #: "" if the client sent none.
     client_id: str
-    #: The client's address without its port, with a slash in front, as Kafka shows it.
+    #: The client's address without the port and with a leading slash, as Kafka shows it.
     host: str
     api_version: int
     principal: str = ANONYMOUS
@@ -56,24 +54,24 @@ class Record(NamedTuple):
 
 
 def size_bytes(records: Iterable[Record]) -> int:
-    """An upper bound of the size of the batch that `records` make."""
+    """Return an upper bound for the size of a batch of `records`."""
     return _BATCH_OVERHEAD + sum(
         _RECORD_OVERHEAD + len(key) + (0 if value is None else len(value)) for key, value in records
     )
 
 
 class Waiter(Protocol):
-    """A request that waits for its answer. Exactly one of the two is called, once."""
+    """A request that waits for its response. Exactly one of the two methods is called, once."""
 
     def answer(self, response: Any) -> None: ...
 
     def refuse(self, code: ErrorCode) -> None:
-        """Answer with `code` in the place where this API tells errors."""
+        """Respond with the error `code`."""
         ...
 
 
 class Reply(NamedTuple):
-    """An answer that is due when the records of its event are committed."""
+    """A response to send when the records of its event are committed."""
 
     waiter: Waiter
     response: Any
@@ -81,11 +79,11 @@ class Reply(NamedTuple):
 
 @dataclass(slots=True)
 class Effects:
-    """What follows from one event, in order. The records are one batch: all of them are written, or none."""
+    """The results of one event, in order. The records are written atomically, as one batch."""
 
     records: list[Record] = field(default_factory=list)
-    #: In whose transaction the records are written. They count when it is committed, and never when it is aborted.
+    #: The producer whose transaction the records belong to. They take effect only if it commits.
     transaction: Producer | None = None
     replies: list[Reply] = field(default_factory=list)
-    #: What operators should hear, a line each: a group begins to rebalance, and why.
+    #: Lines for the broker's log, such as why a group starts to rebalance.
     news: list[str] = field(default_factory=list)

@@ -1,7 +1,7 @@
-"""The topics in which coordinators keep what they know: made when somebody first needs them, and kept replicated.
+"""Creates the coordinators' internal topics on first use, and keeps them fully replicated.
 
-Owns the creation that is under way, so that many clients that ask cost one command; and the replicas that a topic lacks
-because fewer brokers than configured were there when it was made. Never takes replicas away.
+Concurrent requests share one controller command. If a topic was created with fewer brokers than its configured
+replication factor, replicas are added when more brokers join. Replicas are never removed.
 """
 
 import logging
@@ -26,20 +26,19 @@ from cluster.topic_names import TRANSACTION_STATE
 
 log = logging.getLogger(__name__)
 
-#: How long a client's question may wait for the topic.
+#: How long a request may wait for the topic.
 CREATE_TIMEOUT_MS: Final = 1000
-#: How long after the start of this broker the topic waits for brokers that are still on their way up: the number of its
-#: replicas stays what it was at first.
-GATHERING_MS: Final = 10_000
-#: How often a topic is looked at for replicas that it lacks.
+#: How long after this broker's start the creation waits for brokers that are still starting.
+STARTUP_WAIT_MS: Final = 10_000
+#: How often to check whether a topic lacks replicas.
 REPLICATION_CHECK_MS: Final = 5000
-#: How long the controller may take to begin moving partitions, and how many are moved at a time.
+#: The timeout of the reassignment command, and the number of partitions in it.
 MOVE_TIMEOUT_MS: Final = 5000
 MOVED_MAX: Final = 1000
 
 
 def offsets_topic(name: str, properties: BrokerProperties) -> NewTopic:
-    """The topic of groups as configured."""
+    """Return the offsets topic as configured."""
     return NewTopic(
         name=name,
         partitions=properties.integer("offsets.topic.num.partitions"),
@@ -53,7 +52,7 @@ def offsets_topic(name: str, properties: BrokerProperties) -> NewTopic:
 
 
 def transactions_topic(properties: BrokerProperties) -> NewTopic:
-    """The topic of transactions as configured. No broker that missed a decision may ever lead it."""
+    """Return the transaction topic as configured. Unclean leader election is off, as it could lose a decision."""
     return NewTopic(
         name=TRANSACTION_STATE,
         partitions=properties.integer("transaction.state.log.num.partitions"),
@@ -69,7 +68,7 @@ def transactions_topic(properties: BrokerProperties) -> NewTopic:
 
 
 class InternalTopic:
-    """`wanted`, made on demand. `nodes_expected` is how many brokers the cluster is known to have."""
+    """The topic `wanted`, created on demand. `nodes_expected` is the number of brokers that the cluster should have."""
 
     def __init__(
         self,
@@ -86,13 +85,13 @@ class InternalTopic:
         self._controller = controller
         self._clock = clock
         self._nodes_expected = nodes_expected
-        self._gathering_until_ms = clock.now_ms() + GATHERING_MS
+        self._gathering_until_ms = clock.now_ms() + STARTUP_WAIT_MS
         self._creation = SharedWork(
             spawner=spawner, name=f"creation of {wanted.name}", work=self._create, otherwise=None
         )
 
     async def create(self) -> None:
-        """Return when the topic was made, or could not be. Whoever asked looks into the image."""
+        """Return when the creation has succeeded or failed. The caller checks the image for the result."""
         if self._wanted.name in self._controller.image.topic_ids:
             return
         await self._creation.result()
@@ -112,22 +111,22 @@ class InternalTopic:
                 log.warning("%s cannot be made: %s", topic.name, result.error_message)
 
     def _replicas(self) -> int | None:
-        """As many as configured, or as there are brokers; None while more of them are expected."""
+        """Return the replication factor, capped at the active brokers, or None while more brokers are expected."""
         wanted = self._wanted.replication_factor
-        # Differs from Kafka, which makes none until there are as many brokers as configured.
+        # Differs from Kafka, which does not create the topic until there are enough brokers.
         live = sum(broker.active for broker in self._controller.image.brokers.values())
         if live < min(wanted, self._nodes_expected) and self._clock.now_ms() < self._gathering_until_ms:
             return None
         return max(min(wanted, live), 1)
 
     async def keep_replicated(self) -> None:
-        """Give the topic the replicas that it lacks, as soon as there are brokers for them. Never returns."""
+        """Add missing replicas whenever there are brokers for them. Never returns."""
         while True:
             await self._clock.sleep_ms(REPLICATION_CHECK_MS)
             await self.replicate()
 
     async def replicate(self) -> None:
-        """One look at it. Of all brokers the leader of the first partition does something."""
+        """Check the topic once. Only the leader of its first partition acts."""
         image, name = self._controller.image, self._wanted.name
         topic = image.topic(name)
         if topic is None or topic.partitions[0].leader != self._broker_id:
@@ -153,10 +152,10 @@ class InternalTopic:
 
 
 def missing_replicas(image: MetadataImage, name: str, wanted: int) -> tuple[PartitionReassignment, ...]:
-    """Where the partitions of a topic with fewer than `wanted` replicas get more, as far as there are active brokers.
+    """Return the reassignments that bring a topic's partitions up to `wanted` replicas, as far as brokers allow.
 
-    What they have stays. New ones go to other racks first, then to where the topic has the fewest replicas. Partitions
-    that move already are left alone.
+    Existing replicas stay. New ones prefer other racks, and then the brokers with the fewest replicas of the topic.
+    Partitions that are being reassigned are skipped.
     """
     topic = image.topic(name)
     if topic is None:

@@ -1,12 +1,10 @@
-"""Reading a coordinator's log back: the latest record of every key, whatever lies between.
+"""Loads a coordinator's log by folding it into the latest record of each key. No I/O.
 
-Owns the fold of batches. Never reads a disk and never looks into keys and values: that is `replay`'s work. What it
-holds is bounded by the state that comes of it, not by the length of the log.
+Keys and values are opaque here, and are decoded by the shard's `replay`. Memory is bounded by the resulting state, not
+by the length of the log. Transactional records take effect at their commit marker, and are dropped on abort.
 
-What a transaction wrote counts when the marker comes that commits it, and never when it was aborted.
-
-A log may hold a million commits, and nobody is served meanwhile: a record is walked over once, and nothing but its key
-and its value is taken out of it.
+A log may hold a million commits, and no request is served while it loads. So each record is visited once, and only its
+key and value are extracted.
 """
 
 from collections.abc import Iterable, Iterator
@@ -23,18 +21,18 @@ from cluster.seams import Buffer
 
 
 class LogFold:
-    """What a compaction of the log would leave, but for tombstones."""
+    """The records that compacting the log would keep, without tombstones."""
 
     def __init__(self) -> None:
-        #: In order of the records.
+        #: Ordered by each key's latest record.
         self._latest: dict[bytes, bytes] = {}
-        #: What transactions wrote that did not end yet; None is a tombstone.
+        #: The records of open transactions. None is a tombstone.
         self.open: OpenTransactions[bytes, bytes | None] = OpenTransactions()
-        #: Records that were seen.
+        #: The number of records read.
         self.record_count = 0
 
     def add(self, batches: bytes) -> None:
-        """Take in whole batches, in order of the log. Raises KafkaError when they are none."""
+        """Add whole batches, in log order. Raises KafkaError for invalid batches."""
         for position, header in iterate_batches(batches):
             if header.is_control:
                 self._end_transaction(batches, position, header)
@@ -54,9 +52,9 @@ class LogFold:
             self._put(key, value)
 
     def _add_batch(self, batches: bytes, position: int, header: BatchHeader) -> None:
-        """Raises KafkaError, and IndexError where a record runs beyond the end of `batches`."""
+        """Raises KafkaError, and IndexError if a record extends past the end of `batches`."""
         if header.compression == CompressionType.NONE:
-            # In place: almost all batches hold one short record, for which everything else would cost more.
+            # Parse in place. Most batches hold one short record, for which a copy would dominate.
             end = self._add_records(batches, position + HEADER_SIZE, header)
             expected = position + header.size
         else:
@@ -67,13 +65,13 @@ class LogFold:
             raise _damaged(header, f"its records end at byte {end}, not {expected}")
 
     def _add_records(self, payload: Buffer, position: int, header: BatchHeader) -> int:
-        """Returns where the last record ends. Raises KafkaError and IndexError."""
+        """Add the records and return the position after the last. Raises KafkaError and IndexError."""
         transaction = _producer_of(header) if header.is_transactional else None
         anything_waits = bool(self.open)
         for _ in range(header.record_count):
             length, position = decode_varint(payload, position)
             end = position + length
-            # Behind the attributes there are the deltas of time and offset.
+            # Skip the attributes, the timestamp delta and the offset delta.
             _, position = decode_varint(payload, position + 1)
             _, position = decode_varint(payload, position)
             key_length, key_at = decode_varint(payload, position)
@@ -92,20 +90,20 @@ class LogFold:
         return position
 
     def _put(self, key: bytes, value: bytes | None) -> None:
-        # A key moves to the end with every new value: groups are replayed as they were written.
+        # Move the key to the end, so that records are replayed in the order of their last write.
         self._latest.pop(key, None)
         if value is not None:
             self._latest[key] = value
 
     def slices(self, size: int) -> Iterator[Iterable[tuple[bytes, bytes]]]:
-        """What is left and counts, at most `size` records at a time; take each slice whole before the next."""
+        """Yield the remaining records in slices of at most `size`. Consume each slice fully before the next."""
         items = iter(self._latest.items())
         for _ in range(0, len(self._latest), size):
             yield islice(items, size)
 
 
 def replay(batches: bytes, shard: Shard) -> None:
-    """Let `shard` take in whole batches, record by record. Raises KafkaError, and DecodeError of the shard."""
+    """Replay whole batches into `shard`, record by record. Raises KafkaError, and the shard's DecodeError."""
     for position, header in iterate_batches(batches):
         if header.is_control:
             ended = _ended_transaction(batches, position, header)
@@ -124,9 +122,9 @@ def _producer_of(header: BatchHeader) -> Producer:
 
 
 def _ended_transaction(batches: bytes, position: int, header: BatchHeader) -> tuple[Producer, bool] | None:
-    """Whose transaction the control batch at `position` ends, and whether it is committed; None: it ends none.
+    """Return the producer whose transaction the control batch at `position` ends, and whether it commits.
 
-    Raises KafkaError when the batch is damaged.
+    Returns None for other control batches. Raises KafkaError if the batch is damaged.
     """
     marker = parse_end_txn_marker(decode_records(batches, header, position))
     return None if marker is None else (_producer_of(header), marker.control_type is ControlType.COMMIT)

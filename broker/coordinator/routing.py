@@ -1,4 +1,4 @@
-"""Which partition of an internal topic a group or a transactional id lives in. Pure; Kafka's own arithmetic."""
+"""Maps a group id or transactional id to its partition of an internal topic, with the same hash as Kafka."""
 
 from functools import lru_cache
 
@@ -8,19 +8,19 @@ from cluster.metadata.records import NO_LEADER
 
 @lru_cache(maxsize=1000)
 def partition_for(key: str, partition_count: int) -> int:
-    """`String.hashCode` without its sign, modulo `partition_count` > 0."""
+    """Return the absolute value of Java's `String.hashCode`, modulo `partition_count`."""
     value = 0
     units = key.encode("utf-16-be", "surrogatepass")
     for at in range(0, len(units), 2):
         value = (31 * value + (units[at] << 8 | units[at + 1])) & 0xFFFFFFFF
     if value >= 1 << 31:
         value = (1 << 32) - value
-    # The lowest int has no counterpart above zero.
+    # Kafka maps the minimum int, which has no absolute value, to 0.
     return 0 if value == 1 << 31 else value % partition_count
 
 
 def home_of_key(image: MetadataImage, topic: str, key: str) -> PartitionImage | None:
-    """The partition of the internal `topic` in which `key` lives; None while the topic is not made."""
+    """Return the partition of the internal `topic` for `key`, or None if the topic does not exist yet."""
     found = image.topic(topic)
     if found is None or not found.partitions:
         return None

@@ -1,7 +1,4 @@
-"""What a coordinator keeps in one partition of its internal topic, as far as the runtime knows it.
-
-Owns the protocol between `runtime` and the state machines that it serves. `groups/shard.py` is one.
-"""
+"""The interface between the coordinator `runtime` and its state machines, such as `groups.shard.GroupShard`."""
 
 from collections.abc import Callable, Collection, Iterator
 from typing import Protocol, TypeVar
@@ -13,55 +10,55 @@ from cluster.metadata.image import MetadataImage
 
 
 class Shard(Protocol):
-    """The state of one partition. Made empty and filled by `replay`; then it is told what happens.
+    """The state of one partition of an internal topic. It starts empty, is filled by `replay`, and then gets events.
 
-    What it answers is carried out by the rules in `effects`. An iterator of effects goes on when those before are
-    written, and no further once something could not be. Every event but `replay` comes between `on_loaded` and
-    `unload`; `end_transaction` comes at any time. `str()` says how much it holds, for the log.
+    Its effects are executed by the rules in `effects`. An iterator of effects is advanced only after the earlier ones
+    are written, and is dropped after a failed write. Every event except `replay` comes between `on_loaded` and
+    `unload`; `end_transaction` may come at any time. `str()` describes its size, for log messages.
     """
 
     def replay(self, key: bytes, value: bytes | None, transaction: Producer | None = None) -> None:
-        """Take in the next record of the log; a value of None is a tombstone. Raises DecodeError.
+        """Apply the next record of the log. A value of None is a tombstone. Raises DecodeError.
 
-        Of earlier records with the same key not all may come. `transaction` names the producer whose transaction is
-        still open: the record waits for `end_transaction`. Without it the record counts.
+        Earlier records with the same key may have been skipped. If `transaction` is set, the record belongs to that
+        producer's open transaction and waits for `end_transaction`. Otherwise it takes effect at once.
         """
         ...
 
     def end_transaction(self, producer: Producer, *, committed: bool) -> None:
-        """A marker stands in the log: what the producer wrote in its transaction counts now, or never will."""
+        """Apply a marker: commit or drop the records of the producer's transaction."""
         ...
 
     def on_loaded(self, now: Now) -> Iterator[Effects]:
-        """The whole log was replayed: time begins."""
+        """Start the timers, after the whole log has been replayed."""
         ...
 
     def unload(self, code: ErrorCode) -> None:
-        """Refuse everybody who waits. Nothing follows."""
+        """Fail all waiting requests. No event follows."""
         ...
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When `on_time` is due, by the monotonic clock; None without a timer."""
+        """The monotonic time at which `on_time` is due, or None."""
         ...
 
     def on_time(self, now: Now) -> Iterator[Effects]: ...
 
     def on_image(self, now: Now, gone: Collection[str]) -> Iterator[Effects]:
-        """The topics of the context's image are others; `gone` are names whose topic was deleted."""
+        """Handle a change of topics in the context's image. `gone` names the deleted topics."""
         ...
 
 
 class Context(Protocol):
-    """What all shards of a coordinator share. Only the runtime writes to it, before it tells of the change."""
+    """State shared by all shards of a coordinator. Only the runtime modifies it, before it notifies the shards."""
 
-    #: The newest metadata that this broker acts upon.
+    #: The latest metadata that this broker has applied.
     image: MetadataImage
 
 
 ShardT = TypeVar("ShardT", bound=Shard)
 
-#: What a request asks of a shard. Raises KafkaError before anything is changed.
+#: A request that may change a shard. It raises KafkaError before changing anything.
 Event = Callable[[ShardT, Now], Effects | Iterator[Effects]]
-#: A request that changes nothing, neither records nor timers. Raises KafkaError.
+#: A query, which changes neither records nor timers. Raises KafkaError.
 Question = Callable[[ShardT], Effects]

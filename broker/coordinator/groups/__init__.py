@@ -1,5 +1,5 @@
-"""Groups and their committed offsets, kept in `__consumer_offsets`.
+"""Groups and their committed offsets, stored in `__consumer_offsets`.
 
-Begin with `shard`, the state of one partition. What every group can do is in `group`; the kinds of groups with members
-are `classic` and `consumer`.
+Start with `shard`, the state of one partition. `group` has the interface of all groups, and `classic` and `consumer`
+implement the two group protocols.
 """

@@ -1,4 +1,4 @@
-"""The coordinator of groups: `runtime.Coordinator` with shards of groups, whose log is `__consumer_offsets`."""
+"""The group coordinator: a `runtime.Coordinator` with group shards, on `__consumer_offsets`."""
 
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.shard import GroupShard
@@ -7,7 +7,7 @@ from broker.coordinator.shard import Event, Question
 from cluster.seams import Clock, Spawner
 
 GroupCoordinator = Coordinator[GroupShard]
-#: What a request asks of the groups of one partition; see `coordinator.shard`.
+#: The requests that a group shard accepts; see `coordinator.shard`.
 GroupEvent = Event[GroupShard]
 GroupQuestion = Question[GroupShard]
 
@@ -21,7 +21,7 @@ def group_coordinator(
     context: GroupContext,
     commit_timeout_ms: int,
 ) -> GroupCoordinator:
-    """`commit_timeout_ms` is how long an answer may wait for the high watermark."""
+    """`commit_timeout_ms` is how long a response may wait for the high watermark."""
     return Coordinator(
         topic=topic,
         serves="groups",

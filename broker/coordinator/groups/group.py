@@ -1,11 +1,8 @@
-"""What the coordinator asks of a group, whatever kind it is: classic, KIP-848, or offsets without members.
+"""The interface of all groups (classic, KIP-848, or offsets only), their shared settings, and the offsets-only group.
 
-Owns the protocols of groups, what all groups of a broker are told at their birth, and the simplest kind. Never knows
-which partition a group lives in, nor who else does.
-
-A group is a state machine: every event takes the time and answers `Effects`. It never outlives its partition's
-leadership here: what it keeps beyond its records (timers, waiters) is lost then, and rebuilt by the clients.
-Source: KIP-62, KIP-211 (when offsets expire), KIP-496 (who reads a topic), KIP-848 (kinds of groups).
+A group is a state machine: every event takes the time and returns `Effects`. It exists only while this broker leads its
+partition. State that is not in its records (timers, waiting requests) is then lost, and the clients rebuild it. Source:
+KIP-62, KIP-211 (offset expiration), KIP-496 (subscribed topics), KIP-848 (group types).
 """
 
 from collections.abc import Callable, Collection
@@ -24,7 +21,7 @@ from cluster.wire.messages.groups import (
     DescribedGroup,
 )
 
-#: What clients call the two kinds of groups; groups without members are of the first.
+#: The two group types as reported to clients. An offsets-only group is classic.
 CLASSIC: Final = "classic"
 CONSUMER: Final = "consumer"
 
@@ -33,53 +30,53 @@ EMPTY: Final = "Empty"
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class GroupConfig:
-    """What server.properties says of groups. Times in milliseconds."""
+    """The broker's group settings. Times are in milliseconds."""
 
     session_timeout_ms_min: int = 6000
     session_timeout_ms_max: int = 1_800_000
     initial_rebalance_delay_ms: int = 3000
-    #: Members of one group.
+    #: The maximum number of members in a group.
     size_max: int = 2**31 - 1
-    #: Of the metadata string of one committed offset, encoded.
+    #: The size limit for the metadata string of a committed offset.
     offset_metadata_bytes_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 3600 * 1000
     offsets_retention_check_interval_ms: int = 600_000
-    #: Of the records of one event.
+    #: The size limit for the records of one event.
     batch_bytes_max: int = 1_000_000
-    #: Groups, and committed offsets, of one partition of the log.
+    #: The maximum numbers of groups and of committed offsets in one partition of the log.
     groups_max: int = 20_000
     offsets_max: int = 500_000
-    # Groups of KIP-848. A group may have times of its own, between the shortest and the longest.
+    # KIP-848 groups. A group may override the timeouts, within the minimum and maximum.
     consumer_session_timeout_ms: int = 45_000
     consumer_session_timeout_ms_min: int = 45_000
     consumer_session_timeout_ms_max: int = 60_000
     consumer_heartbeat_interval_ms: int = 5000
     consumer_heartbeat_interval_ms_min: int = 5000
     consumer_heartbeat_interval_ms_max: int = 15_000
-    #: Members of one group.
+    #: The maximum number of members in a group.
     consumer_size_max: int = 2**31 - 1
-    #: Names of `assignors.ASSIGNORS`; the first one is used where members do not ask for another.
+    #: Names in `assignors.ASSIGNORS`. The first is the default.
     consumer_assignors: tuple[str, ...] = ("uniform", "range")
-    #: Least time between two assignments of a large group.
+    #: The minimum time between two assignments of a large group.
     consumer_assignment_interval_ms: int = 1000
-    #: Whether groups change their kind while members are in: "disabled", "upgrade", "downgrade" or "bidirectional".
+    #: Whether a group with members may change its type: "disabled", "upgrade", "downgrade" or "bidirectional".
     consumer_migration_policy: str = "bidirectional"
 
 
 @dataclass(slots=True)
 class GroupContext:
-    """What all groups of a broker share. One object; only the runtime writes to it, before it tells of the change."""
+    """State shared by all groups of a broker. Only the runtime modifies it, before it notifies the groups."""
 
     config: GroupConfig
-    #: For member ids.
+    #: Generates member ids.
     rng: Rng
-    #: The newest metadata that this broker acts upon.
+    #: The latest metadata that this broker has applied.
     image: MetadataImage = field(default_factory=MetadataImage)
-    #: Whether a client may know of a topic; None: everybody may know of all.
+    #: Returns whether a client may describe a topic. None allows all.
     may_know: Callable[[Caller, str], bool] | None = None
 
     def consumer_session_timeout_ms(self, group_id: str) -> int:
-        """Of members of the consumer protocol, as the group has it, else as the broker does."""
+        """Return the session timeout of the consumer protocol: the group's own, or else the broker's."""
         own, config = self._setting(group_id, "consumer.session.timeout.ms"), self.config
         if own is None:
             return config.consumer_session_timeout_ms
@@ -96,13 +93,13 @@ class GroupContext:
         return self.config.consumer_assignment_interval_ms if own is None else own
 
     def _setting(self, group_id: str, name: str) -> int | None:
-        """A number that was checked when it was set; None where the group has none of its own."""
+        """Return the group's override of a numeric setting, or None. It was validated when it was set."""
         configs = self.image.configs.get((ResourceType.GROUP, group_id))
         return None if configs is None or name not in configs else int(configs[name])
 
 
 class Group(Protocol):
-    """Every kind of group. Replaying records is each kind's own; see `shard.GroupShard.replay`."""
+    """The interface of every group type. Replay differs by type; see `shard.GroupShard.replay`."""
 
     @property
     def group_id(self) -> str: ...
@@ -114,53 +111,53 @@ class Group(Protocol):
 
     @property
     def protocol_type(self) -> str:
-        """ "" before the first member."""
+        """The protocol type, which is "" before the first member."""
         ...
 
     @property
     def state(self) -> str:
-        """As clients are told: "Empty", "PreparingRebalance", "Stable", "Assigning" and so on."""
+        """The state as reported to clients: "Empty", "PreparingRebalance", "Stable", "Assigning" and so on."""
         ...
 
     @property
     def is_empty(self) -> bool:
-        """No members, none that are about to join, and nobody waits: it may be deleted."""
+        """Whether the group has no members, pending members or waiting requests, and so may be deleted."""
         ...
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When `on_time` is due, by the monotonic clock; None without a timer.
+        """The monotonic time at which `on_time` is due, or None.
 
-        Asked after every event of the group: cheap. It may be too early, never too late.
+        It is read after every event, so it must be cheap. It may be too early, but never too late.
         """
         ...
 
     @property
     def successor(self) -> "Group | None":
-        """What this group has become by the event that was just handled, where that is another kind; else None.
+        """The group of another type that the last event converted this one to, or None.
 
-        Its records say the same. The successor's offsets are this one's; this object is then forgotten.
+        The event's records reflect the conversion. The successor inherits the offsets, and this object is discarded.
         """
         ...
 
     def on_time(self, now: Now) -> Effects:
-        """Time has passed, at least up to `next_deadline_ms` or a little less."""
+        """Handle expired deadlines. This may be called slightly before `next_deadline_ms`."""
         ...
 
     def on_loaded(self, now: Now) -> Effects:
-        """All records of its partition were replayed and it begins to serve: every member gets a whole session."""
+        """Start serving after the partition was replayed. Every member gets a full session timeout."""
         ...
 
     def on_image(self, now: Now) -> Effects:
-        """`GroupContext.image` is new in its topics. Called for every group: cheap where it changes nothing."""
+        """Handle a change of topics in `GroupContext.image`. It is called for every group, so it must be cheap."""
         ...
 
     def unload(self, code: ErrorCode) -> None:
-        """Refuse everybody who waits: the group goes elsewhere, or away. Nothing follows."""
+        """Fail all waiting requests, because the group moves or is deleted. No event follows."""
         ...
 
     def describe(self) -> DescribedGroup:
-        """For DescribeGroups. Raises GROUP_ID_NOT_FOUND for a group that is none of classic ones."""
+        """Return the DescribeGroups entry. Raises GROUP_ID_NOT_FOUND unless this is a classic group."""
         ...
 
     def check_commit(
@@ -173,20 +170,21 @@ class Group(Protocol):
         *,
         transactional: bool = False,
     ) -> None:
-        """Whether the member may commit offsets of all `commits`. Raises KafkaError as OffsetCommit tells it.
+        """Check that the member may commit all of `commits`. Raises KafkaError with OffsetCommit's error codes.
 
-        `generation` is a member epoch in groups of KIP-848; -1 with an empty `member_id` is somebody without
-        membership. What is committed in a transaction is checked less: a rebalance that goes on is no matter.
-        Changes nothing.
+        `generation` is the member epoch in KIP-848 groups. -1 with an empty `member_id` is a client that is not a
+        member. A transactional commit is allowed during a rebalance. Nothing is modified.
         """
         ...
 
     def on_commit(self, now: Now, member_id: str) -> None:
-        """Offsets of the member are committed: a sign of life. After `check_commit`; changes timers only."""
+        """Count a member's commit, which has passed `check_commit`, as a sign of life. Only timers change."""
         ...
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Whether the member may read offsets (OffsetFetch 9): -1 and null are always allowed. Raises KafkaError."""
+        """Check that the member may fetch offsets (OffsetFetch 9). -1 and null are always allowed. Raises
+        KafkaError.
+        """
         ...
 
     def check_delete(self) -> None:
@@ -194,31 +192,32 @@ class Group(Protocol):
         ...
 
     def check_offset_delete(self) -> None:
-        """Raises NON_EMPTY_GROUP while it has members of whom cannot be told what they read (OffsetDelete)."""
+        """Raise NON_EMPTY_GROUP if it has members whose subscriptions are unknown (OffsetDelete)."""
         ...
 
     def tombstones(self) -> list[Record]:
-        """What takes the group itself out of the log; its offsets are not its own."""
+        """Return the tombstones for the group's own records, without its offsets."""
         ...
 
     def is_subscribed(self, topic: str) -> bool:
-        """Whether a member reads `topic` as far as can be told (OffsetDelete, expiry)."""
+        """Return whether a member may be subscribed to `topic` (OffsetDelete, expiration)."""
         ...
 
     def expires_from(self, topic: str, commit_ms: int) -> int | None:
-        """The wall time that the retention of an offset committed at `commit_ms` counts from; None: it stays.
+        """Return the wall time from which the retention of an offset committed at `commit_ms` counts, or None to keep
+        it.
 
-        Classic: from when the group became empty, while it is; while it is stable, from the commit, of topics that
-        nobody is subscribed to; else never. KIP-848: from the commit, of topics that nobody is subscribed to.
+        In an empty classic group it counts from when the group became empty. In a stable classic group and in a KIP-848
+        group it counts from the commit, for topics without subscribers. Other offsets are kept.
         """
         ...
 
 
 class OffsetsOnlyGroup:
-    """A group that nobody ever joined: it is there because somebody committed offsets in its name.
+    """A group that has never had members, and exists only because offsets were committed for it.
 
-    It has no records of its own, and becomes a group of either kind when a first member joins. Without offsets it
-    stays, as Kafka has it, until expired offsets are looked for.
+    It has no records of its own, and becomes a classic or consumer group when the first member joins. As in Kafka, it
+    remains without offsets until the next expiration check.
     """
 
     __slots__ = ("group_id",)
@@ -243,7 +242,7 @@ class OffsetsOnlyGroup:
         return Effects()
 
     def unload(self, code: ErrorCode) -> None:
-        """Nobody waits."""
+        """Do nothing: no request waits."""
 
     def describe(self) -> DescribedGroup:
         return DescribedGroup(group_id=self.group_id, group_state=EMPTY)
@@ -258,24 +257,24 @@ class OffsetsOnlyGroup:
         *,
         transactional: bool = False,
     ) -> None:
-        # As Kafka has it, a name alone claims nothing: a generation does.
+        # As in Kafka, a member id is ignored unless the request has a generation.
         if generation >= 0:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has no members")
 
     def on_commit(self, now: Now, member_id: str) -> None:
-        """Nobody lives here."""
+        """Do nothing: there are no members."""
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Everybody may read what is committed."""
+        """Any client may read the committed offsets."""
 
     def check_delete(self) -> None:
-        """There are no members that could be in the way."""
+        """Always allowed: there are no members."""
 
     def check_offset_delete(self) -> None:
-        """Likewise."""
+        """Always allowed: there are no members."""
 
     def tombstones(self) -> list[Record]:
-        # Whoever replays the commits and not what became of them is told that the group ended.
+        # The tombstone ends the group for a reader that has replayed its commits.
         return [group_tombstone(self.group_id)]
 
     def is_subscribed(self, topic: str) -> bool:

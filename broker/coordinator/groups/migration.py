@@ -1,9 +1,8 @@
-"""How a classic group of consumers becomes a consumer group while its members run, and back.
+"""Converts a classic group of consumers to a consumer group while its members run, and back.
 
-Owns both ways, as records and a new group in place of the old one. A group goes over when the first member of the new
-protocol comes, and back when the last one goes; members of the classic protocol are served in either.
-
-Source: KIP-848 (online upgrade and downgrade).
+Each conversion produces records and a new group object. A group is upgraded when the first member of the new protocol
+joins, and downgraded when the last one leaves. Classic members are served in both forms. Source: KIP-848 (online
+upgrade and downgrade).
 """
 
 from typing import Final, cast
@@ -46,7 +45,7 @@ from cluster.wire.messages.internal_records import (
 from cluster.wire.primitives import DecodeError
 
 _UPGRADES: Final = ("upgrade", "bidirectional")
-#: Assignors of clients whose assignments say nothing beside partitions that members would miss.
+#: Client assignors whose assignments carry no user data that members depend on.
 _KNOWN_ASSIGNORS: Final = ("range", "roundrobin", "sticky", "cooperative-sticky")
 _DOWNGRADES: Final = ("downgrade", "bidirectional")
 
@@ -56,10 +55,10 @@ def make_consumer_group(group_id: str, context: GroupContext) -> ConsumerGroup:
 
 
 def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[ConsumerGroup, list[Record]]:
-    """The group that `classic` goes on as, with its members in it, and the records that say so.
+    """Return the consumer group that replaces `classic`, with the same members, and the records of the conversion.
 
-    They come first in the batch of the event that asks for it. The classic group is as before, until the new one has
-    taken in its first member. Raises KafkaError when its members do not allow that.
+    The records come first in the batch of the triggering event. The classic group is unchanged until the new one has
+    accepted its first member. Raises KafkaError if the members do not allow an upgrade.
     """
     _check_upgrade(classic, context.config)
     group = make_consumer_group(classic.group_id, context)
@@ -75,8 +74,8 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     write = group.rebalance.write
     given = assignment_of(row for held in assigned.values() for row in rows_of(held))
     for member_id, held in assigned.items():
-        # Differs from Kafka, which takes them for free: a member that was told to give up partitions may still read
-        # them, until it joins without them.
+        # Differs from Kafka, which treats these partitions as free. A member that must revoke partitions may still read
+        # them until it rejoins without them.
         revoking = without(had[member_id], given)
         given = union(given, revoking)
         ids = {"group_id": group_id, "member_id": member_id}
@@ -152,7 +151,7 @@ def downgrade(
 def _check_upgrade(classic: ClassicGroup, config: GroupConfig) -> None:
     if config.consumer_migration_policy not in _UPGRADES:
         raise _cannot_upgrade(classic, "online upgrade is disabled")
-    # Who was only given an id so far will join the one kind as well as the other.
+    # Pending members can join either group type, so only actual members matter.
     if classic.members and classic.protocol_type != CONSUMER_PROTOCOL:
         raise _cannot_upgrade(classic, "the group does not use the consumer embedded protocol")
     if len(classic.members) > config.consumer_size_max:
@@ -167,7 +166,7 @@ def _cannot_upgrade(classic: ClassicGroup, why: str) -> KafkaError:
 
 
 def _take_over(group: ConsumerGroup, member: Member, protocol: str | None, effects: Effects) -> Assignment:
-    """What the member had when it joined last. Raises DecodeError."""
+    """Convert one member, and return the partitions that it owned when it last joined. Raises DecodeError."""
     supported = sorted(member.protocols, key=lambda item: item.name != protocol)
     subscription = read_subscription(supported[0].metadata)
     value = ConsumerGroupMemberMetadataValue(
@@ -188,11 +187,11 @@ def _take_over(group: ConsumerGroup, member: Member, protocol: str | None, effec
 
 
 def _assigned(classic: ClassicGroup, member: Member, image: MetadataImage) -> Assignment:
-    """What the leader gave to a member. Raises DecodeError, and KafkaError for what would be lost."""
+    """Return the leader's assignment for a member. Raises DecodeError, and KafkaError if user data would be lost."""
     if not member.assignment:
         return {}
     told = decode_versioned(ConsumerProtocolAssignment, member.assignment, newer=True)
-    # Differs from Kafka: of the assignors that clients come with, it is known that they do without.
+    # Differs from Kafka: user data is dropped for the standard assignors, which are known not to need it.
     if told.user_data and classic.protocol_name not in _KNOWN_ASSIGNORS:
         raise _cannot_upgrade(
             classic,
@@ -203,7 +202,7 @@ def _assigned(classic: ClassicGroup, member: Member, image: MetadataImage) -> As
 
 
 def _common_protocol(members: dict[str, ConsumerGroupMemberMetadataValue]) -> str:
-    """One that all members support, as JoinGroup saw to; of several the one that the first likes best."""
+    """Return the first member's most preferred protocol among those that all support. JoinGroup ensures one exists."""
     supported = [
         [protocol.name for protocol in cast(ClassicMemberMetadata, member.classic_member_metadata).supported_protocols]
         for _, member in sorted(members.items())

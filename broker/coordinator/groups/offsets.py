@@ -1,8 +1,8 @@
-"""Committed offsets: the store of one partition of `__consumer_offsets`, and its records.
+"""The committed offsets of one partition of `__consumer_offsets`, and their records. No I/O.
 
-Owns what was committed, by group, topic and partition, and what open transactions are about to commit. Never decides
-who may commit (the group does) nor what a client is told (`shard`). Pure. Source: KIP-211 (expiry), KIP-320 (leader
-epochs), KIP-447 (transactions); Kafka's own record formats.
+The store holds offsets by group, topic and partition, and the pending offsets of open transactions. The group decides
+who may commit, and `shard` builds the responses. Source: KIP-211 (expiration), KIP-320 (leader epochs), KIP-447
+(transactions); Kafka's record formats.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -16,9 +16,9 @@ from cluster.wire.messages.internal_records import OffsetCommitKey, OffsetCommit
 
 _KEY_VERSION: Final = 1
 _VALUE_VERSION: Final = 3
-#: The only one that can say when an offset expires.
+#: The only value version that has an expiration time.
 _VALUE_VERSION_WITH_EXPIRY: Final = 1
-#: Instead of a time or a leader epoch.
+#: An absent time or leader epoch.
 NONE: Final = -1
 
 
@@ -26,16 +26,16 @@ class CommittedOffset(NamedTuple):
     """One commit. Times are wall-clock milliseconds."""
 
     offset: int
-    #: Of the last record that was consumed; NONE where the client did not say.
+    #: The leader epoch of the last consumed record, or NONE if the client did not send it.
     leader_epoch: int
     metadata: str
     commit_ms: int
-    #: When it expires whatever the group does, as old clients may ask; NONE: as configured.
+    #: A fixed expiration time, which old clients may request. With NONE the configured retention applies.
     expire_ms: int = NONE
 
 
 class OffsetRef(NamedTuple):
-    """Where a commit belongs."""
+    """The key of a committed offset."""
 
     group_id: str
     topic: str
@@ -63,7 +63,7 @@ def _key(ref: OffsetRef) -> bytes:
 
 
 def parse_commit(value: bytes) -> CommittedOffset:
-    """The value of a commit record, of any version. Raises DecodeError."""
+    """Parse the value of a commit record of any version. Raises DecodeError."""
     read = decode_versioned(OffsetCommitValue, value)
     return CommittedOffset(read.offset, read.leader_epoch, read.metadata, read.commit_timestamp, read.expire_timestamp)
 
@@ -74,35 +74,35 @@ class OffsetStore:
     def __init__(self) -> None:
         #: group -> topic -> partition; no mapping is empty.
         self._groups: dict[str, dict[str, dict[int, CommittedOffset]]] = {}
-        #: The groups with commits for a topic, in the order in which they came.
+        #: The groups that have commits for each topic, as an ordered set.
         self._readers: dict[str, dict[str, None]] = {}
-        #: What nobody is told of before its transaction is committed; None takes an offset out.
+        #: The pending offsets of open transactions. None is a tombstone.
         self._open: OpenTransactions[OffsetRef, CommittedOffset | None] = OpenTransactions()
-        #: Commits that are held, without those of open transactions.
+        #: The number of committed offsets, without those of open transactions.
         self.count = 0
 
     def put_open(self, producer: Producer, ref: OffsetRef, committed: CommittedOffset | None) -> None:
-        """Part of a transaction: it counts if that is committed, unless there is something newer by then."""
+        """Add a pending offset. It takes effect if its transaction commits, unless a newer commit came first."""
         self._open.write(producer, ref, committed)
 
     def is_open(self, ref: OffsetRef) -> bool:
-        """Whether a transaction may yet commit another offset.
+        """Return whether an open transaction may still change this offset.
 
-        Differs from Kafka: not when something else was committed since, as that stays whatever becomes of it.
+        Differs from Kafka: False if a newer offset was committed since, as that one wins whatever the transaction does.
         """
         return ref in self._open
 
     @property
     def open_count(self) -> int:
-        """Commits that wait for the end of their transactions."""
+        """The number of pending offsets in open transactions."""
         return len(self._open)
 
     def groups_in_transactions(self) -> set[str]:
-        """Those with commits that wait."""
+        """Return the groups that have pending offsets."""
         return {ref.group_id for _, ref, _ in self._open}
 
     def end_transaction(self, producer: Producer, *, committed: bool) -> list[str]:
-        """Returns the groups whose offsets are others now."""
+        """Apply or drop the producer's pending offsets, and return the groups whose offsets changed."""
         groups: dict[str, None] = {}
         for ref, offset in self._open.end(producer, committed=committed):
             groups[ref.group_id] = None
@@ -115,7 +115,7 @@ class OffsetStore:
     def put(self, ref: OffsetRef, committed: CommittedOffset) -> None:
         if self._open:
             self._open.overtake(ref)
-        # The same few names come with every commit.
+        # Intern the names, as every commit repeats the same few.
         group_id, topic = intern(ref.group_id), intern(ref.topic)
         topics = self._groups.setdefault(group_id, {})
         partitions = topics.get(topic)
@@ -130,7 +130,7 @@ class OffsetStore:
         return self.of_group(ref.group_id).get(ref.topic, {}).get(ref.partition)
 
     def remove(self, ref: OffsetRef) -> None:
-        """What is not there stays away."""
+        """Remove an offset if it exists."""
         if self._open:
             self._open.overtake(ref)
         topics = self._groups.get(ref.group_id, {})
@@ -148,18 +148,20 @@ class OffsetStore:
                 del self._groups[ref.group_id]
 
     def of_group(self, group_id: str) -> Mapping[str, Mapping[int, CommittedOffset]]:
-        """By topic and partition; treat it as frozen, and as gone after the next change."""
+        """Return the group's offsets by topic and partition. The result is read-only and valid until the next
+        change.
+        """
         return self._groups.get(group_id, {})
 
     def refs_of_group(self, group_id: str) -> Iterator[OffsetRef]:
-        """Everything under the group's name, also what waits for the end of a transaction."""
+        """Yield the keys of all offsets of the group, including pending ones."""
         for topic, partitions in self.of_group(group_id).items():
             for partition in partitions:
                 yield OffsetRef(group_id, topic, partition)
         yield from self._only_open(lambda ref: ref.group_id == group_id)
 
     def _only_open(self, wanted: Callable[[OffsetRef], bool]) -> Iterator[OffsetRef]:
-        """What nothing but open transactions have an offset for."""
+        """Yield the keys that have only pending offsets."""
         refs = dict.fromkeys(ref for _, ref, _ in self._open if wanted(ref))
         yield from (ref for ref in refs if self.get(ref) is None)
 

@@ -1,7 +1,7 @@
-"""Why a group did what it did lately, in words, for people.
+"""A short, readable history of why a group rebalanced.
 
-Owns how causes are told: which of them are one line, and how many lines are kept. Never decides anything, and nothing
-is decided by it; it is lost with the broker, as nobody's offsets depend on it.
+Similar causes are merged into one line, and only the latest lines are kept. The history is informational and is not
+persisted.
 """
 
 from collections import deque
@@ -12,20 +12,20 @@ from typing import Final, NamedTuple
 from broker.coordinator.effects import Now
 from cluster.wire.messages.groups import ToldHappening
 
-#: Lines of one group; the oldest makes way.
+#: The lines kept for each group. Beyond this the oldest is dropped.
 HAPPENINGS_MAX: Final = 16
-#: What is told first of a group that was loaded: what an earlier coordinator knew is gone.
+#: The first line for a group that was loaded, as the previous coordinator's history is lost.
 LOADED: Final = "the group was loaded from the log: its coordinator began here"
-#: Members that are called by name when the same happens to many.
+#: How many members are named when many have the same cause.
 _NAMED_MAX: Final = 4
-#: Of a name or a sentence, in characters.
+#: The characters kept of a name or a sentence.
 _TEXT_MAX: Final = 500
-#: The same happens to another member within so long: it is told in one line.
+#: The same cause for several members within this time is merged into one line.
 _TOGETHER_MS: Final = 60_000
 
 
 class Cause(NamedTuple):
-    """What happened, to a member, or to the group as a whole where there is no `member_id`."""
+    """An event of a member, or of the whole group if `member_id` is empty."""
 
     what: str
     member_id: str = ""
@@ -35,9 +35,9 @@ class Cause(NamedTuple):
 
 
 class Happening(NamedTuple):
-    """Why something changed in a group."""
+    """One line of a group's history."""
 
-    #: When it happened last.
+    #: When it last occurred.
     wall_ms: int
     #: The generation, or the group epoch, that it ended or prevented.
     generation: int
@@ -50,7 +50,7 @@ class _Line:
     since_ms: int
     wall_ms: int
     generation: int
-    #: The first members that it happened to; empty where it happened to the group.
+    #: The first members that it affected. Empty for an event of the whole group.
     named: list[str] = field(default_factory=list)
     count: int = 0
 
@@ -68,7 +68,7 @@ class _Line:
 
 
 class Happenings:
-    """The latest of one group. Iterates over `Happening`, oldest first."""
+    """The recent history of one group. Iterates over `Happening`, oldest first."""
 
     __slots__ = ("_lines",)
 
@@ -82,39 +82,39 @@ class Happenings:
         return len(self._lines)
 
     def tell(self, now: Now, generation: int, cause: Cause) -> None:
-        """What happens again and again is one line, and so is what happens to many members one after the other."""
-        cause = Cause(_shown(cause.what), cause.member_id)
+        """Add a cause. Repeats, and the same cause for consecutive members, are merged into one line."""
+        cause = Cause(_sanitized(cause.what), cause.member_id)
         line = self._lines[-1] if self._lines else None
         if line is None or not _continues(line, now, cause):
             line = _Line(cause.what, now.wall_ms, now.wall_ms, generation)
             self._lines.append(line)
         line.wall_ms, line.generation = now.wall_ms, generation
-        name = _shown(cause.member_id)
+        name = _sanitized(cause.member_id)
         if name and name not in line.named:
             line.count += 1
             if len(line.named) < _NAMED_MAX:
                 line.named.append(name)
 
     def follow(self, earlier: "Happenings") -> None:
-        """Begin with what is told of the group that this one was."""
+        """Prepend the history of the group that this one was converted from."""
         self._lines.extendleft(reversed(earlier._lines))
 
     def told(self) -> list[ToldHappening]:
-        """As clients are told."""
+        """Return the history in its wire format."""
         return [ToldHappening(wall_ms=each.wall_ms, generation=each.generation, text=each.text) for each in self]
 
 
 def news(group_id: str, change: str, causes: Sequence[Cause]) -> str:
-    """A line for operators: what changes in a group, and why, if that is known."""
+    """Return a log line about a change in a group, with its causes if they are known."""
     why = ""
     if causes:
-        first, rest = Cause(_shown(causes[0].what), _shown(causes[0].member_id)), len(causes) - 1
+        first, rest = Cause(_sanitized(causes[0].what), _sanitized(causes[0].member_id)), len(causes) - 1
         why = f": {first}, and {_others(rest)} at the same time" if rest else f": {first}"
-    return f"group {_shown(group_id)}: {change}{why}"
+    return f"group {_sanitized(group_id)}: {change}{why}"
 
 
-def _shown(text: str) -> str:
-    """Names and reasons are made by clients: what is told of them is a part of a line, and no more."""
+def _sanitized(text: str) -> str:
+    """Truncate a client's text and replace unprintable characters, so that it cannot break a log line."""
     if len(text) > _TEXT_MAX:
         text = f"{text[:_TEXT_MAX]}..."
     return text if text.isprintable() else "".join(each if each.isprintable() else "?" for each in text)

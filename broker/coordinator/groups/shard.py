@@ -1,11 +1,11 @@
 """The state of one partition of `__consumer_offsets`: its groups and their committed offsets.
 
-Owns which group is of which kind, the events of requests that concern a whole group, and when groups want to be woken.
-Never does I/O, and never knows which partition it is. What happens inside a group is the group's own business.
+The shard tracks each group's type and timers, and handles the requests that concern offsets or a whole group.
+Membership is handled by the groups. No I/O.
 
-Events return `Effects`, or an iterator of them: each is to be written before the next is asked for, and once one could
-not be, none is asked for any more. Every event but `replay` comes between `on_loaded` and `unload`.
-Source: KIP-211, KIP-229, KIP-496, KIP-848 (groups change their kind); Kafka's own record formats.
+Events return `Effects`, or an iterator of them. The runtime writes each before it takes the next, and stops at the
+first failure. Every event except `replay` comes between `on_loaded` and `unload`. Source: KIP-211, KIP-229, KIP-496,
+KIP-848 (changing a group's type); Kafka's record formats.
 """
 
 import heapq
@@ -71,9 +71,9 @@ from cluster.wire.messages.transactions import (
     TxnOffsetCommitResponseTopic,
 )
 
-#: Offsets that are taken out of the log at a time.
+#: The number of offset tombstones in one batch.
 _TOMBSTONES_MAX: Final = 1000
-#: From this version of OffsetCommit on a client is told that its group is unknown.
+#: From this version of OffsetCommit on, an unknown group is GROUP_ID_NOT_FOUND.
 _FIRST_COMMIT_VERSION_WITH_NOT_FOUND: Final = 9
 #: From this version of OffsetCommit on topics are named by their ids.
 _FIRST_COMMIT_VERSION_BY_ID: Final = 10
@@ -82,22 +82,22 @@ _STRING_BYTES_MAX: Final = 2**15 - 1
 #: The state of a group that does not exist.
 DEAD: Final = "Dead"
 
-#: Every kind of group that there is.
+#: All group types.
 AnyGroup = OffsetsOnlyGroup | ClassicGroup | ConsumerGroup
 
 
 class GroupShard:
-    """See the module. Made empty; filled by `replay`."""
+    """The groups and offsets of one partition. It starts empty and is filled by `replay`."""
 
     def __init__(self, context: GroupContext) -> None:
         self._context = context
-        #: Every group with offsets is here.
+        #: Includes every group that has offsets.
         self._groups: dict[str, AnyGroup] = {}
         self._offsets = OffsetStore()
-        #: (when, group id), a heap; `_due` has the entry of each group that counts, all others are left-overs.
+        #: A heap of (time, group id). Entries that do not match `_due` are stale.
         self._timers: list[tuple[int, str]] = []
         self._due: dict[str, int] = {}
-        #: When expired offsets are looked for next; None before the shard is loaded.
+        #: When to check for expired offsets next. None until the shard is loaded.
         self._sweep_ms: int | None = None
 
     @property
@@ -114,7 +114,7 @@ class GroupShard:
     # Loading.
 
     def replay(self, key: bytes, value: bytes | None, transaction: Producer | None = None) -> None:
-        """See `coordinator.shard.Shard`. Of all that groups write only offsets are part of transactions."""
+        """See `coordinator.shard.Shard`. Only offset records can be part of a transaction."""
         match decode_group_key(key):
             case None:
                 pass
@@ -129,7 +129,7 @@ class GroupShard:
                     self._drop((ref,))
                 else:
                     self._offsets.put(ref, committed)
-                    self._name(parsed.group)
+                    self._ensure_group(parsed.group)
             case _ if transaction is not None:
                 pass
             case GroupMetadataKey() as parsed:
@@ -140,10 +140,10 @@ class GroupShard:
     def end_transaction(self, producer: Producer, *, committed: bool) -> None:
         """See `coordinator.shard.Shard`."""
         for group_id in self._offsets.end_transaction(producer, committed=committed):
-            self._name(group_id)
+            self._ensure_group(group_id)
 
-    def _name(self, group_id: str) -> None:
-        """Every group with offsets is known by its name."""
+    def _ensure_group(self, group_id: str) -> None:
+        """Create an offsets-only group for a group id that has offsets and no group yet."""
         if group_id in self._offsets and group_id not in self._groups:
             self._groups[group_id] = OffsetsOnlyGroup(group_id)
 
@@ -175,17 +175,17 @@ class GroupShard:
             del self._groups[group_id]
 
     def on_loaded(self, now: Now) -> Iterator[Effects]:
-        """The whole log was replayed: time begins."""
+        """Start the timers, after the whole log has been replayed."""
         self._sweep_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
         for group in tuple(self._groups.values()):
             yield self._after(group, group.on_loaded(now))
-        # Topics that went while nobody served this partition.
+        # Delete the offsets of topics that were deleted while this partition had no coordinator.
         yield from self._forget_topics(
             [topic for topic in self._offsets.topics() if topic not in self._context.image.topic_ids]
         )
 
     def unload(self, code: ErrorCode) -> None:
-        """Refuse everybody who waits. This object is not used any more."""
+        """Fail all waiting requests. The shard is not used afterwards."""
         for group in self._groups.values():
             group.unload(code)
 
@@ -193,7 +193,7 @@ class GroupShard:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When `on_time` is due, by the monotonic clock; None before the shard is loaded."""
+        """The monotonic time at which `on_time` is due. None until the shard is loaded."""
         if self._timers and self._sweep_ms is not None:
             return min(self._timers[0][0], self._sweep_ms)
         return self._sweep_ms
@@ -219,7 +219,7 @@ class GroupShard:
             yield from self._sweep(now)
 
     def on_image(self, now: Now, gone: Collection[str]) -> Iterator[Effects]:
-        """The topics of the context's image are others; `gone` are names whose topic was deleted."""
+        """Handle a change of topics in the context's image. `gone` names the deleted topics."""
         yield from self._forget_topics(gone)
         for group in tuple(self._groups.values()):
             yield self._after(group, group.on_image(now))
@@ -237,7 +237,7 @@ class GroupShard:
                 heapq.heapify(self._timers)
 
     def _after(self, group: AnyGroup, effects: Effects) -> Effects:
-        """Keep what `group` has become by an event."""
+        """After an event, replace `group` if its type changed, and update its timer."""
         successor = group.successor
         if successor is not None:
             self._groups[group.group_id] = group = successor
@@ -251,9 +251,9 @@ class GroupShard:
         if isinstance(group, ClassicGroup) or (isinstance(group, ConsumerGroup) and not group.is_empty):
             return self._after(group, group.join_group(now, caller, request, waiter))
         if group is None:
-            self._check_room(request.group_id)
+            self._check_group_limit(request.group_id)
         fresh = ClassicGroup(request.group_id, self._context)
-        return self._try_kind(group, fresh, fresh.join_group(now, caller, request, waiter))
+        return self._replace_if_used(group, fresh, fresh.join_group(now, caller, request, waiter))
 
     def sync_group(self, now: Now, caller: Caller, request: SyncGroupRequest, waiter: Waiter) -> Effects:
         group = self._member_of(request.group_id)
@@ -280,20 +280,20 @@ class GroupShard:
             self._groups[request.group_id] = fresh
             return self._after(fresh, effects)
         if group is None:
-            self._check_room(request.group_id)
+            self._check_group_limit(request.group_id)
         fresh = make_consumer_group(request.group_id, self._context)
-        return self._try_kind(group, fresh, fresh.consumer_group_heartbeat(now, caller, request, waiter))
+        return self._replace_if_used(group, fresh, fresh.consumer_group_heartbeat(now, caller, request, waiter))
 
     def _member_of(self, group_id: str) -> ClassicGroup | ConsumerGroup:
-        """The group that a member says it is in."""
+        """Return the group that a member's request names."""
         group = self._groups.get(group_id)
         if group is None or isinstance(group, OffsetsOnlyGroup):
-            # As good as a classic group without members, which answers what there is to answer.
+            # An empty classic group gives the right error responses.
             return ClassicGroup(group_id, self._context)
         return group
 
-    def _try_kind(self, old: AnyGroup | None, fresh: ClassicGroup | ConsumerGroup, effects: Effects) -> Effects:
-        """`fresh` takes the place of `old`, which is empty or absent, unless its first event left nothing behind."""
+    def _replace_if_used(self, old: AnyGroup | None, fresh: ClassicGroup | ConsumerGroup, effects: Effects) -> Effects:
+        """Replace `old`, which is empty or None, with `fresh`, unless its first event had no lasting effect."""
         if fresh.is_empty and not effects.records:
             return effects
         if old is not None and not isinstance(old, OffsetsOnlyGroup):
@@ -301,15 +301,15 @@ class GroupShard:
         self._groups[fresh.group_id] = fresh
         return self._after(fresh, effects)
 
-    def _check_room(self, group_id: str) -> None:
+    def _check_group_limit(self, group_id: str) -> None:
         groups_max = self._context.config.groups_max
         if len(self._groups) >= groups_max:
             raise KafkaError(ErrorCode.POLICY_VIOLATION, f"no room for group {group_id}: there are {groups_max} groups")
 
-    # Looking at groups, and deleting them.
+    # Listing, describing and deleting groups.
 
     def list_groups(self, waiter: Waiter, states: Collection[str], kinds: Collection[str]) -> Effects:
-        """`states` and `kinds` are in lower case; empty ones select all. Answers a list of ListedGroup."""
+        """Reply with a list of ListedGroup. `states` and `kinds` are lower case, and select all if empty."""
         listed = [
             ListedGroup(
                 group_id=group.group_id,
@@ -323,7 +323,7 @@ class GroupShard:
         return Effects(replies=[Reply(waiter, listed)])
 
     def describe_group(self, group_id: str, waiter: Waiter) -> Effects:
-        """Answers a DescribedGroup, which is dead and has an error where there is no classic group of this name."""
+        """Reply with a DescribedGroup, which is Dead with an error if there is no classic group with this id."""
         group = self._groups.get(group_id)
         try:
             if group is None:
@@ -336,14 +336,14 @@ class GroupShard:
         return Effects(replies=[Reply(waiter, described)])
 
     def describe_consumer_group(self, group_id: str, waiter: Waiter) -> Effects:
-        """Answers a DescribedConsumerGroup. Raises GROUP_ID_NOT_FOUND, also for a group of another kind."""
+        """Reply with a DescribedConsumerGroup. Raises GROUP_ID_NOT_FOUND, also for a group of another type."""
         group = self._groups.get(group_id)
         if not isinstance(group, ConsumerGroup):
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a consumer group.")
         return Effects(replies=[Reply(waiter, group.describe_consumer_group())])
 
     def delete_group(self, group_id: str, waiter: Waiter) -> Iterator[Effects]:
-        """Answers a DeletableGroupResult. Raises GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP."""
+        """Reply with a DeletableGroupResult. Raises GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP."""
         group = self._groups.get(group_id)
         if group is None:
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {group_id} does not exist")
@@ -394,7 +394,7 @@ class GroupShard:
     def commit_in_transaction(
         self, now: Now, caller: Caller, request: TxnOffsetCommitRequest, waiter: Waiter
     ) -> Effects:
-        """The producer's transaction is open in this partition. What it commits counts when that is committed."""
+        """Write pending offsets for a producer whose transaction is open in this partition."""
         producer = Producer(request.producer_id, request.producer_epoch)
         commits: dict[OffsetRef, CommittedOffset] = {}
         topics = [
@@ -417,7 +417,7 @@ class GroupShard:
         records: list[Record] = []
         if _anything_known(topics):
             group = self._committing_group(request.group_id, request.generation_id, ErrorCode.ILLEGAL_GENERATION)
-            # Older producers do not say for which member they commit (KIP-447).
+            # Older producers do not identify the member that they commit for (KIP-447).
             if request.generation_id >= 0 or request.member_id or request.group_instance_id is not None:
                 _check_member(group, caller, request, commits)
             records = self._records_of(commits)
@@ -434,7 +434,7 @@ class GroupShard:
     def _admit(
         self, commits: dict[OffsetRef, CommittedOffset], ref: OffsetRef, committed: CommittedOffset
     ) -> ErrorCode:
-        """Add a commit to those of a request, or say why it cannot be made."""
+        """Add an offset to the request's `commits`, or return the error that prevents it."""
         code = self._check_partition(ref.topic, ref.partition)
         if code is ErrorCode.NONE:
             code = self._check_metadata(committed.metadata)
@@ -443,25 +443,25 @@ class GroupShard:
         return code
 
     def _committing_group(self, group_id: str, generation: int, not_found: ErrorCode) -> AnyGroup:
-        """The group that is to take a commit, which may be a new one. Raises `not_found` for a member of no group."""
+        """Return the group to commit to, which may be new. Raises `not_found` for a member of an unknown group."""
         group = self._groups.get(group_id)
         if group is None:
             if generation >= 0:
                 raise KafkaError(not_found, f"group {group_id} does not exist")
-            self._check_room(group_id)
+            self._check_group_limit(group_id)
             group = OffsetsOnlyGroup(group_id)
         return group
 
     def _records_of(self, commits: Mapping[OffsetRef, CommittedOffset]) -> list[Record]:
-        """Raises KafkaError when there is no room for them."""
-        self._check_room_for_offsets(commits)
+        """Return the records for `commits`. Raises KafkaError if they exceed a limit."""
+        self._check_offset_limit(commits)
         records = [commit_record(ref, committed) for ref, committed in commits.items()]
         if size_bytes(records) > self._context.config.batch_bytes_max:
             raise KafkaError(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, f"{len(records)} offsets are too many at once")
         return records
 
-    def _check_room_for_offsets(self, refs: Iterable[OffsetRef]) -> None:
-        """What is committed already can be committed again, however full it is."""
+    def _check_offset_limit(self, refs: Iterable[OffsetRef]) -> None:
+        """Enforce the limit on stored offsets. Existing offsets can always be overwritten."""
         offsets_max = self._context.config.offsets_max
         held = self._offsets.count + self._offsets.open_count
         count = held + sum(self._offsets.get(ref) is None for ref in refs)
@@ -478,9 +478,9 @@ class GroupShard:
         return None if topic is None else topic.name
 
     def _check_metadata(self, metadata: str) -> ErrorCode:
-        """Kafka calls it bytes, and counts the units of UTF-16."""
+        """Check the length of an offset's metadata. Kafka's setting says bytes, but Kafka counts UTF-16 code units."""
         length_max = self._context.config.offset_metadata_bytes_max
-        # Only a text of some length needs a closer look; a record's string has an int16 in front.
+        # Short strings need no encoding to check. A record's string must also fit an int16 length.
         if len(metadata) <= min(length_max // 2, _STRING_BYTES_MAX // 4):
             return ErrorCode.NONE
         is_short = len(metadata.encode("utf-16-le", "surrogatepass")) <= 2 * length_max
@@ -491,16 +491,17 @@ class GroupShard:
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool = False, require_stable: bool = False
     ) -> Effects:
-        """Answers an OffsetFetchResponseGroup; what was never committed has offset -1. Raises KafkaError.
+        """Reply with an OffsetFetchResponseGroup, with offset -1 where nothing is committed. Raises KafkaError.
 
-        `by_id`: topics are named by their ids. `require_stable`: what an open transaction may change is not told.
+        With `by_id`, topics are identified by id. With `require_stable`, an offset that an open transaction may change
+        is reported as an error.
         """
         group_id = request.group_id
         group = self._groups.get(group_id)
         if group is not None:
             group.check_fetch(request.member_id, request.member_epoch)
         committed = self._offsets.of_group(group_id)
-        # (name, id, partitions) of each topic; without a name there is no topic of that id.
+        # (name, id, partitions) of each topic. The name is None for an unknown id.
         wanted: list[tuple[str | None, Uuid, Sequence[int]]]
         if request.topics is not None:
             wanted = [
@@ -547,7 +548,7 @@ class GroupShard:
         )
 
     def delete_offsets(self, request: OffsetDeleteRequest, waiter: Waiter) -> Effects:
-        """Answers an OffsetDeleteResponse. Raises GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP."""
+        """Reply with an OffsetDeleteResponse. Raises GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP."""
         group = self._groups.get(request.group_id)
         if group is None:
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {request.group_id} does not exist")
@@ -577,9 +578,9 @@ class GroupShard:
             yield from self._remove_offsets(list(self._offsets.refs_of_topic(name)))
 
     def _sweep(self, now: Now) -> Iterator[Effects]:
-        """Take out offsets that have expired, and empty groups that are left without any.
+        """Delete expired offsets, and empty groups that have no offsets left.
 
-        What a transaction is about to commit outlives it, whatever was committed before.
+        Groups with pending transactional offsets are kept.
         """
         in_transactions = self._offsets.groups_in_transactions()
         for group in tuple(self._groups.values()):
@@ -618,7 +619,7 @@ class GroupShard:
 def _check_member(
     group: Group, caller: Caller, request: TxnOffsetCommitRequest, commits: Collection[OffsetRef]
 ) -> None:
-    """Raises KafkaError as TxnOffsetCommit tells it, which knows generations only."""
+    """Validate the member, and raise KafkaError with TxnOffsetCommit's codes, which know only generations."""
     try:
         group.check_commit(
             caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
@@ -630,7 +631,7 @@ def _check_member(
 
 
 def _anything_known(topics: Iterable[OffsetCommitResponseTopic | TxnOffsetCommitResponseTopic]) -> bool:
-    """Whether any partition that somebody wants to commit for is there."""
+    """Return whether any partition of the commit exists."""
     return any(partition.error_code not in _UNKNOWN for topic in topics for partition in topic.partitions)
 
 

@@ -1,5 +1,5 @@
-"""Transactions and the producers that may write in them, kept in `__transaction_state`.
+"""Transactions and their producers, stored in `__transaction_state`.
 
-Begin with `transaction`, what is known of one transactional id and how it changes. `shard` holds one partition of them,
-`markers` ends transactions in the partitions that they wrote to.
+Start with `transaction`, the state of one transactional id and its transitions. `shard` holds one partition of those,
+and `markers` writes the commit and abort markers.
 """

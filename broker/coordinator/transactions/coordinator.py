@@ -1,4 +1,4 @@
-"""The coordinator of transactions: `runtime.Coordinator` with shards of transactions, on `__transaction_state`."""
+"""The transaction coordinator: a `runtime.Coordinator` with transaction shards, on `__transaction_state`."""
 
 from broker.coordinator.runtime import Coordinator, Replicas
 from broker.coordinator.shard import Event, Question
@@ -7,11 +7,11 @@ from cluster.seams import Clock, Spawner
 from cluster.topic_names import TRANSACTION_STATE
 
 TransactionCoordinator = Coordinator[TransactionShard]
-#: What a request asks of the transactions of one partition; see `coordinator.shard`.
+#: The requests that a transaction shard accepts; see `coordinator.shard`.
 TransactionEvent = Event[TransactionShard]
 TransactionQuestion = Question[TransactionShard]
 
-#: How long an answer may wait for the replication of what it rests on.
+#: How long a response may wait for its records to be replicated.
 _COMMIT_TIMEOUT_MS = 5000
 
 

@@ -1,13 +1,12 @@
-"""What is known of one transactional id: who may write under it, and how far its latest transaction has come.
+"""The state of one transactional id: its producer, and the progress of its latest transaction.
 
-Owns the rules by which it changes, each a function of the value before. Pure. Whoever calls writes the new value down.
+Each transition is a pure function of the previous value, and the caller writes the result to the log. A transaction
+ends in two steps. First the decision is written (`PREPARE_...`), after which the outcome is final. Then every partition
+that it wrote to gets a marker, and it is complete.
 
-A transaction ends in two steps. First it is decided and written here (`PREPARE_...`), from then on nothing can change
-the outcome; then every partition that it wrote to gets a marker, and it is complete.
-
-There are two protocols. In the first a producer keeps its epoch until another takes its place. In the second (KIP-890)
-each end of a transaction gives it the next epoch, so that nothing that was sent late can get into the next transaction.
-Source: KIP-98, KIP-360, KIP-890; Kafka's own record format.
+There are two protocol versions. In the first a producer keeps its epoch until another producer replaces it. In the
+second (KIP-890) every transaction ends with an epoch bump, so that a delayed request cannot join the next transaction.
+Source: KIP-98, KIP-360, KIP-890; Kafka's record format.
 """
 
 from collections import defaultdict
@@ -26,20 +25,20 @@ from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.internal_records import TransactionLogKey, TransactionLogValue, TransactionPartitions
 from cluster.wire.primitives import DecodeError
 
-#: No producer writes in this epoch: it is kept free for the marker that ends what the last one left open.
+#: No producer gets this epoch. It is reserved for the marker that ends the last epoch's transaction.
 _EPOCH_MAX: Final = 2**15 - 1
-#: The version of the protocol in which every end raises the epoch.
+#: The protocol version in which every transaction ends with an epoch bump.
 VERSION_2: Final = 2
-#: The one in which records have tagged fields.
+#: The version from which records have tagged fields.
 VERSION_1: Final = 1
 NO_TIME: Final = -1
 
-#: Gives a producer id that nobody ever had. Raises KafkaError while there is none.
+#: Returns an unused producer id. Raises KafkaError while none is available.
 FreshId = Callable[[], int]
 
 
 class State(IntEnum):
-    """How far the latest transaction has come; the numbers are those of the log."""
+    """The state of the latest transaction. The values are those stored in the log."""
 
     EMPTY = 0
     ONGOING = 1
@@ -50,38 +49,38 @@ class State(IntEnum):
 
     @property
     def title(self) -> str:
-        """As tools show it: "PrepareCommit"."""
+        """The name as tools show it, such as "PrepareCommit"."""
         return self.name.title().replace("_", "")
 
     @property
     def is_prepared(self) -> bool:
-        """Decided, and not yet known to all partitions."""
+        """Whether the outcome is decided and the markers are not all written."""
         return self in (State.PREPARE_COMMIT, State.PREPARE_ABORT)
 
 
-#: Names that tools may ask for, beside those of `State`: Kafka's transactions pass through them, ours do not.
+#: State names that tools may filter by, besides those of `State`. Kafka uses them, and Blumfeld does not.
 PASSING_STATES: Final = frozenset({"Dead", "PrepareEpochFence"})
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Transaction:
-    """See the module. Times are wall-clock milliseconds."""
+    """The state of one transactional id. Times are wall-clock milliseconds."""
 
     producer_id: int
     producer_epoch: int
     timeout_ms: int
     updated_ms: int
     state: State = State.EMPTY
-    #: Those that the open transaction may have written to.
+    #: The partitions that the open transaction may have written to.
     partitions: frozenset[TopicPartition] = frozenset()
     started_ms: int = NO_TIME
-    #: The epoch before the present one, if the same producer had it: its request may come again.
+    #: The previous epoch, if the same producer had it and so may retry a request with it.
     last_epoch: int = NO_PRODUCER_EPOCH
-    #: The producer id before the present one, whose epochs were used up.
+    #: The previous producer id, whose epochs were exhausted.
     previous_id: int = NO_PRODUCER_ID
-    #: The id that follows when the markers are written, as the epochs are used up.
+    #: The producer id to switch to once the markers are written, if the epochs are exhausted.
     next_id: int = NO_PRODUCER_ID
-    #: Of the protocol by which the latest transaction was ended.
+    #: The protocol version that ended the latest transaction.
     version: int = 0
 
     @property
@@ -90,7 +89,7 @@ class Transaction:
 
     @property
     def is_exhausted(self) -> bool:
-        """There is no epoch left that could be given to a producer."""
+        """Whether no further epoch can be given to a producer."""
         return self.producer_epoch >= _EPOCH_MAX - 1
 
 
@@ -105,7 +104,7 @@ def initialized(
     """
     if known is None:
         return Transaction(producer_id=fresh_id(), producer_epoch=0, timeout_ms=timeout_ms, updated_ms=now_ms)
-    if expected is not None and not _may_go_on(known, expected):
+    if expected is not None and not _may_resume(known, expected):
         raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{expected} has been replaced by {known.producer}")
     if known.state.is_prepared:
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is being ended")
@@ -127,7 +126,7 @@ def initialized(
     return replace(fresh, producer_epoch=known.producer_epoch + 1, last_epoch=last_epoch)
 
 
-def _may_go_on(known: Transaction, expected: Producer) -> bool:
+def _may_resume(known: Transaction, expected: Producer) -> bool:
     """Whether `expected` is the latest producer, with its present epoch or with the one before."""
     if expected == known.producer:
         return True
@@ -136,7 +135,7 @@ def _may_go_on(known: Transaction, expected: Producer) -> bool:
 
 
 def check_writer(known: Transaction | None, producer: Producer) -> Transaction:
-    """What is known, if `producer` may write. Raises the KafkaError that it is told otherwise."""
+    """Return `known` if `producer` may write, and otherwise raise the KafkaError for it."""
     if known is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "nobody has this transactional id")
     _check_is_latest(known, producer)
@@ -144,7 +143,7 @@ def check_writer(known: Transaction | None, producer: Producer) -> Transaction:
 
 
 def _check_is_latest(known: Transaction, producer: Producer) -> None:
-    """Raise the KafkaError that `producer` is told if it may not write, or not yet."""
+    """Raise a KafkaError if `producer` is fenced or must wait."""
     if known.state.is_prepared and producer == successor(known):
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is being ended")
     if known.producer_id != producer.producer_id:
@@ -154,7 +153,7 @@ def _check_is_latest(known: Transaction, producer: Producer) -> None:
 
 
 def joined(known: Transaction, partitions: Collection[TopicPartition], version: int, now_ms: int) -> Transaction:
-    """The open transaction, or a new one, writes to `partitions` too. The very same value if that is known."""
+    """Add `partitions` to the open transaction, or start one. Return `known` itself if nothing changes."""
     if known.state is State.ONGOING:
         if known.partitions.issuperset(partitions):
             return known
@@ -172,14 +171,14 @@ def joined(known: Transaction, partitions: Collection[TopicPartition], version: 
 def ended(
     known: Transaction | None, producer: Producer, version: int, now_ms: int, fresh_id: FreshId, *, commit: bool
 ) -> Transaction:
-    """The producer commits or aborts. The very same value if that was decided before and the request comes again.
+    """Commit or abort for a producer. Return `known` itself if the request is a retry of the decision.
 
-    Raises PRODUCER_FENCED, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE when there is nothing to end in this way, and
-    CONCURRENT_TRANSACTIONS while markers are written, of this very decision or of the one before.
+    Raises PRODUCER_FENCED, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE if no transaction can be ended this way, and
+    CONCURRENT_TRANSACTIONS while the markers of this or the previous decision are being written.
     """
     if known is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "nobody has this transactional id")
-    if _comes_again(known, producer):
+    if _is_retry(known, producer):
         if known.state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT):
             return known
         if known.state is (State.PREPARE_COMMIT if commit else State.PREPARE_ABORT):
@@ -193,14 +192,13 @@ def ended(
         return _in_next_epoch(decided, fresh_id) if version >= VERSION_2 else decided
     if commit or version < VERSION_2:
         raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {known.state.title}")
-    # The producer cannot know whether its only write opened a transaction. What is still under way must not open one.
+    # The producer cannot know whether its only write opened a transaction. Bump the epoch, so that it no longer can.
     aborted = replace(known, state=State.PREPARE_ABORT, version=version, started_ms=now_ms, partitions=frozenset())
     return completed(_in_next_epoch(aborted, fresh_id), now_ms)
 
 
-def _comes_again(known: Transaction, producer: Producer) -> bool:
-    """Whether what `producer` asks for has been decided. By the first protocol only its state tells, by the second the
-    epoch does, which the decision has raised."""
+def _is_retry(known: Transaction, producer: Producer) -> bool:
+    """Return whether the request retries a decision. Version 1 goes by the state, and version 2 by the bumped epoch."""
     if known.state in (State.EMPTY, State.ONGOING):
         return False
     if known.version < VERSION_2:
@@ -209,7 +207,7 @@ def _comes_again(known: Transaction, producer: Producer) -> bool:
 
 
 def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
-    """Whether `producer` is the latest one by the name that it had before the present one."""
+    """Return whether `producer` is the current producer with its previous id and epoch."""
     last_id = known.previous_id if known.producer_epoch == 0 else known.producer_id
     return known.last_epoch != NO_PRODUCER_EPOCH and producer == Producer(last_id, known.last_epoch)
 
@@ -224,7 +222,7 @@ def timed_out(known: Transaction, now_ms: int, fresh_id: FreshId) -> Transaction
 
 
 def _in_next_epoch(known: Transaction, fresh_id: FreshId) -> Transaction:
-    """The epoch that the markers carry. If it is the last one the producer goes on under another id."""
+    """Bump the epoch for the markers. If it is the last one, the producer continues with a new id."""
     return replace(
         known,
         producer_epoch=known.producer_epoch + 1,
@@ -234,7 +232,7 @@ def _in_next_epoch(known: Transaction, fresh_id: FreshId) -> Transaction:
 
 
 def completed(known: Transaction, now_ms: int) -> Transaction:
-    """All markers are written."""
+    """Return the state after all markers are written."""
     assert known.state.is_prepared, "only what was decided is completed"
     done = replace(
         known,
@@ -250,7 +248,7 @@ def completed(known: Transaction, now_ms: int) -> Transaction:
 
 
 def successor(known: Transaction) -> Producer:
-    """As whom the producer goes on when what was decided is complete."""
+    """Return the id and epoch that the producer has once the decided transaction is complete."""
     return known.producer if known.next_id == NO_PRODUCER_ID else Producer(known.next_id, 0)
 
 
@@ -258,7 +256,7 @@ def successor(known: Transaction) -> Producer:
 
 
 def transaction_record(transactional_id: str, known: Transaction | None, level: int) -> Record:
-    """None is a tombstone. `level` is that of the feature `transaction.version`."""
+    """Encode the record of a transactional id, or a tombstone for None. `level` is that of `transaction.version`."""
     key = encode_versioned(TransactionLogKey(transactional_id=transactional_id), 0)
     if known is None:
         return Record(key, None)

@@ -1,8 +1,7 @@
-"""Whether a partition is part of a producer's open transaction, as the coordinator of that transaction says.
+"""Verifies with a transaction's coordinator that a partition is part of that transaction.
 
-Owns the question as those ask it who append for a producer: leaders of data partitions, and coordinators of groups.
-Finds the coordinators, and asks each of them one request at a time, with everything that came up meanwhile.
-Source: KIP-890.
+Partition leaders and group coordinators use this before they append for a producer. Each coordinator has one request in
+flight, which carries all verifications queued meanwhile. Source: KIP-890.
 """
 
 from collections import defaultdict
@@ -24,14 +23,14 @@ from cluster.wire.messages.transactions import (
     AddPartitionsToTxnTransaction,
 )
 
-#: The version of AddPartitionsToTxn that is spoken.
+#: The version of AddPartitionsToTxn that is sent.
 _VERSION: Final = 5
-#: How long a coordinator may take. A producer waits at least three times as long by default.
+#: The request timeout. By default a producer waits at least three times as long.
 _TIMEOUT_MS: Final = 5000
 
 
 class TransactionalProducer(NamedTuple):
-    """Who writes in a transaction, by the name that its coordinator knows."""
+    """A transactional producer, as its coordinator identifies it."""
 
     transactional_id: str
     producer_id: int
@@ -39,7 +38,7 @@ class TransactionalProducer(NamedTuple):
 
 
 class Enlistment(Protocol):
-    """The way to the coordinators of transactions."""
+    """Sends verifications to transaction coordinators."""
 
     def ask(
         self,
@@ -49,16 +48,16 @@ class Enlistment(Protocol):
         join: bool,
         done: Callable[[ErrorCode], None],
     ) -> None:
-        """Call `done` once and later: with NONE when `partition` is part of the producer's open transaction.
+        """Call `done` once, later, with NONE if `partition` is part of the producer's open transaction.
 
-        `join`: the coordinator adds it, and opens the transaction if need be (transactions version 2); otherwise it
-        only confirms what the producer added itself. A coordinator that cannot be asked now is
-        COORDINATOR_NOT_AVAILABLE; all other codes are its own. Questions that come together travel together.
+        With `join` the coordinator adds the partition, and opens the transaction if necessary (transactions version 2).
+        Otherwise it only confirms what the producer added itself. An unreachable coordinator gives
+        COORDINATOR_NOT_AVAILABLE; all other codes come from the coordinator. Concurrent calls share a request.
         """
         ...
 
 
-class _Question(NamedTuple):
+class _Verification(NamedTuple):
     producer: TransactionalProducer
     join: bool
     partition: TopicPartition
@@ -66,13 +65,13 @@ class _Question(NamedTuple):
 
 
 class AskingCoordinators:
-    """`Enlistment` over the connections between brokers."""
+    """An `Enlistment` that uses the connections between brokers."""
 
     def __init__(self, *, peers: Peers, images: Images, clock: Clock, spawner: Spawner) -> None:
         self._peers = peers
         self._images = images
         self._clock = clock
-        self._questions = Bundles(spawner=spawner, name="questions for the coordinator on broker", send=self._ask_all)
+        self._pending = Bundles(spawner=spawner, name="verifications for the coordinator on broker", send=self._send)
 
     def ask(
         self,
@@ -87,42 +86,44 @@ class AskingCoordinators:
         if broker_id is None:
             self._clock.call_later_ms(0, lambda: done(ErrorCode.COORDINATOR_NOT_AVAILABLE))
         else:
-            self._questions.add(broker_id, _Question(producer, join, partition, done))
+            self._pending.add(broker_id, _Verification(producer, join, partition, done))
 
-    async def _ask_all(self, broker_id: int, questions: list[_Question]) -> None:
-        now, later = _compatible(questions)
-        for question in later:
-            self._questions.add(broker_id, question)
+    async def _send(self, broker_id: int, verifications: list[_Verification]) -> None:
+        now, later = _compatible(verifications)
+        for verification in later:
+            self._pending.add(broker_id, verification)
         codes = await self._codes(broker_id, now)
-        for question in now:
-            code = codes.get((question.producer.transactional_id, question.partition))
-            question.done(ErrorCode.COORDINATOR_NOT_AVAILABLE if code is None else code)
+        for verification in now:
+            code = codes.get((verification.producer.transactional_id, verification.partition))
+            verification.done(ErrorCode.COORDINATOR_NOT_AVAILABLE if code is None else code)
 
     async def _codes(
-        self, broker_id: int, questions: Iterable[_Question]
+        self, broker_id: int, verifications: Iterable[_Verification]
     ) -> dict[tuple[str, TopicPartition], ErrorCode]:
         try:
-            answer = await self._peers.ask(broker_id, _request(questions), _VERSION, _TIMEOUT_MS)
+            answer = await self._peers.ask(broker_id, _request(verifications), _VERSION, _TIMEOUT_MS)
         except Unavailable:
             return {}
         return _codes_of(answer)
 
 
-def _compatible(questions: list[_Question]) -> tuple[list[_Question], list[_Question]]:
-    """Those that fit one request, and the rest. An answer names transactional ids only, not whose question it was."""
+def _compatible(verifications: list[_Verification]) -> tuple[list[_Verification], list[_Verification]]:
+    """Split verifications into those that fit one request and the rest. A response has one result per transactional
+    id.
+    """
     kinds: dict[str, tuple[TransactionalProducer, bool]] = {}
-    now: list[_Question] = []
-    later: list[_Question] = []
-    for question in questions:
-        kind = (question.producer, question.join)
-        fits = kinds.setdefault(question.producer.transactional_id, kind) == kind
-        (now if fits else later).append(question)
+    now: list[_Verification] = []
+    later: list[_Verification] = []
+    for verification in verifications:
+        kind = (verification.producer, verification.join)
+        fits = kinds.setdefault(verification.producer.transactional_id, kind) == kind
+        (now if fits else later).append(verification)
     return now, later
 
 
-def _request(questions: Iterable[_Question]) -> AddPartitionsToTxnRequest:
+def _request(verifications: Iterable[_Verification]) -> AddPartitionsToTxnRequest:
     grouped: dict[tuple[TransactionalProducer, bool], dict[str, dict[int, None]]] = {}
-    for producer, join, partition, _ in questions:
+    for producer, join, partition, _ in verifications:
         topics = grouped.setdefault((producer, join), defaultdict(dict))
         topics[partition.topic][partition.partition] = None
     return AddPartitionsToTxnRequest(

@@ -1,1 +1,1 @@
-"""Groups whose members divide the partitions themselves. Begin with `group`."""
+"""Classic groups, whose members assign the partitions themselves. Start with `group`."""

@@ -1,6 +1,4 @@
-"""What a classic group and its members say to each other: from requests to members, from outcomes to answers.
-
-Pure functions; never changes a group.
+"""Conversions between the requests and responses of classic groups and their members. No I/O.
 
 Source: KIP-62 (version 1: rebalance timeout), KIP-800 (reasons).
 """
@@ -12,7 +10,7 @@ from broker.coordinator.groups.classic.members import Member, Supported
 from cluster.errors import ErrorCode
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupResponse
 
-#: Of what clients say for people, in characters.
+#: The characters kept of free text from clients.
 WORDS_MAX: Final = 255
 
 
@@ -33,7 +31,7 @@ def protocols_of(request: JoinGroupRequest) -> tuple[Supported, ...]:
 
 
 def rebalance_timeout_ms_of(request: JoinGroupRequest) -> int:
-    """Version 0 knows the session only."""
+    """Return the rebalance timeout. Version 0 has none and uses the session timeout."""
     return request.session_timeout_ms if request.rebalance_timeout_ms < 0 else request.rebalance_timeout_ms
 
 
@@ -42,7 +40,7 @@ def join_refusal(code: ErrorCode, member_id: str) -> JoinGroupResponse:
 
 
 def because(reason: str | None) -> str:
-    """What the client says, if it does (KIP-800)."""
+    """Format the client's reason, if any, for appending to a message (KIP-800)."""
     return f": {reason[:WORDS_MAX]}" if reason else ""
 
 

@@ -1,10 +1,8 @@
-"""A classic group: members that elect a leader among them, which decides who gets what.
+"""A classic group: one of its members is the leader, and computes the assignment.
 
-Owns what requests may ask of a group in each of its states, and what the group is to everybody else. What follows for
-its members and its generations is in `lifecycle`. Never reads a clock, never does I/O.
-
-Source: KIP-62, KIP-345 (static members), KIP-389 (maximal size), KIP-394 (member ids), KIP-559 (protocol type and
-name), KIP-800 (reasons), KIP-814 (static leaders).
+This module validates requests against the group's state, and implements the `Group` interface. Membership and
+generations are in `lifecycle`. No I/O or clock. Source: KIP-62, KIP-345 (static members), KIP-389 (maximum size),
+KIP-394 (member ids), KIP-559 (protocol type and name), KIP-800 (reasons), KIP-814 (static leaders).
 """
 
 from collections.abc import Collection
@@ -41,9 +39,9 @@ from cluster.wire.messages.groups import (
 )
 from cluster.wire.messages.internal_records import GroupMetadataValue
 
-#: From this version of JoinGroup a member without an id is given one and asked to come again with it (KIP-394).
+#: From this version of JoinGroup on, a member without an id is assigned one and must rejoin with it (KIP-394).
 _KNOWN_ID_FROM: Final = 4
-#: From this version of JoinGroup a member can be told that it leads and need not assign (KIP-814).
+#: From this version of JoinGroup on, a leader can be told to skip the assignment (KIP-814).
 _SKIP_ASSIGNMENT_FROM: Final = 9
 #: From this version of SyncGroup protocol type and name are no longer optional (KIP-559).
 _NAMED_PROTOCOL_FROM: Final = 5
@@ -51,12 +49,12 @@ _NAMED_PROTOCOL_FROM: Final = 5
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
 _BATCHED_LEAVE_FROM: Final = 3
 
-#: Of a text in a request that a record keeps: strings of records have an int16 in front.
+#: The limit for a request string that is stored in a record, where strings have an int16 length.
 _TEXT_BYTES_MAX: Final = 2**15 - 1 - 64
 
 
 class ClassicGroup:
-    """One group. See `groups.group.Group` for what it is to everybody else."""
+    """One classic group. It implements `groups.group.Group`."""
 
     kind: Final = CLASSIC
     successor: Final = None
@@ -64,69 +62,69 @@ class ClassicGroup:
     def __init__(self, group_id: str, context: GroupContext) -> None:
         self.group_id = group_id
         self._context = context
-        self._life = Lifecycle(group_id, context)
+        self._lifecycle = Lifecycle(group_id, context)
 
-    # Facts.
+    # State.
 
     @property
     def protocol_type(self) -> str:
-        return self._life.protocol_type
+        return self._lifecycle.protocol_type
 
     @property
     def protocol_name(self) -> str | None:
-        """What the members voted for; None between generations of an empty group."""
-        return self._life.protocol_name
+        """The protocol that the members voted for. None while the group is empty."""
+        return self._lifecycle.protocol_name
 
     @property
     def generation(self) -> int:
-        return self._life.generation
+        return self._lifecycle.generation
 
     @property
     def members(self) -> Members:
-        """To be read only."""
-        return self._life.members
+        """The members, which callers must not modify."""
+        return self._lifecycle.members
 
     @property
     def pending_members(self) -> int:
-        """How many were given an id and have not come back with it yet."""
-        return len(self._life.pending)
+        """The number of assigned member ids that have not rejoined yet."""
+        return len(self._lifecycle.pending)
 
     @property
     def state(self) -> str:
-        return self._life.state.name
+        return self._lifecycle.state.name
 
     @property
     def is_empty(self) -> bool:
-        return isinstance(self._life.state, Empty) and not self._life.pending
+        return isinstance(self._lifecycle.state, Empty) and not self._lifecycle.pending
 
     @property
     def next_deadline_ms(self) -> int | None:
-        return self._life.next_deadline_ms
+        return self._lifecycle.next_deadline_ms
 
     @property
     def history(self) -> Happenings:
-        """What made the group rebalance lately, in words."""
-        return self._life.history
+        """The reasons for recent rebalances."""
+        return self._lifecycle.history
 
     def describe(self) -> DescribedGroup:
-        stable = isinstance(self._life.state, Stable)
+        stable = isinstance(self._lifecycle.state, Stable)
         return DescribedGroup(
             group_id=self.group_id,
-            group_state=self._life.state.name,
-            protocol_type=self._life.protocol_type,
-            protocol_data=(self._life.protocol_name or "") if stable else "",
+            group_state=self._lifecycle.state.name,
+            protocol_type=self._lifecycle.protocol_type,
+            protocol_data=(self._lifecycle.protocol_name or "") if stable else "",
             members=[
                 DescribedGroupMember(
                     member_id=member.member_id,
                     group_instance_id=member.instance_id,
                     client_id=member.client_id,
                     client_host=member.client_host,
-                    member_metadata=member.metadata(self._life.protocol_name) if stable else b"",
+                    member_metadata=member.metadata(self._lifecycle.protocol_name) if stable else b"",
                     member_assignment=member.assignment,
                 )
-                for member in self._life.members
+                for member in self._lifecycle.members
             ],
-            history=self._life.history.told(),
+            history=self._lifecycle.history.told(),
         )
 
     def check_commit(
@@ -139,152 +137,154 @@ class ClassicGroup:
         *,
         transactional: bool = False,
     ) -> None:
-        self._life.check_alive()
-        if generation < 0 and isinstance(self._life.state, Empty):
+        self._lifecycle.check_alive()
+        if generation < 0 and isinstance(self._lifecycle.state, Empty):
             return
         if generation < 0 and not member_id and instance_id is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has members: only they may commit")
-        self._life.current_member(member_id, instance_id, generation)
-        if isinstance(self._life.state, CompletingRebalance) and not transactional:
+        self._lifecycle.current_member(member_id, instance_id, generation)
+        if isinstance(self._lifecycle.state, CompletingRebalance) and not transactional:
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "what the member may commit is being assigned")
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Everybody may read what is committed."""
+        """Any client may read the committed offsets."""
 
     def check_delete(self) -> None:
-        if not isinstance(self._life.state, Empty | Dead):
-            raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {self.group_id} has {len(self._life.members)} members")
+        if not isinstance(self._lifecycle.state, Empty | Dead):
+            raise KafkaError(
+                ErrorCode.NON_EMPTY_GROUP, f"group {self.group_id} has {len(self._lifecycle.members)} members"
+            )
 
     def check_offset_delete(self) -> None:
-        if self._life.protocol_type != CONSUMER_PROTOCOL:
+        if self._lifecycle.protocol_type != CONSUMER_PROTOCOL:
             self.check_delete()
 
     def tombstones(self) -> list[Record]:
-        return [group_tombstone(self.group_id)] if self._life.in_log else []
+        return [group_tombstone(self.group_id)] if self._lifecycle.in_log else []
 
     def is_subscribed(self, topic: str) -> bool:
-        subscribed = self._life.subscribed
-        # What consumers read, and do not say so that it can be understood, might be anything.
-        return self._life.protocol_type == CONSUMER_PROTOCOL if subscribed is None else topic in subscribed
+        subscribed = self._lifecycle.subscribed
+        # If a consumer's subscription cannot be decoded, assume that it includes every topic.
+        return self._lifecycle.protocol_type == CONSUMER_PROTOCOL if subscribed is None else topic in subscribed
 
     def expires_from(self, topic: str, commit_ms: int) -> int | None:
-        if not self._life.protocol_type:
+        if not self._lifecycle.protocol_type:
             return commit_ms
-        if isinstance(self._life.state, Empty):
-            return commit_ms if self._life.state_since_ms < 0 else self._life.state_since_ms
-        read_by_nobody = self._life.subscribed is not None and topic not in self._life.subscribed
-        return commit_ms if isinstance(self._life.state, Stable) and read_by_nobody else None
+        if isinstance(self._lifecycle.state, Empty):
+            return commit_ms if self._lifecycle.state_since_ms < 0 else self._lifecycle.state_since_ms
+        read_by_nobody = self._lifecycle.subscribed is not None and topic not in self._lifecycle.subscribed
+        return commit_ms if isinstance(self._lifecycle.state, Stable) and read_by_nobody else None
 
     # Events without a request.
 
     def replay(self, value: GroupMetadataValue) -> None:
-        self._life.replay(value)
+        self._lifecycle.replay(value)
 
     def on_loaded(self, now: Now) -> Effects:
-        return self._life.on_loaded(now)
+        return self._lifecycle.on_loaded(now)
 
     def unload(self, code: ErrorCode) -> None:
-        self._life.unload(code)
+        self._lifecycle.unload(code)
 
     def on_time(self, now: Now) -> Effects:
-        return self._life.on_time(now)
+        return self._lifecycle.on_time(now)
 
     def on_image(self, now: Now) -> Effects:
-        """What topics there are is the leader's concern."""
+        """Do nothing: the group leader watches the topics."""
         return Effects()
 
     def begin_rebalance(self, now: Now, cause: Cause) -> Effects:
-        """All members are to join again, for a cause that is none of theirs. They have been in a stable group."""
+        """Start a rebalance of a stable group for a cause that no member triggered."""
         effects = Effects()
-        self._life.prepare_rebalance(now, [cause], effects)
+        self._lifecycle.prepare_rebalance(now, [cause], effects)
         return effects
 
     def on_commit(self, now: Now, member_id: str) -> None:
-        member = self._life.members.get(member_id)
-        if member is not None and isinstance(self._life.state, Stable | PreparingRebalance):
-            self._life.restart_session(now, member)
+        member = self._lifecycle.members.get(member_id)
+        if member is not None and isinstance(self._lifecycle.state, Stable | PreparingRebalance):
+            self._lifecycle.restart_session(now, member)
 
     # Requests.
 
     def join_group(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter) -> Effects:
-        """Members without an id get one; the answer to the others comes when the join phase ends.
+        """Assign an id to a member that has none. Other members get their response when the join phase ends.
 
         Raises INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID,
-        FENCED_INSTANCE_ID, COORDINATOR_NOT_AVAILABLE and INVALID_REQUEST (texts that are too long to be kept).
+        FENCED_INSTANCE_ID, COORDINATOR_NOT_AVAILABLE and INVALID_REQUEST (strings too long to store).
         """
         self._check_join(caller, request)
         effects = Effects()
         if self._is_full(request.member_id):
-            self._turn_away(now, request.member_id, waiter, effects)
+            self._reject_as_full(now, request.member_id, waiter, effects)
         elif not request.member_id:
             self._check_protocols(request)
             self._join_new(now, caller, request, waiter, effects)
         else:
             self._check_protocols(request)
-            if request.member_id in self._life.pending and request.group_instance_id is None:
+            if request.member_id in self._lifecycle.pending and request.group_instance_id is None:
                 self._add_member(now, caller, request, request.member_id, waiter, effects)
             else:
-                member = self._life.members.known(request.member_id, request.group_instance_id)
+                member = self._lifecycle.members.known(request.member_id, request.group_instance_id)
                 self._join_known(now, request, member, waiter, effects)
-        if not self._life.in_log:
-            self._life.write_birth(now, effects)
+        if not self._lifecycle.in_log:
+            self._lifecycle.write_birth(now, effects)
         return effects
 
     def sync_group(self, now: Now, caller: Caller, request: SyncGroupRequest, waiter: Waiter) -> Effects:
-        """The leader brings the assignment of its generation, the others fetch theirs, and wait until it is there.
+        """Store the assignment if the leader sends it. Other members wait for it, and get their part.
 
         Raises COORDINATOR_NOT_AVAILABLE, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
         INCONSISTENT_GROUP_PROTOCOL and REBALANCE_IN_PROGRESS.
         """
-        self._life.check_alive()
+        self._lifecycle.check_alive()
         named = request.protocol_type is not None and request.protocol_name is not None
         if caller.api_version >= _NAMED_PROTOCOL_FROM and not named:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "SyncGroup says protocol type and name")
-        member = self._life.current_member(request.member_id, request.group_instance_id, request.generation_id)
+        member = self._lifecycle.current_member(request.member_id, request.group_instance_id, request.generation_id)
         for ours, theirs in (
-            (self._life.protocol_type, request.protocol_type),
-            (self._life.protocol_name, request.protocol_name),
+            (self._lifecycle.protocol_type, request.protocol_type),
+            (self._lifecycle.protocol_name, request.protocol_name),
         ):
             if theirs is not None and ours and ours != theirs:
                 raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the group goes by {ours}, not by {theirs}")
         effects = Effects()
-        match self._life.state:
+        match self._lifecycle.state:
             case PreparingRebalance():
                 raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "members are joining: join again")
             case CompletingRebalance(missing=missing):
-                self._life.park_sync(member, waiter, effects)
+                self._lifecycle.park_sync(member, waiter, effects)
                 missing.discard(member.member_id)
-                if self._life.members.leader_id == member.member_id:
-                    self._life.assign(now, request, effects)
+                if self._lifecycle.members.leader_id == member.member_id:
+                    self._lifecycle.assign(now, request, effects)
             case Stable(missing=missing):
                 missing.discard(member.member_id)
-                self._life.restart_session(now, member)
-                effects.replies.append(Reply(waiter, self._life.sync_response(member)))
+                self._lifecycle.restart_session(now, member)
+                effects.replies.append(Reply(waiter, self._lifecycle.sync_response(member)))
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
-                assert_never(self._life.state)
+                assert_never(self._lifecycle.state)
         return effects
 
     def heartbeat(self, now: Now, caller: Caller, request: HeartbeatRequest, waiter: Waiter) -> Effects:
-        """Lengthens the session. While members are joining the answer is REBALANCE_IN_PROGRESS: come, too.
+        """Extend the session. During the join phase, respond REBALANCE_IN_PROGRESS so that the member rejoins.
 
         Raises COORDINATOR_NOT_AVAILABLE, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID and ILLEGAL_GENERATION.
         """
-        self._life.check_alive()
-        member = self._life.current_member(request.member_id, request.group_instance_id, request.generation_id)
-        self._life.restart_session(now, member)
-        joining = isinstance(self._life.state, PreparingRebalance)
+        self._lifecycle.check_alive()
+        member = self._lifecycle.current_member(request.member_id, request.group_instance_id, request.generation_id)
+        self._lifecycle.restart_session(now, member)
+        joining = isinstance(self._lifecycle.state, PreparingRebalance)
         code = ErrorCode.REBALANCE_IN_PROGRESS if joining else ErrorCode.NONE
         return Effects(replies=[Reply(waiter, HeartbeatResponse(error_code=code))])
 
     def leave_group(self, now: Now, caller: Caller, request: LeaveGroupRequest, waiter: Waiter) -> Effects:
-        """Take members out; each of `request.members` has an outcome of its own in the answer, in order.
+        """Remove members. The response has one result for each of `request.members`, in order.
 
-        Before version 3 a request names one member in its `member_id`; here the answer names it all the same. Raises
+        Before version 3 a request names one member in `member_id`, which gets a result too. Raises
         COORDINATOR_NOT_AVAILABLE.
         """
-        self._life.check_alive()
+        self._lifecycle.check_alive()
         effects = Effects()
         batched = caller.api_version >= _BATCHED_LEAVE_FROM
         leaving = request.members if batched else (MemberIdentity(member_id=request.member_id),)
@@ -299,9 +299,9 @@ class ClassicGroup:
             )
         effects.replies.append(Reply(waiter, LeaveGroupResponse(members=outcomes)))
         if gone:
-            self._life.changed(now, gone, effects)
-        elif isinstance(self._life.state, PreparingRebalance):
-            self._life.complete_if_all_joined(now, effects)
+            self._lifecycle.changed(now, gone, effects)
+        elif isinstance(self._lifecycle.state, PreparingRebalance):
+            self._lifecycle.complete_if_all_joined(now, effects)
         return effects
 
     # Joining.
@@ -320,60 +320,59 @@ class ClassicGroup:
         for text in (*kept, *(protocol.name for protocol in request.protocols)):
             if len(text) > _TEXT_BYTES_MAX // 4 and len(text.encode()) > _TEXT_BYTES_MAX:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"a name of more than {_TEXT_BYTES_MAX} bytes")
-        self._life.check_alive()
+        self._lifecycle.check_alive()
 
     def _check_protocols(self, request: JoinGroupRequest) -> None:
         if not request.protocol_type or not request.protocols:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "a member names a protocol type and a protocol")
-        if isinstance(self._life.state, Empty):
+        if isinstance(self._lifecycle.state, Empty):
             return
-        if request.protocol_type != self._life.protocol_type:
+        if request.protocol_type != self._lifecycle.protocol_type:
             raise KafkaError(
                 ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
-                f"group {self.group_id} is one of {self._life.protocol_type}, not of {request.protocol_type}",
+                f"group {self.group_id} is one of {self._lifecycle.protocol_type}, not of {request.protocol_type}",
             )
         names = [protocol.name for protocol in request.protocols]
-        if not self._life.members.supports_any(names):
+        if not self._lifecycle.members.supports_any(names):
             raise KafkaError(
                 ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"not every member of {self.group_id} supports one of {names}"
             )
 
     def _is_full(self, member_id: str) -> bool:
-        """Whether the group has no place for who calls itself `member_id`.
+        """Return whether the group is too large to admit `member_id`.
 
-        While members join, those that came first have the places: how many there were before does not count, as the
-        limit may have fallen since.
+        During the join phase only the members that have rejoined count, as the size limit may have been lowered.
         """
         size_max = self._context.config.size_max
-        member = self._life.members.get(member_id)
-        match self._life.state:
+        member = self._lifecycle.members.get(member_id)
+        match self._lifecycle.state:
             case Empty() | Dead():
                 return False
             case PreparingRebalance():
                 waits = member is not None and member.join_waiter is not None
-                return not waits and self._life.members.joining >= size_max
+                return not waits and self._lifecycle.members.joining >= size_max
             case CompletingRebalance() | Stable():
-                return member is None and len(self._life.members) >= size_max
+                return member is None and len(self._lifecycle.members) >= size_max
             case _:
-                assert_never(self._life.state)
+                assert_never(self._lifecycle.state)
 
-    def _turn_away(self, now: Now, member_id: str, waiter: Waiter, effects: Effects) -> None:
-        self._life.forget_pending(member_id)
-        member = self._life.members.get(member_id)
+    def _reject_as_full(self, now: Now, member_id: str, waiter: Waiter, effects: Effects) -> None:
+        self._lifecycle.forget_pending(member_id)
+        member = self._lifecycle.members.get(member_id)
         if member is not None:
-            self._life.remove(member, effects)
+            self._lifecycle.remove(member, effects)
         effects.replies.append(Reply(waiter, JoinGroupResponse(error_code=ErrorCode.GROUP_MAX_SIZE_REACHED)))
-        if isinstance(self._life.state, PreparingRebalance):
-            self._life.complete_if_all_joined(now, effects)
+        if isinstance(self._lifecycle.state, PreparingRebalance):
+            self._lifecycle.complete_if_all_joined(now, effects)
 
     def _join_new(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter, effects: Effects) -> None:
         instance_id = request.group_instance_id
         member_id = self._new_member_id(caller, instance_id)
-        replaced = None if instance_id is None else self._life.members.static(instance_id)
+        replaced = None if instance_id is None else self._lifecycle.members.static(instance_id)
         if replaced is not None:
             self._replace_static(now, caller, request, replaced, member_id, waiter, effects)
         elif instance_id is None and caller.api_version >= _KNOWN_ID_FROM:
-            self._life.give_id(now, member_id, request.session_timeout_ms)
+            self._lifecycle.give_id(now, member_id, request.session_timeout_ms)
             response = JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id)
             effects.replies.append(Reply(waiter, response))
         else:
@@ -394,24 +393,24 @@ class ClassicGroup:
         effects: Effects,
     ) -> None:
         member = member_of(caller, request, member_id)
-        self._life.add(now, member, request.protocol_type, waiter)
-        self._life.changed(now, [Cause(f"joined{because(request.reason)}", member_id)], effects)
+        self._lifecycle.add(now, member, request.protocol_type, waiter)
+        self._lifecycle.changed(now, [Cause(f"joined{because(request.reason)}", member_id)], effects)
 
     def _join_known(
         self, now: Now, request: JoinGroupRequest, member: Member, waiter: Waiter, effects: Effects
     ) -> None:
         changed = member.protocols != protocols_of(request)
-        leads = self._life.members.leader_id == member.member_id
-        match self._life.state:
+        leads = self._lifecycle.members.leader_id == member.member_id
+        match self._lifecycle.state:
             case PreparingRebalance():
-                # That all of them do is what a rebalance is. Their reasons may tell more.
+                # Every member rejoins in a rebalance, so record it only if the member gives a reason.
                 what = f"joined again{because(request.reason)}" if request.reason else ""
             case CompletingRebalance() if not changed:
-                # It may have missed the answer to its JoinGroup.
-                effects.replies.append(Reply(waiter, self._life.join_response(member)))
+                # The member may have missed the response to its JoinGroup.
+                effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
                 return
             case Stable() if not changed and not leads:
-                effects.replies.append(Reply(waiter, self._life.join_response(member)))
+                effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
                 return
             case Stable() if leads:
                 what = f"leads, and asked for a new assignment{because(request.reason)}"
@@ -420,12 +419,12 @@ class ClassicGroup:
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
-                assert_never(self._life.state)
+                assert_never(self._lifecycle.state)
         member.rebalance_timeout_ms = rebalance_timeout_ms_of(request)
         member.session_timeout_ms = request.session_timeout_ms
-        self._life.members.update(member, protocols_of(request))
-        self._life.park_join(member, waiter, effects)
-        self._life.changed(now, [Cause(what, member.member_id)] if what else [], effects)
+        self._lifecycle.members.update(member, protocols_of(request))
+        self._lifecycle.park_join(member, waiter, effects)
+        self._lifecycle.changed(now, [Cause(what, member.member_id)] if what else [], effects)
 
     def _replace_static(
         self,
@@ -437,58 +436,58 @@ class ClassicGroup:
         waiter: Waiter,
         effects: Effects,
     ) -> None:
-        """A static member comes back under another member id: whoever uses the old one is fenced (KIP-345)."""
-        led_by = self._life.members.leader_id
+        """Replace a static member that rejoins under a new member id, and fence the old id (KIP-345)."""
+        led_by = self._lifecycle.members.leader_id
         member = member_of(caller, request, member_id)
-        self._life.replace(now, old, member, waiter, effects)
+        self._lifecycle.replace(now, old, member, waiter, effects)
         what = f"is static member {old.instance_id} that came back{because(request.reason)}"
-        match self._life.state:
-            case Stable() if self._life.members.vote() == self._life.protocol_name and self._life.fits():
-                self._life.tell(now, Cause(f"{what}; nobody else had to do anything", member_id))
-                self._life.find_subscribed()
-                self._life.write(now, effects)
-                self._life.members.take_join(member)
-                response = self._life.join_response(member)
+        match self._lifecycle.state:
+            case Stable() if self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits():
+                self._lifecycle.tell(now, Cause(f"{what}; nobody else had to do anything", member_id))
+                self._lifecycle.find_subscribed()
+                self._lifecycle.write(now, effects)
+                self._lifecycle.members.take_join(member)
+                response = self._lifecycle.join_response(member)
                 if caller.api_version >= _SKIP_ASSIGNMENT_FROM:
-                    response.skip_assignment = self._life.members.leader_id == member_id
+                    response.skip_assignment = self._lifecycle.members.leader_id == member_id
                 else:
-                    # It must not take itself for the leader, which would assign anew.
+                    # Report the old leader id, so that the member does not compute a new assignment.
                     response.leader, response.members = led_by or "", []
                 effects.replies.append(Reply(waiter, response))
             case Stable():
                 cause = Cause(f"{what}, and the group's protocol changes with it", member_id)
-                self._life.prepare_rebalance(now, [cause], effects)
+                self._lifecycle.prepare_rebalance(now, [cause], effects)
             case CompletingRebalance():
-                # The leader may be assigning to the old id.
+                # The leader may be assigning partitions to the old id.
                 cause = Cause(f"{what} before the assignment was there", member_id)
-                self._life.prepare_rebalance(now, [cause], effects)
+                self._lifecycle.prepare_rebalance(now, [cause], effects)
             case PreparingRebalance():
-                self._life.changed(now, [Cause(what, member_id)], effects)
+                self._lifecycle.changed(now, [Cause(what, member_id)], effects)
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
-                assert_never(self._life.state)
+                assert_never(self._lifecycle.state)
 
     # Leaving.
 
     def _leave(self, identity: MemberIdentity, gone: list[Cause], effects: Effects) -> ErrorCode:
-        """Take one out; what is to be told of it goes to `gone`."""
+        """Remove one member, and append the cause to `gone`."""
         member_id, instance_id = identity.member_id, identity.group_instance_id
         if not member_id:
-            # An administrator who knows the instance only.
-            member = None if instance_id is None else self._life.members.static(instance_id)
+            # An admin client that knows only the instance id.
+            member = None if instance_id is None else self._lifecycle.members.static(instance_id)
             if member is None:
                 return ErrorCode.UNKNOWN_MEMBER_ID
-        elif member_id in self._life.pending:
-            # Differs from Kafka: a group that does not wait for it does not rebalance either, as nothing changes in it.
-            self._life.forget_pending(member_id)
+        elif member_id in self._lifecycle.pending:
+            # Differs from Kafka: removing a pending member does not start a rebalance, as membership is unchanged.
+            self._lifecycle.forget_pending(member_id)
             return ErrorCode.NONE
         else:
             try:
-                member = self._life.members.known(member_id, instance_id)
+                member = self._lifecycle.members.known(member_id, instance_id)
             except KafkaError as error:
                 return error.code
-        self._life.remove(member, effects)
+        self._lifecycle.remove(member, effects)
         how = "left" if member_id else f"({instance_id}) was removed"
         gone.append(Cause(f"{how}{because(identity.reason)}", member.member_id))
         return ErrorCode.NONE

@@ -1,12 +1,11 @@
-"""The life of a classic group: who is in it, which generation it is in, and how one generation comes after the other.
+"""The lifecycle of a classic group: its members, its generation, and the rebalances between generations.
 
-Owns membership, phases and their deadlines, sessions, what is written down, and why things happened, in words. Never
-decides whether a request is allowed: that is `group`. Never reads a clock, never does I/O.
+This module handles membership, phases and their deadlines, sessions, persistence and the rebalance history. `group`
+validates the requests. No I/O or clock.
 
-A group is written down when its leader has assigned, when it has become empty, when a static member was replaced, and
-when it is born. Whatever is in between is lost with the broker, and the members come again.
-
-Source: KIP-62 (sessions, rebalance timeout), KIP-134 (initial delay), KIP-345 (static members).
+A group is written to the log when it is created, when its leader has assigned, when it becomes empty, and when a static
+member is replaced. Any state in between is lost with the broker, and the members then rejoin. Source: KIP-62 (sessions,
+rebalance timeout), KIP-134 (initial delay), KIP-345 (static members).
 """
 
 from collections.abc import Sequence
@@ -37,41 +36,41 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
 from cluster.wire.messages.internal_records import GroupMetadataValue
 
-#: What consumers call the way they use groups; all others are their own business.
+#: The protocol type of consumers. The metadata of other protocol types is opaque.
 CONSUMER_PROTOCOL: Final = "consumer"
 
-#: How long the first JoinGroup of a member may wait. Nothing else tells whether its client is still there.
+#: How long a new member's first JoinGroup may wait. There is no other way to detect that its client is gone.
 NEW_MEMBER_JOIN_TIMEOUT_MS: Final = 300_000
-#: Ids that were given out and are not members yet; the oldest makes way.
+#: The number of assigned ids that have not rejoined yet. Beyond it the oldest is dropped.
 PENDING_MEMBERS_MAX: Final = 10_000
 
 
 class Lifecycle:
-    """Written to by its own methods only; `ClassicGroup` reads."""
+    """Only its own methods modify it. `ClassicGroup` reads its fields."""
 
     def __init__(self, group_id: str, context: GroupContext) -> None:
         self._group_id = group_id
         self._context = context
         self.state: State = Empty()
-        #: Wall time since when the group has been in its state; -1 if nobody knows.
+        #: The wall time of the last state change, or -1 if unknown.
         self.state_since_ms = -1
         self.members = Members()
-        #: Ids that were given out to come again with, oldest first.
+        #: Assigned member ids that have not rejoined yet, oldest first.
         self.pending: dict[str, None] = {}
-        #: Of every pending id, and of every member that does not wait for an answer.
+        #: The session deadlines of pending ids and of members that are not waiting for a response.
         self._sessions = Deadlines()
         self.protocol_type = ""
-        #: What the members voted for; None in a group without members.
+        #: The protocol that the members voted for. None while the group is empty.
         self.protocol_name: str | None = None
         #: Never decreases.
         self.generation = 0
-        #: What its consumers read; None: not to be told.
+        #: The topics that its consumers subscribe to, or None if unknown.
         self.subscribed: frozenset[str] | None = None
-        #: Whether the log knows of the group.
+        #: Whether the log has a record of the group.
         self.in_log = False
         self.history: Final = Happenings()
 
-    # Facts.
+    # State.
 
     @property
     def next_deadline_ms(self) -> int | None:
@@ -95,7 +94,7 @@ class Lifecycle:
     # Loading and unloading.
 
     def replay(self, value: GroupMetadataValue) -> None:
-        """Become what a record says."""
+        """Restore the group from a record."""
         assert not self.members.joining, "nobody waits while a group is loaded"
         self.members = values_to_members(value)
         self.state = Stable(deadline_ms=0, missing=set()) if value.members else Empty()
@@ -130,7 +129,7 @@ class Lifecycle:
     # Membership.
 
     def give_id(self, now: Now, member_id: str, session_timeout_ms: int) -> None:
-        """Somebody is expected to join under `member_id` within a session."""
+        """Register `member_id` as pending. It must rejoin within the session timeout."""
         if len(self.pending) >= PENDING_MEMBERS_MAX:
             self.forget_pending(next(iter(self.pending)))
         self.pending[member_id] = None
@@ -142,21 +141,21 @@ class Lifecycle:
             self._sessions.cancel(member_id)
 
     def add(self, now: Now, member: Member, protocol_type: str, waiter: Waiter) -> None:
-        """A member that was not there before waits for its first generation. `changed` is to follow."""
+        """Add a new member, which waits for the next generation. The caller must then call `changed`."""
         self.pending.pop(member.member_id, None)
         if not self.members:
             self.protocol_type = protocol_type
         member.is_new = True
         self.members.add(member)
         self.members.park_join(member, waiter)
-        # It has not heard of its id, or not of the group: it cannot heartbeat. Clients that gave up and came anew
-        # would fill the group otherwise.
+        # A new member cannot heartbeat before its first response. Without this timeout, clients that gave up and
+        # retried would fill the group.
         self._sessions.set(member.member_id, now.monotonic_ms + NEW_MEMBER_JOIN_TIMEOUT_MS)
         if isinstance(self.state, PreparingRebalance) and self.state.initial is not None:
             self.state.initial.joined = True
 
     def replace(self, now: Now, old: Member, new: Member, waiter: Waiter, effects: Effects) -> None:
-        """`new` waits in the place of `old`, whose client is fenced (KIP-345)."""
+        """Replace the static member `old` with `new`, and fence the old client (KIP-345)."""
         self.answer_member(old, ErrorCode.FENCED_INSTANCE_ID, old.member_id, effects)
         self._sessions.cancel(old.member_id)
         self.members.replace(old, new)
@@ -167,7 +166,7 @@ class Lifecycle:
             self.state.missing.add(new.member_id)
 
     def remove(self, member: Member, effects: Effects) -> None:
-        """It is a member no more; whatever it waits for, it hears UNKNOWN_MEMBER_ID and may come anew."""
+        """Remove a member. Its waiting requests get UNKNOWN_MEMBER_ID, after which it may join again."""
         self.answer_member(member, ErrorCode.UNKNOWN_MEMBER_ID, "", effects)
         self.members.remove(member)
         self._sessions.cancel(member.member_id)
@@ -181,7 +180,7 @@ class Lifecycle:
 
     def on_time(self, now: Now) -> Effects:
         effects = Effects()
-        # Every turn takes a deadline away; members that go may set one, which lies ahead.
+        # This terminates: each pass removes a deadline, and any new deadline lies in the future.
         while (member_id := self._sessions.pop_due(now.monotonic_ms)) is not None:
             self._on_session_end(now, member_id, effects)
         deadline_ms = self._phase_deadline_ms()
@@ -199,7 +198,7 @@ class Lifecycle:
         if member.is_new:
             what = f"waited for {seconds(NEW_MEMBER_JOIN_TIMEOUT_MS)} for the others to join"
         elif member.join_waiter is not None or member.sync_waiter is not None:
-            # Who waits for us cannot be asked for heartbeats. Its session begins anew with the answer.
+            # A member that waits for a response cannot heartbeat. Its session restarts with the response.
             return
         else:
             what = f"did not heartbeat for {seconds(member.session_timeout_ms)}"
@@ -222,7 +221,7 @@ class Lifecycle:
     def _on_phase_end(self, now: Now, effects: Effects) -> None:
         match self.state:
             case PreparingRebalance(initial=initial) if initial is not None and initial.joined and initial.remaining_ms:
-                # Whoever comes late may have others behind them.
+                # A member joined during the last wait, so wait again for more.
                 step_ms = min(self._context.config.initial_rebalance_delay_ms, initial.remaining_ms)
                 self.state = PreparingRebalance(
                     deadline_ms=now.monotonic_ms + step_ms,
@@ -244,14 +243,14 @@ class Lifecycle:
     # Rebalances.
 
     def tell(self, now: Now, *causes: Cause) -> None:
-        """Keep for people why something happens."""
+        """Add the causes to the rebalance history."""
         for cause in causes:
             self.history.tell(now, self.generation, cause)
 
     def changed(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
-        """Membership changed: begin a rebalance; or else see whether it is what the one under way waited for.
+        """Handle a membership change: start a rebalance, or check whether the running one can complete.
 
-        No causes: nothing that is worth telling.
+        `causes` may be empty if there is nothing worth recording.
         """
         if isinstance(self.state, PreparingRebalance):
             self.tell(now, *causes)
@@ -260,7 +259,7 @@ class Lifecycle:
             self.prepare_rebalance(now, causes, effects)
 
     def prepare_rebalance(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
-        """For at least one cause."""
+        """Start the join phase. `causes` must not be empty."""
         self.tell(now, *causes)
         change = f"generation {self.generation}, {self.state.name} -> {PreparingRebalance.name}"
         effects.news.append(news(self._group_id, change, causes))
@@ -288,14 +287,16 @@ class Lifecycle:
             self._complete_join(now, effects)
 
     def _complete_join(self, now: Now, effects: Effects) -> None:
-        """The next generation is whoever has joined, and the static members, who are given their whole session."""
+        """Start the next generation with the members that rejoined, and the static members, whose sessions still
+        run.
+        """
         for member in [item for item in self.members if item.join_waiter is None and item.instance_id is None]:
             self.remove(member, effects)
             what = f"did not join again within {seconds(member.rebalance_timeout_ms)}"
             self.tell(now, Cause(what, member.member_id))
         timeout_ms = self.members.rebalance_timeout_ms
         if self.members and not self.members.elect():
-            # Static members only, and none of them is here. Their sessions decide.
+            # Only static members remain and none has rejoined. Keep waiting until one does or their sessions expire.
             self.state = PreparingRebalance(deadline_ms=now.monotonic_ms + timeout_ms)
             return
         self.generation += 1
@@ -317,7 +318,7 @@ class Lifecycle:
             self.restart_session(now, member)
 
     def assign(self, now: Now, request: SyncGroupRequest, effects: Effects) -> None:
-        """The leader has spoken; whom it does not mention gets nothing."""
+        """Apply the leader's assignment. Members that it omits get an empty one."""
         assert isinstance(self.state, CompletingRebalance), "an assignment is awaited"
         assignments = {item.member_id: item.assignment for item in request.assignments}
         record = group_record(self._group_id, self._value(now.wall_ms, assignments))
@@ -338,18 +339,19 @@ class Lifecycle:
         self.state = state
         self.state_since_ms = now.wall_ms
 
-    # Answers.
+    # Responses.
 
     def park_join(self, member: Member, waiter: Waiter, effects: Effects) -> None:
-        """The member has joined and waits for the generation to begin."""
+        """Hold the member's JoinGroup until the next generation starts."""
         stale = self.members.take_join(member)
         if stale is not None:
-            # Its client asks a second time: nobody listens there any more, or else will hear to join again.
+            # The client has retried. Fail its earlier request with an error that makes it rejoin, in case it still
+            # waits.
             effects.replies.append(Reply(stale, join_refusal(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)))
         self.members.park_join(member, waiter)
 
     def park_sync(self, member: Member, waiter: Waiter, effects: Effects) -> None:
-        """The member has come for its assignment, which is not there yet."""
+        """Hold the member's SyncGroup until the leader sends the assignment."""
         stale = member.take_sync()
         if stale is not None:
             effects.replies.append(Reply(stale, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)))
@@ -372,7 +374,7 @@ class Lifecycle:
         )
 
     def _answer_syncs(self, now: Now, code: ErrorCode, effects: Effects) -> None:
-        """Everybody who waits for an assignment; their sessions begin anew."""
+        """Respond to every waiting SyncGroup, and restart those members' sessions."""
         for member in self.members:
             waiter = member.take_sync()
             if waiter is not None:
@@ -381,7 +383,7 @@ class Lifecycle:
                 self.restart_session(now, member)
 
     def answer_member(self, member: Member, code: ErrorCode, member_id: str, effects: Effects) -> None:
-        """Whatever it waits for, it hears `code`."""
+        """Fail the member's waiting JoinGroup and SyncGroup with `code`."""
         join = self.members.take_join(member)
         if join is not None:
             effects.replies.append(Reply(join, join_refusal(code, member_id)))
@@ -392,19 +394,19 @@ class Lifecycle:
     # Records.
 
     def write(self, now: Now, effects: Effects) -> None:
-        """Put the group into the log as it is."""
+        """Write the current state of the group to the log."""
         if self.state_since_ms < 0:
             self.state_since_ms = now.wall_ms
         effects.records.append(group_record(self._group_id, self._value(self.state_since_ms)))
         self.in_log = True
 
     def write_birth(self, now: Now, effects: Effects) -> None:
-        """Put into the log that there is a group, as it was before anybody joined."""
+        """Write a record for a new group that has no members yet."""
         effects.records.append(group_record(self._group_id, GroupMetadataValue(current_state_timestamp=now.wall_ms)))
         self.in_log = True
 
     def fits(self) -> bool:
-        """Whether the group as it is may be put into the log."""
+        """Return whether the group's record fits in one batch."""
         record = group_record(self._group_id, self._value(self.state_since_ms))
         return size_bytes((record,)) <= self._context.config.batch_bytes_max
 

@@ -1,9 +1,7 @@
-"""The members of a classic group: who they are, what they support, who leads, and which of them wait for an answer.
+"""The members of a classic group: their protocols, their leader, and their waiting requests.
 
-Owns the membership and the counts that follow from it. Never decides when to rebalance, knows no time and no records.
-What members say of their subscriptions is opaque here: bytes that the leader gets to see.
-
-Source: KIP-62, KIP-345 (static members).
+This module only keeps the membership and the counts derived from it. Subscriptions are opaque bytes that are passed to
+the leader. Source: KIP-62, KIP-345 (static members).
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,7 +13,7 @@ from cluster.wire.messages.groups import JoinGroupResponseMember
 
 
 class Supported(NamedTuple):
-    """A protocol that a member supports (for consumers an assignor), and what it says of itself under it."""
+    """A protocol that a member supports (for consumers, an assignor), with the member's metadata for it."""
 
     name: str
     metadata: bytes
@@ -59,22 +57,22 @@ class Member:
         self.session_timeout_ms = session_timeout_ms
         #: In order of preference.
         self.protocols = protocols
-        #: What the leader of the last generation sent for it.
+        #: Its assignment in the last generation.
         self.assignment = assignment
-        #: Its first JoinGroup is not answered: it cannot heartbeat yet, and is given up when it waits for too long.
+        #: Its first JoinGroup has no response yet. It cannot heartbeat, and is removed if it waits too long.
         self.is_new = False
-        #: Waits for the next generation. Written by `Members` only, which counts them.
+        #: Its waiting JoinGroup. Only `Members` sets this, because it counts them.
         self.join_waiter: Waiter | None = None
-        #: Waits for the assignment of this generation.
+        #: Its waiting SyncGroup.
         self.sync_waiter: Waiter | None = None
 
     def take_sync(self) -> Waiter | None:
-        """Whoever takes a waiter answers it."""
+        """Remove and return the waiting SyncGroup. The caller must respond to it."""
         waiter, self.sync_waiter = self.sync_waiter, None
         return waiter
 
     def metadata(self, protocol: str | None) -> bytes:
-        """What it says of itself under `protocol`; nothing where it does not support it."""
+        """Return the member's metadata for `protocol`, or b"" if it does not support it."""
         return next((item.metadata for item in self.protocols if item.name == protocol), b"")
 
 
@@ -87,11 +85,11 @@ class Members:
         self._by_id: dict[str, Member] = {}
         #: Member ids by instance id.
         self._static_ids: dict[str, str] = {}
-        #: How many members support each protocol; no zeros.
+        #: The number of members that support each protocol. There are no entries for 0.
         self._support: dict[str, int] = {}
         #: How many members have a `join_waiter`.
         self._joining = 0
-        #: A member's id; None without members only, or in what was restored.
+        #: The leader's member id. None only in an empty or a restored group.
         self.leader_id: str | None = None
 
     def __len__(self) -> int:
@@ -112,7 +110,7 @@ class Members:
         return None if member_id is None else self._by_id[member_id]
 
     def known(self, member_id: str, instance_id: str | None) -> Member:
-        """The member that calls itself so. Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
+        """Return the member with these ids. Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
         if instance_id is not None:
             static_id = self._static_ids.get(instance_id)
             if static_id is None:
@@ -126,12 +124,12 @@ class Members:
 
     @property
     def joining(self) -> int:
-        """How many wait for the answer to their JoinGroup."""
+        """The number of members with a waiting JoinGroup."""
         return self._joining
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The longest of all members; 0 without members."""
+        """The longest rebalance timeout of any member, or 0 without members."""
         return max((member.rebalance_timeout_ms for member in self), default=0)
 
     def add(self, member: Member) -> None:
@@ -145,7 +143,7 @@ class Members:
             self.leader_id = member.member_id
 
     def remove(self, member: Member) -> None:
-        """Its waiters must have been taken. The longest member leads after a leader."""
+        """Remove a member that has no waiting requests. If it was the leader, the oldest member takes over."""
         assert member.join_waiter is None, "a member that waits is answered before it goes"
         del self._by_id[member.member_id]
         self._count(member, -1)
@@ -155,7 +153,7 @@ class Members:
             self.leader_id = next(iter(self._by_id), None)
 
     def replace(self, old: Member, new: Member) -> None:
-        """`new` takes the instance id, the leadership and the assignment of `old`; its waiters must have been taken."""
+        """Give `new` the instance id, leadership and assignment of `old`, which must have no waiting requests."""
         assert new.instance_id is not None, "only a static member is replaced"
         assert new.instance_id == old.instance_id, "a member is replaced under its instance id"
         led = self.leader_id == old.member_id
@@ -176,14 +174,14 @@ class Members:
         self._joining += 1
 
     def take_join(self, member: Member) -> Waiter | None:
-        """Whoever takes a waiter answers it."""
+        """Remove and return the waiting JoinGroup. The caller must respond to it."""
         waiter, member.join_waiter = member.join_waiter, None
         if waiter is not None:
             self._joining -= 1
         return waiter
 
     def elect(self) -> bool:
-        """Make sure that the leader is one of those that wait to join; False if nobody does."""
+        """Make sure that the leader is a member that has rejoined. Return False if none has."""
         leader = None if self.leader_id is None else self._by_id.get(self.leader_id)
         if leader is None or leader.join_waiter is None:
             leader = next((member for member in self if member.join_waiter is not None), None)
@@ -197,9 +195,9 @@ class Members:
         return not self._by_id or any(self._support.get(name, 0) == len(self._by_id) for name in protocols)
 
     def vote(self) -> str:
-        """The protocol that most members prefer among those that all support; there must be one.
+        """Return the protocol that most members prefer among those that all support. There must be one.
 
-        Of equals the one that the leader likes better, so that the outcome does not hang on an order of hashing.
+        Ties are broken by the leader's preference, so that the result is deterministic.
         """
         candidates = {name for name, count in self._support.items() if count == len(self._by_id)}
         assert candidates, "a member without a common protocol is not let in"
@@ -211,7 +209,7 @@ class Members:
         return max(preference, key=lambda name: votes[name])
 
     def told_to_leader(self, protocol: str | None) -> list[JoinGroupResponseMember]:
-        """Everybody, with what they say of themselves under `protocol`."""
+        """Return all members with their metadata for `protocol`, for the leader's JoinGroup response."""
         return [
             JoinGroupResponseMember(
                 member_id=member.member_id,

@@ -1,10 +1,7 @@
-"""A classic group in the log: one record that holds all of it, in Kafka's own format.
+"""The record of a classic group, in Kafka's format: conversion to and from `GroupMetadataValue`.
 
-Owns how a group's persisted state and `GroupMetadataValue` are made from one another. Never decides when to write.
-A record keeps of every member only what it said under the chosen protocol: what else it supports is known again when
-it joins again.
-
-Source: KIP-345 (version 3: instance ids), KIP-211 (version 2: since when the group has been in its state).
+The record keeps each member's metadata only for the chosen protocol. Its other protocols are learned when it rejoins.
+Source: KIP-345 (version 3: instance ids), KIP-211 (version 2: the time of the last state change).
 """
 
 from collections.abc import Mapping
@@ -36,7 +33,7 @@ def group_tombstone(group_id: str) -> Record:
 def members_to_values(
     members: Members, protocol: str | None, assignments: Mapping[str, bytes] | None = None
 ) -> list[MemberMetadata]:
-    """Everybody as a record holds them: with `assignments` by member id, or with what each has now."""
+    """Convert the members for a record, with `assignments` by member id or else their current ones."""
     return [
         MemberMetadata(
             member_id=member.member_id,
@@ -53,7 +50,7 @@ def members_to_values(
 
 
 def values_to_members(value: GroupMetadataValue) -> Members:
-    """The members of a record, nobody waiting."""
+    """Restore the members from a record."""
     members = Members()
     for item in value.members:
         members.add(
@@ -62,7 +59,7 @@ def values_to_members(value: GroupMetadataValue) -> Members:
                 instance_id=item.group_instance_id,
                 client_id=item.client_id,
                 client_host=item.client_host,
-                # Version 0 had none.
+                # Version 0 has no rebalance timeout.
                 rebalance_timeout_ms=item.session_timeout if item.rebalance_timeout == -1 else item.rebalance_timeout,
                 session_timeout_ms=item.session_timeout,
                 protocols=(Supported(value.protocol or "", item.subscription),),
@@ -75,7 +72,7 @@ def values_to_members(value: GroupMetadataValue) -> Members:
 
 
 def subscribed_topics(members: Members, protocol: str | None) -> frozenset[str] | None:
-    """The topics that consumers say they read; None where one of them says it in a way that cannot be read."""
+    """Return the topics that the consumers subscribe to, or None if any subscription cannot be decoded."""
     topics: set[str] = set()
     for member in members:
         try:

@@ -1,9 +1,8 @@
-"""What a classic group can be in, each state with the deadlines and the debts that only it has.
+"""The states of a classic group, each with its own deadline and data.
 
-Empty -> PreparingRebalance (members join) -> CompletingRebalance (their leader assigns) -> Stable -> PreparingRebalance
-and so on; from any of them to Dead, when the group leaves this broker.
-
-Source: KIP-62, KIP-134 (initial delay).
+Empty -> PreparingRebalance (members join) -> CompletingRebalance (the leader assigns) -> Stable -> PreparingRebalance
+and so on. Any state goes to Dead when this broker stops coordinating the group. Source: KIP-62, KIP-134 (initial
+delay).
 """
 
 from dataclasses import dataclass
@@ -12,41 +11,43 @@ from typing import ClassVar
 
 @dataclass(slots=True)
 class Empty:
-    """Nobody is in. Members that were only given an id may be on their way."""
+    """The group has no members, but may have pending member ids."""
 
     name: ClassVar[str] = "Empty"
 
 
 @dataclass(slots=True, kw_only=True)
 class InitialDelay:
-    """An empty group gives the others time to come, and more time while they do (KIP-134)."""
+    """The first rebalance of an empty group waits for more members, and waits again while they keep joining
+    (KIP-134).
+    """
 
-    #: The wait that ends at the deadline of the state.
+    #: The length of the current wait, which ends at the state's deadline.
     step_ms: int
-    #: How much longer the group may wait after it, at most.
+    #: The maximum remaining time after the current wait.
     remaining_ms: int
-    #: Whether somebody joined during this wait.
+    #: Whether a member joined during the current wait.
     joined: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
 class PreparingRebalance:
-    """Members are expected to join; those that do wait for the others, until the deadline."""
+    """The join phase: members that have rejoined wait for the others until the deadline."""
 
     name: ClassVar[str] = "PreparingRebalance"
 
     deadline_ms: int
-    #: Of a group that was empty. It ends with the deadline only, even when everybody known has joined.
+    #: Set if the group was empty. The phase then lasts until the deadline, even if all known members have joined.
     initial: InitialDelay | None = None
 
 
 @dataclass(slots=True, kw_only=True)
 class CompletingRebalance:
-    """A generation has begun; its leader is expected to send the assignment, which the others come to fetch."""
+    """The sync phase: a generation has started, and the members wait for the leader's assignment."""
 
     name: ClassVar[str] = "CompletingRebalance"
 
-    #: Until when `missing` must come for their assignment.
+    #: The deadline for the `missing` members to send SyncGroup.
     deadline_ms: int
     #: Ids of members that have not sent their SyncGroup.
     missing: set[str]
@@ -54,11 +55,11 @@ class CompletingRebalance:
 
 @dataclass(slots=True, kw_only=True)
 class Stable:
-    """The assignment is known. Some may still have to fetch it."""
+    """The assignment is known, though some members may not have fetched it yet."""
 
     name: ClassVar[str] = "Stable"
 
-    #: Meaningless when nobody is `missing`.
+    #: Unused while `missing` is empty.
     deadline_ms: int
     missing: set[str]
 

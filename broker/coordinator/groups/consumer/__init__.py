@@ -1,1 +1,1 @@
-"""Groups to which the coordinator assigns partitions (KIP-848). Begin with `group`."""
+"""Consumer groups, whose partitions the coordinator assigns (KIP-848). Start with `group`."""

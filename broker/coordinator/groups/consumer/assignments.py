@@ -1,28 +1,25 @@
-"""Sets of partitions, as consumer groups keep them: by topic id, in order of partition.
-
-Owns the type and its algebra. Never knows who holds a set.
-"""
+"""Sets of partitions by topic id, as consumer groups store them, and set operations on them."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, Protocol
 
 from cluster.ids import Uuid
 
-#: Partition numbers, ascending and without repetition; no topic has none. Never written after it was made.
+#: Sorted, distinct partition numbers for each topic. No topic has an empty tuple. It is never modified.
 Assignment = Mapping[Uuid, tuple[int, ...]]
 
 NOTHING: Final[Assignment] = {}
 
 
 class TopicPartitions(Protocol):
-    """What the tables of requests and records say of one topic."""
+    """One topic's partitions in a request or a record."""
 
     topic_id: Uuid
     partitions: Sequence[int]
 
 
 def assignment_of(rows: Iterable[TopicPartitions] | None) -> Assignment:
-    """What a message says, whatever its order; nothing for null."""
+    """Build an assignment from the rows of a message, in any order. Null gives an empty one."""
     found: dict[Uuid, set[int]] = {}
     for row in rows or ():
         if row.partitions:
@@ -31,7 +28,7 @@ def assignment_of(rows: Iterable[TopicPartitions] | None) -> Assignment:
 
 
 def without(one: Assignment, other: Assignment) -> Assignment:
-    """What is in `one` and not in `other`."""
+    """Return the partitions that are in `one` and not in `other`."""
     rest = {}
     for topic_id, partitions in one.items():
         taken = other.get(topic_id)
@@ -46,7 +43,7 @@ def without(one: Assignment, other: Assignment) -> Assignment:
 
 
 def shared(one: Assignment, other: Assignment) -> Assignment:
-    """What is in both."""
+    """Return the intersection."""
     both = {}
     for topic_id, partitions in one.items():
         theirs = other.get(topic_id)
@@ -60,7 +57,7 @@ def shared(one: Assignment, other: Assignment) -> Assignment:
 
 
 def union(one: Assignment, other: Assignment) -> Assignment:
-    """What is in either."""
+    """Return the union."""
     if not other:
         return one
     either = dict(one)

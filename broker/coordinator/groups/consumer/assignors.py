@@ -1,10 +1,8 @@
-"""How the coordinator divides partitions among the members of a consumer group: `uniform` and `range`.
+"""The server-side assignors of consumer groups: `uniform` and `range`.
 
-Owns both rules, as pure functions of what members subscribe to, what they were meant to have before, and how many
-partitions there are. Racks are not looked at. Both are deterministic, give every partition of a subscribed topic to
-exactly one member, and move nothing in a group where nothing changed.
-
-Source: KIP-848 (server-side assignors).
+Both are pure, deterministic functions of the subscriptions, the previous target assignment and the partition counts.
+They ignore racks. They give every partition of a subscribed topic to exactly one member, and move nothing if nothing
+changed. Source: KIP-848 (server-side assignors).
 """
 
 from collections import deque
@@ -19,51 +17,51 @@ Partition = tuple[Uuid, int]
 
 
 class Wish(NamedTuple):
-    """What one member wants and has."""
+    """One member's subscription and current target."""
 
-    #: Topics that it subscribes to; those that do not exist count for nothing.
+    #: The subscribed topics. Topics that do not exist are ignored.
     topics: frozenset[Uuid]
-    #: Its target so far; partitions of two members never overlap.
+    #: Its current target assignment. The targets of two members never overlap.
     current: Assignment
-    #: Orders static members as they were before a restart.
+    #: Keeps static members in the same order across restarts.
     instance_id: str | None = None
 
 
-#: (wishes by member id, number of partitions by topic) to what each member is meant to have.
+#: Maps (members by id, partition counts by topic) to each member's target assignment.
 Assignor = Callable[[Mapping[str, Wish], Mapping[Uuid, int]], dict[str, Assignment]]
 
 
-def assign_uniform(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
-    """As even as it can be, then as few moves as it can do with.
+def assign_uniform(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+    """Assign partitions as evenly as possible, and with as few moves as that allows.
 
-    Members that subscribe to the same topics have numbers of partitions that differ by at most one. Otherwise no
-    partition could go to a subscriber that has two less than its holder. What has to be dealt anew is dealt in turns,
-    so that the partitions of one topic are spread.
+    Members with the same subscription get partition counts that differ by at most one. Otherwise, no partition can move
+    to a subscriber that has at least two fewer than its owner. Unowned partitions are assigned round-robin, so that
+    each topic is spread out.
     """
-    if not wishes:
+    if not members_by_id:
         return {}
-    if len({wish.topics for wish in wishes.values()}) == 1:
-        return _deal_equally(wishes, partition_counts)
-    return _balance(wishes, partition_counts)
+    if len({spec.topics for spec in members_by_id.values()}) == 1:
+        return _assign_homogeneous(members_by_id, partition_counts)
+    return _balance(members_by_id, partition_counts)
 
 
-def assign_range(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
-    """Each subscriber gets a run of consecutive partitions of every topic; the first ones get one more.
+def assign_range(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+    """Give each subscriber a range of consecutive partitions of every topic. The first subscribers get one more.
 
-    Topics with the same subscribers are cut for them in the same order, so that partitions of equal number go to the
-    same member where the topics have equally many. Those who have something keep their order, and others come last.
+    Topics with the same subscribers are split in the same member order, so topics with equal partition counts are
+    co-partitioned. Members with an assignment keep their order, and new members come last.
     """
     subscribers: dict[Uuid, list[str]] = {}
-    for member_id in sorted(wishes):
-        for topic_id in wishes[member_id].topics:
+    for member_id in sorted(members_by_id):
+        for topic_id in members_by_id[member_id].topics:
             if topic_id in partition_counts:
                 subscribers.setdefault(topic_id, []).append(member_id)
     alike: dict[tuple[str, ...], list[Uuid]] = {}
     for topic_id in sorted(subscribers):
         alike.setdefault(tuple(subscribers[topic_id]), []).append(topic_id)
-    result: dict[str, dict[Uuid, tuple[int, ...]]] = {member_id: {} for member_id in wishes}
+    result: dict[str, dict[Uuid, tuple[int, ...]]] = {member_id: {} for member_id in members_by_id}
     for members, topic_ids in alike.items():
-        order = _range_order(members, topic_ids, wishes, partition_counts)
+        order = _range_order(members, topic_ids, members_by_id, partition_counts)
         for topic_id in topic_ids:
             share, extra = divmod(partition_counts[topic_id], len(order))
             start = 0
@@ -72,45 +70,50 @@ def assign_range(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int
                 if end > start:
                     result[member_id][topic_id] = tuple(range(start, end))
                 start = end
-    return {member_id: result[member_id] for member_id in wishes}
+    return {member_id: result[member_id] for member_id in members_by_id}
 
 
-#: By the names that members and `group.consumer.assignors` use.
+#: The assignors by the names that members and `group.consumer.assignors` use.
 ASSIGNORS: Final[Mapping[str, Assignor]] = {"uniform": assign_uniform, "range": assign_range}
 
 
 def _range_order(
-    members: Iterable[str], topic_ids: list[Uuid], wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]
+    members: Iterable[str],
+    topic_ids: list[Uuid],
+    members_by_id: Mapping[str, Wish],
+    partition_counts: Mapping[Uuid, int],
 ) -> list[str]:
-    """Members by where their runs begin, relative to the lengths of the topics; integers, because floats differ."""
+    """Sort members by where their ranges start, relative to topic size. Integer arithmetic keeps ties exact."""
     scale = 1 << 32
 
     def position(member_id: str) -> tuple[int, str, str]:
-        wish = wishes[member_id]
+        spec = members_by_id[member_id]
         starts = [
-            wish.current[topic_id][0] * scale // partition_counts[topic_id]
+            spec.current[topic_id][0] * scale // partition_counts[topic_id]
             for topic_id in topic_ids
-            if topic_id in wish.current and partition_counts[topic_id]
+            if topic_id in spec.current and partition_counts[topic_id]
         ]
-        return min(starts, default=scale << 32), wish.instance_id or member_id, member_id
+        return min(starts, default=scale << 32), spec.instance_id or member_id, member_id
 
     return sorted(members, key=position)
 
 
-def _deal_equally(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
-    """All members want the same topics."""
-    topics = sorted(next(iter(wishes.values())).topics & partition_counts.keys())
-    share, extra = divmod(sum(partition_counts[topic_id] for topic_id in topics), len(wishes))
-    kept = {member_id: _still_there(wishes[member_id], partition_counts) for member_id in wishes}
-    # Those who have most keep the odd partitions: every other choice would move more.
-    by_holding = sorted(wishes, key=lambda member_id: (-len(kept[member_id]), member_id))
+def _assign_homogeneous(
+    members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]
+) -> dict[str, Assignment]:
+    """Assign partitions when all members have the same subscription."""
+    topics = sorted(next(iter(members_by_id.values())).topics & partition_counts.keys())
+    share, extra = divmod(sum(partition_counts[topic_id] for topic_id in topics), len(members_by_id))
+    kept = {member_id: _retained(members_by_id[member_id], partition_counts) for member_id in members_by_id}
+    # The members that already have the most keep the extra partitions, which minimizes moves.
+    by_holding = sorted(members_by_id, key=lambda member_id: (-len(kept[member_id]), member_id))
     quota = {member_id: share + (rank < extra) for rank, member_id in enumerate(by_holding)}
     held: set[Partition] = set()
     for member_id, partitions in kept.items():
         if len(partitions) > quota[member_id]:
-            kept[member_id] = partitions = _thin_out(partitions)[: quota[member_id]]
+            kept[member_id] = partitions = _interleave_topics(partitions)[: quota[member_id]]
         held.update(partitions)
-    wanting = deque(member_id for member_id in sorted(wishes) if len(kept[member_id]) < quota[member_id])
+    wanting = deque(member_id for member_id in sorted(members_by_id) if len(kept[member_id]) < quota[member_id])
     for topic_id in topics:
         for partition in range(partition_counts[topic_id]):
             if (topic_id, partition) in held:
@@ -119,25 +122,25 @@ def _deal_equally(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, in
             kept[member_id].append((topic_id, partition))
             if len(kept[member_id]) < quota[member_id]:
                 wanting.append(member_id)
-    return {member_id: _grouped(kept[member_id]) for member_id in wishes}
+    return {member_id: _grouped(kept[member_id]) for member_id in members_by_id}
 
 
-def _balance(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
-    """Members want different topics: keep what is theirs, give the rest to who has least, then even out."""
+def _balance(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+    """Assign for mixed subscriptions: keep current partitions, give the rest to the least loaded, then even out."""
     subscribers: dict[Uuid, list[str]] = {}
-    for member_id in sorted(wishes):
-        for topic_id in wishes[member_id].topics:
+    for member_id in sorted(members_by_id):
+        for topic_id in members_by_id[member_id].topics:
             if topic_id in partition_counts:
                 subscribers.setdefault(topic_id, []).append(member_id)
-    holdings: dict[str, dict[Uuid, list[int]]] = {member_id: {} for member_id in wishes}
-    loads = dict.fromkeys(wishes, 0)
+    holdings: dict[str, dict[Uuid, list[int]]] = {member_id: {} for member_id in members_by_id}
+    loads = dict.fromkeys(members_by_id, 0)
     held: set[Partition] = set()
-    for member_id, wish in wishes.items():
-        for topic_id, partition in _still_there(wish, partition_counts):
+    for member_id, spec in members_by_id.items():
+        for topic_id, partition in _retained(spec, partition_counts):
             holdings[member_id].setdefault(topic_id, []).append(partition)
             held.add((topic_id, partition))
             loads[member_id] += 1
-    # Topics that few can take come first; those that many can take fill the gaps.
+    # Assign topics with few subscribers first. Topics with many can then fill the gaps.
     topics = sorted(subscribers, key=lambda topic_id: (len(subscribers[topic_id]), topic_id))
     for topic_id in topics:
         lightest = [(loads[member_id], member_id) for member_id in subscribers[topic_id]]
@@ -148,7 +151,7 @@ def _balance(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -
                 holdings[member_id].setdefault(topic_id, []).append(partition)
                 loads[member_id] = load + 1
                 heapreplace(lightest, (load + 1, member_id))
-    # Every move lowers the sum of the squares of the loads, so this ends; the bound is for the reader.
+    # Every move lowers the sum of the squared loads, so this terminates before the bound.
     for _ in range(sum(partition_counts.values()) + 1):
         moves = [_even_out(topic_id, subscribers[topic_id], holdings, loads) for topic_id in topics]
         if not any(moves):
@@ -162,7 +165,7 @@ def _balance(wishes: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -
 def _even_out(
     topic_id: Uuid, subscribers: list[str], holdings: dict[str, dict[Uuid, list[int]]], loads: dict[str, int]
 ) -> bool:
-    """Move partitions of one topic from heavy to light subscribers while that helps; whether any was moved."""
+    """Move partitions of one topic from more to less loaded subscribers while that helps. Return whether any moved."""
     lightest = [(loads[member_id], member_id) for member_id in subscribers]
     heaviest = [(-loads[member_id], member_id) for member_id in subscribers if holdings[member_id].get(topic_id)]
     heapify(lightest)
@@ -184,26 +187,26 @@ def _even_out(
         holdings[taker].setdefault(topic_id, []).append(holdings[giver][topic_id].pop())
         loads[giver] -= 1
         loads[taker] += 1
-        # Entries of the giver in `lightest` are too high now, which is corrected when they come up; a giver is
-        # never lighter than a taker, so it is not passed over meanwhile.
+        # The giver's entries in `lightest` are now too high, and are corrected when they reach the top. A giver is
+        # never lighter than a taker, so it is not skipped meanwhile.
         heapreplace(lightest, (loads[taker], taker))
         moved = True
     return moved
 
 
-def _still_there(wish: Wish, partition_counts: Mapping[Uuid, int]) -> list[Partition]:
-    """What a member has of topics that exist and that it still wants."""
+def _retained(spec: Wish, partition_counts: Mapping[Uuid, int]) -> list[Partition]:
+    """Return the member's current partitions that still exist and that it still subscribes to."""
     return [
         (topic_id, partition)
-        for topic_id in sorted(wish.current)
-        if topic_id in wish.topics
-        for partition in wish.current[topic_id]
+        for topic_id in sorted(spec.current)
+        if topic_id in spec.topics
+        for partition in spec.current[topic_id]
         if partition < partition_counts.get(topic_id, 0)
     ]
 
 
-def _thin_out(partitions: list[Partition]) -> list[Partition]:
-    """In an order whose every prefix takes evenly from all topics."""
+def _interleave_topics(partitions: list[Partition]) -> list[Partition]:
+    """Reorder partitions so that every prefix takes evenly from all topics."""
     seen: dict[Uuid, int] = {}
     ranked = []
     for topic_id, partition in partitions:

@@ -1,10 +1,9 @@
-"""Members of a consumer group that still speak the classic protocol, as consumers do while they are upgraded.
+"""Members of a consumer group that still use the classic protocol, as during a rolling upgrade of the consumers.
 
-Owns what JoinGroup, SyncGroup, Heartbeat and LeaveGroup mean in a group that the coordinator assigns: nobody leads, no
-one waits for the others, and an assignment is told to each member when it has joined and syncs. What the members put
-into bytes fields is read here, so only consumers can be such members. What follows for the group is in `rebalance`.
-
-Source: KIP-848 (migration); KIP-429 (owned partitions), KIP-394 (member ids), KIP-345 (static members).
+This module implements JoinGroup, SyncGroup, Heartbeat and LeaveGroup for a group with server-side assignment. There is
+no leader and no member waits for the others: each gets its assignment when it syncs. Subscriptions must be decoded, so
+only consumers can be such members. The group logic is in `rebalance`. Source: KIP-848 (migration); KIP-429 (owned
+partitions), KIP-394 (member ids), KIP-345 (static members).
 """
 
 from collections.abc import Callable, Sequence
@@ -46,17 +45,17 @@ from cluster.wire.messages.internal_records import (
 )
 from cluster.wire.primitives import DecodeError
 
-#: What consumers call the way they use groups.
+#: The protocol type of consumers.
 CONSUMER_PROTOCOL: Final = "consumer"
-#: From this version of JoinGroup a member without an id is given one and asked to come again with it (KIP-394).
+#: From this version of JoinGroup on, a member without an id is assigned one and must rejoin with it (KIP-394).
 _KNOWN_ID_FROM: Final = 4
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
 _BATCHED_LEAVE_FROM: Final = 3
-#: Of a batch, what one member may take.
+#: One member's record may take 1/N of a batch.
 _MEMBER_SHARE: Final = 8
 _ASSIGNMENT_VERSION_MAX: Final = ConsumerProtocolAssignment.versions[-1]
 
-#: Members are gone, each with why.
+#: Removes members, given the reason for each member id.
 Lose = Callable[[Now, Effects, dict[str, str]], None]
 
 
@@ -64,14 +63,14 @@ class ClassicSide:
     """Serves the classic members of one group."""
 
     def __init__(self, rebalance: Rebalance, on_static_replaced: Callable[[Now, Effects], None], lose: Lose) -> None:
-        """`on_static_replaced` is told when a classic member has taken the place of a static one."""
+        """`on_static_replaced` is called when a classic member has replaced a static member."""
         self._rebalance = rebalance
         self._state = rebalance.state
         self._on_static_replaced = on_static_replaced
         self._lose = lose
 
     def join(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter) -> Effects:
-        """Answers at once: the group goes on while members join.
+        """Join a member and respond at once. The other members are not paused.
 
         Raises INVALID_SESSION_TIMEOUT, GROUP_MAX_SIZE_REACHED, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID,
         FENCED_INSTANCE_ID and INVALID_REQUEST.
@@ -88,7 +87,7 @@ class ClassicSide:
         subscription = _subscription(request.protocols[0].metadata)
         member = _member(caller, request, subscription)
         self._check_size(member_id, member)
-        # From here on nothing can be refused.
+        # Validation is complete. Nothing below may raise.
         if replaced is not None:
             self._rebalance.replace(now, effects, replaced, member_id)
         owned = owned_partitions(subscription.owned_partitions, self._rebalance.context.image)
@@ -109,7 +108,7 @@ class ClassicSide:
         return effects
 
     def sync(self, now: Now, request: SyncGroupRequest, waiter: Waiter) -> Effects:
-        """Tells the member what it may read.
+        """Respond with the member's assignment.
 
         Raises UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL and
         REBALANCE_IN_PROGRESS.
@@ -121,7 +120,7 @@ class ClassicSide:
             if theirs is not None and theirs != ours:
                 raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the member joined with {ours}, not {theirs}")
         ownership = self._state.ownership(member_id)
-        # Who has partitions to give up has joined already, and joins again when it has done so.
+        # A member with partitions to revoke has already rejoined, and rejoins again after revoking them.
         if self._state.epoch > ownership.epoch and ownership.state is not MemberState.UNREVOKED_PARTITIONS:
             self._expect_join(now, member_id, member)
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "there is a new assignment: join again")
@@ -135,7 +134,7 @@ class ClassicSide:
         return Effects(replies=[Reply(waiter, response)])
 
     def heartbeat(self, now: Now, request: HeartbeatRequest, waiter: Waiter) -> Effects:
-        """Lengthens the session; REBALANCE_IN_PROGRESS where the member has something to gain or to give by joining.
+        """Extend the session. Respond REBALANCE_IN_PROGRESS if rejoining would change the member's assignment.
 
         Raises UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID and ILLEGAL_GENERATION.
         """
@@ -149,7 +148,7 @@ class ClassicSide:
         return Effects(replies=[Reply(waiter, HeartbeatResponse(error_code=code))])
 
     def leave(self, now: Now, caller: Caller, request: LeaveGroupRequest, waiter: Waiter) -> Effects:
-        """Take members out; each of `request.members` has an outcome of its own in the answer, in order."""
+        """Remove members. The response has one result for each of `request.members`, in order."""
         batched = caller.api_version >= _BATCHED_LEAVE_FROM
         leaving = request.members if batched else (MemberIdentity(member_id=request.member_id),)
         gone: dict[str, str] = {}
@@ -201,7 +200,9 @@ class ClassicSide:
             )
 
     def _find_static(self, request: JoinGroupRequest, member_id: str) -> str | None:
-        """The static member whose place is taken. Raises UNKNOWN_MEMBER_ID and FENCED_INSTANCE_ID."""
+        """Return the id of the static member being replaced, if any. Raises UNKNOWN_MEMBER_ID and
+        FENCED_INSTANCE_ID.
+        """
         instance_id = request.group_instance_id
         if instance_id is None:
             return None
@@ -234,7 +235,7 @@ class ClassicSide:
         return member
 
     def _holder(self, instance_id: str, member_id: str | None) -> str:
-        """The member with the instance id. Raises FENCED_INSTANCE_ID where it is not `member_id`, if that is given."""
+        """Return the member with `instance_id`. Raises FENCED_INSTANCE_ID if `member_id` is given and differs."""
         holder = self._state.static_ids.get(instance_id)
         if holder is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
@@ -242,7 +243,7 @@ class ClassicSide:
             raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, f"instance id {instance_id} was taken over by {holder}")
         return holder
 
-    # When a member should come.
+    # When a member must rejoin.
 
     def _should_join(self, member_id: str) -> bool:
         ownership = self._state.ownership(member_id)
@@ -251,7 +252,7 @@ class ClassicSide:
         return ownership.state is MemberState.UNRELEASED_PARTITIONS and self._all_released(member_id)
 
     def _all_released(self, member_id: str) -> bool:
-        """Whether nobody else holds what the member waits for."""
+        """Return whether other members have released all partitions that this member waits for."""
         return all(
             self._state.owner(topic_id, partition) in (None, member_id)
             for topic_id, partitions in self._state.target(member_id).items()
@@ -264,7 +265,7 @@ class ClassicSide:
 
 
 def owned_partitions(topics: Sequence[ConsumerProtocolTopic], image: MetadataImage) -> Assignment:
-    """What a classic consumer says of partitions, which it knows by the names of their topics."""
+    """Convert a classic consumer's partitions, which use topic names, to an assignment by topic id."""
     return assignment_of(
         AssignedTopicPartitions(topic_id=image.topic_ids[topic.topic], partitions=topic.partitions)
         for topic in topics
@@ -273,7 +274,7 @@ def owned_partitions(topics: Sequence[ConsumerProtocolTopic], image: MetadataIma
 
 
 def assignment_bytes(assignment: Assignment, protocol: ClassicProtocol, image: MetadataImage) -> bytes:
-    """What SyncGroup carries to a classic consumer, in the version in which it spoke under `protocol`."""
+    """Encode an assignment for a classic consumer, in the version of its subscription for `protocol`."""
     topics = [
         ConsumerProtocolTopic(topic=image.topics[topic_id].name, partitions=partitions)
         for topic_id, partitions in assignment.items()
@@ -285,7 +286,7 @@ def assignment_bytes(assignment: Assignment, protocol: ClassicProtocol, image: M
 
 
 def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription:
-    """What a classic consumer subscribes to. Raises DecodeError."""
+    """Decode a classic consumer's subscription. Raises DecodeError."""
     return decode_versioned(ConsumerProtocolSubscription, metadata, newer=True)
 
 

@@ -17,9 +17,9 @@ from typing import Final
 from cluster.value_class import value_class
 
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
-#: Of a pattern, with all repetitions written out.
+#: The size limit of a pattern, with all repetitions expanded.
 _INSTRUCTIONS_MAX: Final = 10_000
-#: Instructions that are looked at while the table is made: a tenth of a second.
+#: The number of instructions visited while the table is built, which takes about a tenth of a second.
 _WORK_MAX: Final = 100_000
 _NESTING_MAX: Final = 100
 _REPEAT_MAX: Final = 1000
@@ -37,7 +37,7 @@ _POSIX: Final = {
     "digit": _DIGITS, "graph": ALPHABET, "lower": _LOWER, "print": ALPHABET, "punct": frozenset("._-"),
     "space": _NOTHING, "upper": _UPPER, "word": _WORD, "xdigit": frozenset(string.hexdigits),
 }  # fmt: skip
-#: What Unicode's categories and scripts have in the alphabet. All others have nothing.
+#: The characters of the alphabet in each Unicode category and script. All others have none.
 _UNICODE: Final = {
     "Any": ALPHABET, "L": _LETTERS, "Lu": _UPPER, "Ll": _LOWER, "N": _DIGITS, "Nd": _DIGITS, "P": frozenset("._-"),
     "Pc": frozenset("_"), "Pd": frozenset("-"), "Po": frozenset("."), "Latin": _LETTERS,
@@ -46,7 +46,7 @@ _UNICODE: Final = {
 _CATEGORIES: Final = re.compile("C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?")
 _SCRIPTS: Final = re.compile("[A-Z][A-Za-z_]{2,}")
 _CONTROLS: Final = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
-#: Letters outside of ASCII that are the same as one inside when case does not matter.
+#: Non-ASCII letters that equal an ASCII letter when case is ignored.
 _FOLDED: Final = {"k": "\u212a", "K": "\u212a", "s": "\u017f", "S": "\u017f"}
 
 _REPEAT: Final = re.compile(r"\{([0-9]+)(,?)([0-9]*)\}")
@@ -59,28 +59,28 @@ _POSIX_GROUP: Final = re.compile(r"\[:(\^?)(.*?):\]", re.DOTALL)
 
 
 class PatternError(ValueError):
-    """The text is no pattern, or one that is too large."""
+    """The pattern is invalid or too large."""
 
 
-# What a pattern consists of.
+# The syntax tree of a pattern.
 
 
 @value_class(frozen=True, slots=True)
-class _One:
+class _CharSet:
     """One character of a set."""
 
     of: frozenset[str]
 
 
 @value_class(frozen=True, slots=True)
-class _Place:
-    """No character: `^`, `$`, `b` and `B` are true of a place between two."""
+class _Assertion:
+    """A zero-width assertion: `^`, `$`, `b` or `B`."""
 
     kind: str
 
 
 @value_class(frozen=True, slots=True)
-class _Row:
+class _Concatenation:
     parts: tuple["_Node", ...]
 
 
@@ -93,15 +93,15 @@ class _Either:
 class _Repeated:
     part: "_Node"
     least: int
-    #: None is without end.
+    #: None means unbounded.
     most: int | None
 
 
-_Node = _One | _Place | _Row | _Either | _Repeated
+_Node = _CharSet | _Assertion | _Concatenation | _Either | _Repeated
 
 
-class _Reader:
-    """Reads the text of a pattern from left to right."""
+class _Parser:
+    """Parses a pattern from left to right."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -115,7 +115,7 @@ class _Reader:
         return node
 
     def _alternatives(self, *, depth: int, fold: bool) -> _Node:
-        """Up to the closing parenthesis or the end. `fold`: case does not matter."""
+        """Parse up to the closing parenthesis or the end. With `fold`, case is ignored."""
         if depth > _NESTING_MAX:
             raise PatternError("expression nests too deeply")
         options: list[_Node] = []
@@ -137,7 +137,7 @@ class _Reader:
             repeated = ""
             if character == "|":
                 self._at += 1
-                options.append(_Row(tuple(parts)))
+                options.append(_Concatenation(tuple(parts)))
                 parts = []
             elif character == "(":
                 flags = _FLAGS.match(self._text, self._at)
@@ -157,14 +157,14 @@ class _Reader:
             elif self._text.startswith("\\Q", self._at):
                 end = self._text.find("\\E", self._at + 2)
                 literal = self._text[self._at + 2 : end if end >= 0 else None]
-                parts.extend(_One(_between(c, c, fold)) for c in literal)
+                parts.extend(_CharSet(_between(c, c, fold)) for c in literal)
                 self._at = len(self._text) if end < 0 else end + 2
             else:
                 parts.append(self._single(fold))
-        return _Either((*options, _Row(tuple(parts)))) if options else _Row(tuple(parts))
+        return _Either((*options, _Concatenation(tuple(parts)))) if options else _Concatenation(tuple(parts))
 
     def _open(self) -> None:
-        """Go past the beginning of a group that captures."""
+        """Skip the opening of a capturing group."""
         name = _NAME.match(self._text, self._at)
         if name is not None:
             if name[1] in self._names:
@@ -177,7 +177,7 @@ class _Reader:
             self._at += 1
 
     def _repetition(self) -> tuple[int, int | None] | None:
-        """(least, most) where a repetition stands; a brace that is none stands for itself."""
+        """Parse a repetition into (least, most), or return None. A brace that starts none is a literal."""
         simple = {"*": (0, None), "+": (1, None), "?": (0, 1)}.get(self._text[self._at])
         if simple is not None:
             self._at += 1
@@ -199,24 +199,24 @@ class _Reader:
     def _single(self, fold: bool) -> _Node:
         character = self._text[self._at]
         if character == "[":
-            return _One(self._class(fold))
+            return _CharSet(self._class(fold))
         if character == "\\":
             escaped = self._text[self._at + 1 : self._at + 2]
             place = {"A": "^", "z": "$", "b": "b", "B": "B"}.get(escaped)
             if place is not None:
                 self._at += 2
-                return _Place(place)
+                return _Assertion(place)
             if escaped == "C":
                 self._at += 2
-                return _One(ALPHABET)
-            return _One(self._group(fold) or _NOTHING) if self._is_group() else _One(self._literal(fold))
+                return _CharSet(ALPHABET)
+            return _CharSet(self._group(fold) or _NOTHING) if self._is_group() else _CharSet(self._literal(fold))
         if character in "^$":
             self._at += 1
-            return _Place(character)
+            return _Assertion(character)
         if character == ".":
             self._at += 1
-            return _One(ALPHABET)
-        return _One(self._literal(fold))
+            return _CharSet(ALPHABET)
+        return _CharSet(self._literal(fold))
 
     def _literal(self, fold: bool) -> frozenset[str]:
         character = self._character()
@@ -274,7 +274,7 @@ class _Reader:
         return ALPHABET - found if negated else frozenset(found)
 
     def _character(self) -> str:
-        """One that stands for itself, or an escaped one."""
+        """Parse a literal or escaped character."""
         character = self._text[self._at]
         if character != "\\":
             self._at += 1
@@ -304,12 +304,12 @@ def _between(low: str, high: str, fold: bool) -> frozenset[str]:
     )
 
 
-# A pattern as a program: places in it are numbers, and several are true at once.
+# The pattern as an NFA program, whose instructions are numbered.
 
 
 @dataclass(slots=True)
 class _Instruction:
-    #: What must be true to go on: a character of a set, or a place; None is always true.
+    #: The condition for continuing: a character of a set, or an assertion. None always holds.
     needs: frozenset[str] | str | None
     then: list[int]
 
@@ -326,13 +326,13 @@ class _Program:
         return len(self.instructions) - 1
 
     def _write(self, node: _Node, then: int) -> int:
-        """Write `node` so that it goes on at `then`; where it begins."""
+        """Compile `node` to continue at `then`, and return its first instruction."""
         match node:
-            case _One():
+            case _CharSet():
                 return self._add(node.of, [then])
-            case _Place():
+            case _Assertion():
                 return self._add(node.kind, [then])
-            case _Row():
+            case _Concatenation():
                 for part in reversed(node.parts):
                     then = self._write(part, then)
                 return then
@@ -359,16 +359,16 @@ class LinearPattern:
 
     def __init__(self, text: str) -> None:
         """Raises PatternError."""
-        program = _Program(_Reader(text).read())
-        #: What a character of a name costs, in instructions of RE2.
+        program = _Program(_Parser(text).read())
+        #: The cost of matching one character, in RE2 instructions.
         self.programsize = 100
-        #: State -> character -> next state; state 0 is the beginning. No state: nothing can match any more.
+        #: The DFA: state -> character -> next state, starting at state 0. A missing entry means no match.
         self._next: list[dict[str, int]] = []
         self._accepts: list[bool] = []
         self._fill(program)
 
     def fullmatch(self, name: str) -> bool | None:
-        """True when all of `name` matches, None when not; for names of characters in `ALPHABET`."""
+        """Return True if all of `name` matches, and None otherwise. `name` must consist of characters in `ALPHABET`."""
         state = 0
         following = self._next
         for character in name:
@@ -381,18 +381,18 @@ class LinearPattern:
     def _fill(self, program: _Program) -> None:
         instructions = program.instructions
         places = any(isinstance(instruction.needs, str) for instruction in instructions)
-        alike = _alike({i.needs for i in instructions if isinstance(i.needs, frozenset)}, places=places)
+        alike = _character_classes({i.needs for i in instructions if isinstance(i.needs, frozenset)}, places=places)
         #: (instructions that are reached, the character before, where it matters) -> number of the state
         numbers = {(frozenset([program.begin]), ""): 0}
         waiting = list(numbers)
         work = 0
         for reached, before in waiting:
-            at_end = here = _go_on(instructions, reached, before, "")
+            at_end = here = _epsilon_closure(instructions, reached, before, "")
             row: dict[str, int] = {}
             for characters in alike:
                 character = characters[0]
                 if places:
-                    here = _go_on(instructions, reached, before, character)
+                    here = _epsilon_closure(instructions, reached, before, character)
                 work += len(here)
                 if work > _WORK_MAX:
                     raise PatternError("pattern too complex")
@@ -411,8 +411,8 @@ class LinearPattern:
             self._accepts.append(0 in at_end)
 
 
-def _alike(sets: Iterable[frozenset[str]], *, places: bool) -> list[str]:
-    """The alphabet in groups of characters that no set tells apart."""
+def _character_classes(sets: Iterable[frozenset[str]], *, places: bool) -> list[str]:
+    """Split the alphabet into classes of characters that no set distinguishes."""
     telling = [*sets, _WORD] if places else list(sets)
     groups: dict[tuple[bool, ...], str] = {}
     for character in sorted(ALPHABET):
@@ -421,8 +421,10 @@ def _alike(sets: Iterable[frozenset[str]], *, places: bool) -> list[str]:
     return list(groups.values())
 
 
-def _go_on(instructions: Sequence[_Instruction], reached: frozenset[int], before: str, after: str) -> set[int]:
-    """All instructions that are reached without a character, between `before` and `after`; "" is an end of the name."""
+def _epsilon_closure(
+    instructions: Sequence[_Instruction], reached: frozenset[int], before: str, after: str
+) -> set[int]:
+    """Return the instructions reachable without a character, between `before` and `after` ("" at the name's ends)."""
     seen = set(reached)
     waiting = list(reached)
     for number in waiting:

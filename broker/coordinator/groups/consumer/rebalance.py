@@ -1,11 +1,9 @@
-"""How a consumer group follows its members and topics: epochs, target assignment, and every member's way to it.
+"""Rebalances a consumer group: the group epoch, the target assignment, and each member's reconciliation.
 
-Owns all changes of a group's state, as records; its deadlines; and the words for what it does. Whatever happens runs
-through the same steps: what members subscribe to raises the group epoch, a raised group epoch asks for a new target
-assignment, and each member goes towards the target when it comes by. Never speaks with members: `group` and
-`classic_side` do, each in its protocol.
-
-Source: KIP-848 (rebalance process), KIP-1101 (metadata hash), KIP-1263 (pause between two assignments).
+Every change of a group's state is made here, as a record. Every event takes the same steps: a changed subscription
+bumps the group epoch, a new group epoch needs a new target assignment, and each member moves toward its target when it
+sends a request. The request protocols are handled by `group` and `classic_side`. Source: KIP-848 (rebalance process),
+KIP-1101 (metadata hash), KIP-1263 (interval between assignments).
 """
 
 from collections import Counter
@@ -54,15 +52,15 @@ from cluster.wire.messages.internal_records import (
     ConsumerGroupTargetAssignmentMetadataValue,
 )
 
-#: A group of fewer members and partitions than this gets its new target at once, whatever the interval says.
+#: A group with fewer members and partitions than this gets a new target at once, ignoring the assignment interval.
 _SMALL_GROUP: Final = 1000
-#: What a target assignment takes in the log: for a member besides its ids, for a topic of a member, for a partition.
+#: The record bytes of a target assignment: per member (without its ids), per topic of a member, and per partition.
 _MEMBER_BYTES: Final = 64
 _TOPIC_BYTES: Final = 24
 _PARTITION_BYTES: Final = 4
-#: Members that are given up in one step.
+#: The number of members removed in one step.
 _FENCED_MAX: Final = 500
-#: Of a batch, what the resolved patterns, or a new target, may take.
+#: The resolved patterns, or a new target, may take 1/N of a batch.
 _BATCH_SHARE: Final = 4
 _LENGTH_BYTES: Final = 2
 
@@ -74,26 +72,26 @@ class Rebalance:
         self.group_id: Final = group_id
         self.context: Final = context
         self.state: Final = ConsumerGroupState(group_id)
-        #: When a member that is not heard of is given up.
+        #: The session deadline of each member.
         self.sessions: Final = Deadlines()
-        #: When a member that does not give up what it must is given up.
+        #: The deadline by which a member must revoke its partitions.
         self.revocations: Final = Deadlines()
-        #: When a classic member that was told to join again, or that joined and must sync, is given up.
+        #: The deadlines by which a classic member must rejoin, and must sync after joining.
         self.joins: Final = Deadlines()
         self.syncs: Final = Deadlines()
-        #: What happened lately.
+        #: The reasons for recent rebalances.
         self.history: Final = Happenings()
-        #: Compiled patterns of those in use.
+        #: The compiled patterns that are in use.
         self._patterns: dict[str, TopicPattern] = {}
-        #: Who came by last: of what patterns match, the group gets what this member may know of.
+        #: The latest caller. Pattern matches are limited to the topics that it may describe.
         self._caller: Caller | None = None
-        #: The patterns that were resolved last, and by which names and rights; the latter two are compared by identity.
+        #: The patterns last resolved, with the topic names and ACLs used. The latter two are compared by identity.
         self._resolved: tuple[frozenset[str], Mapping[str, Uuid], Collection[Acl]] | None = None
-        #: The topics by which the metadata hash was made last, and the rights; compared by identity.
+        #: The topics and ACLs from which the metadata hash was last computed, compared by identity.
         self._seen: tuple[Mapping[Uuid, TopicImage], Collection[Acl]] | None = None
-        #: When the target was made last, by this coordinator.
+        #: When this coordinator last computed the target.
         self._assigned_ms: int | None = None
-        #: How many partitions there were to assign then.
+        #: The number of partitions in that target.
         self._partition_count = 0
 
     # Time.
@@ -109,18 +107,18 @@ class Rebalance:
         return self.context.consumer_session_timeout_ms(self.group_id)
 
     def touch(self, now: Now, member_id: str) -> None:
-        """The member was heard of."""
+        """Restart the member's session."""
         member = self.state.members[member_id]
         self.sessions.set(member_id, now.monotonic_ms + self.session_timeout_ms(member))
 
     def start_timers(self, now: Now) -> None:
-        """After loading: everybody has a whole session, and a whole time to give up partitions."""
+        """Start full session and revocation timeouts for all members, after loading."""
         for member_id, member in self.state.members.items():
             self.touch(now, member_id)
             self._watch_revocation(now, member_id, member)
 
     def due_members(self, now: Now) -> dict[str, str]:
-        """Members whose time is over, with why, not more than fit into one step. Their deadlines are gone."""
+        """Return timed-out members with the reason, at most as many as fit in one step, and clear their deadlines."""
         due: dict[str, str] = {}
         for timers, why in (
             (self.sessions, "was not heard of within its session timeout"),
@@ -135,7 +133,7 @@ class Rebalance:
     # Changes.
 
     def tell(self, now: Now, what: str, member_id: str = "") -> Cause:
-        """Keep for people why something happens, to a member or to all of the group."""
+        """Add a cause to the rebalance history, for one member or for the whole group."""
         cause = Cause(what, member_id)
         self.history.tell(now, self.state.epoch, cause)
         return cause
@@ -145,7 +143,7 @@ class Rebalance:
         self.state.apply(key, value)
 
     def check_pattern(self, text: str | None) -> None:
-        """Raises INVALID_REGULAR_EXPRESSION. What was checked needs not be compiled again."""
+        """Compile and cache a pattern. Raises INVALID_REGULAR_EXPRESSION."""
         if text and text not in self._patterns:
             pattern = TopicPattern(text)
             pattern.check(self.context.image, self.context.config.batch_bytes_max // _BATCH_SHARE)
@@ -160,9 +158,11 @@ class Rebalance:
         member: ConsumerGroupMemberMetadataValue,
         owned: Assignment | None,
     ) -> Ownership:
-        """Take in what a member says of itself and what it owns, and take it a step further. What it owns then."""
+        """Apply a member's metadata and owned partitions, take one reconciliation step, and return its new
+        ownership.
+        """
         if self._caller is None:
-            # What was looked at since the group was loaded was looked at for nobody.
+            # Topics were resolved without a caller since the group was loaded, so resolve them again with its ACLs.
             self._seen = self._resolved = None
         self._caller = caller
         before = self.state.members.get(member_id)
@@ -179,7 +179,7 @@ class Rebalance:
         return self._reconcile(now, effects, member_id, owned)
 
     def replace(self, now: Now, effects: Effects, old_id: str, new_id: str) -> None:
-        """Another member takes the place of a static one, with what that had."""
+        """Replace a static member with `new_id`, which inherits its assignment."""
         state = self.state
         member, target = state.members[old_id], state.target(old_id)
         ownership = state.ownership(old_id)
@@ -195,7 +195,7 @@ class Rebalance:
         self.tell(now, f"took the place of {old_id} under instance id {member.instance_id}", new_id)
 
     def suspend(self, now: Now, effects: Effects, member_id: str) -> None:
-        """A static member goes and is expected back within its session: what it has waits for it."""
+        """Mark a static member as temporarily gone. Its partitions are kept for it until its session expires."""
         current = self.state.ownership(member_id)
         self._own(
             effects,
@@ -206,7 +206,7 @@ class Rebalance:
         self.tell(now, "left for a while, as static members may", member_id)
 
     def fence(self, now: Now, effects: Effects, causes: Sequence[Cause]) -> None:
-        """The members of `causes` are gone, at least one; the others will get what they had."""
+        """Remove the members in `causes`, of which there is at least one. Their partitions go to the others."""
         for cause in causes:
             self._remove(effects, cause.member_id)
         self._follow_topics(now, effects, causes, subscription_changed=True)
@@ -226,7 +226,7 @@ class Rebalance:
     def _follow_topics(
         self, now: Now, effects: Effects, causes: Sequence[Cause], *, subscription_changed: bool
     ) -> None:
-        """Raise the group epoch when other topics are subscribed to, for `causes`, or when those topics changed."""
+        """Bump the group epoch if the subscribed topics changed, for `causes`, or if their metadata changed."""
         image, state = self.context.image, self.state
         if not subscription_changed and state.epoch and self._seen is not None:
             topics, acls = self._seen
@@ -251,7 +251,7 @@ class Rebalance:
             try:
                 self._patterns[text] = TopicPattern(text)
             except KafkaError:
-                # Of a coordinator that knew more: what it found stays.
+                # This coordinator cannot compile the pattern. Keep the topics that an earlier coordinator resolved.
                 in_use.discard(text)
         for text in self._patterns.keys() - in_use:
             del self._patterns[text]
@@ -277,7 +277,7 @@ class Rebalance:
             )
 
     def _known(self, topics: tuple[str, ...], before: tuple[str, ...]) -> tuple[str, ...]:
-        """Those of `topics` that the group may know of, which are those `before` while no member has come by."""
+        """Filter `topics` by the latest caller's ACLs. Until there is a caller, keep only those in `before`."""
         may_know, caller = self.context.may_know, self._caller
         if may_know is None:
             return topics
@@ -286,21 +286,21 @@ class Rebalance:
     # The target.
 
     def assignor(self) -> str:
-        """The one that most members ask for, else the first of the configuration."""
+        """Return the assignor that most members request, or else the first configured one."""
         configured = self.context.config.consumer_assignors
         asked = Counter(member.server_assignor for member in self.state.members.values())
         return max(configured, key=lambda name: (asked[name], -configured.index(name)))
 
     def _renew_target(self, now: Now, effects: Effects) -> None:
-        """Make the target of the group epoch, if it is not there and may be made now."""
+        """Compute the target for the group epoch, if it is missing and the assignment interval allows it."""
         state = self.state
         if state.target_epoch >= state.epoch or not self._may_assign(now):
             return
-        wishes = self._wishes()
-        counts = partition_counts(frozenset().union(*(wish.topics for wish in wishes.values())), self.context.image)
+        specs = self._member_specs()
+        counts = partition_counts(frozenset().union(*(wish.topics for wish in specs.values())), self.context.image)
         self._assigned_ms = now.monotonic_ms
         self._partition_count = sum(counts.values())
-        targets = ASSIGNORS[self.assignor()](wishes, counts)
+        targets = ASSIGNORS[self.assignor()](specs, counts)
         changed = {
             member_id: target for member_id, target in sorted(targets.items()) if target != state.target(member_id)
         }
@@ -319,11 +319,11 @@ class Rebalance:
             ConsumerGroupTargetAssignmentMetadataValue(assignment_epoch=state.epoch),
         )
 
-    def _wishes(self) -> dict[str, Wish]:
+    def _member_specs(self) -> dict[str, Wish]:
         state, image = self.state, self.context.image
-        # Members of a group mostly subscribe alike.
+        # Most members of a group have the same subscription.
         topics: dict[tuple[tuple[str, ...], str], frozenset[Uuid]] = {}
-        wishes = {}
+        specs = {}
         for member_id, member in state.members.items():
             subscription = _subscription(member)
             found = topics.get(subscription)
@@ -331,23 +331,23 @@ class Rebalance:
                 names, pattern = subscription
                 found = topics_of({*names, *state.patterns.get(pattern, ())}, image)
                 topics[subscription] = found
-            wishes[member_id] = Wish(found, state.target(member_id), member.instance_id)
-        return wishes
+            specs[member_id] = Wish(found, state.target(member_id), member.instance_id)
+        return specs
 
     def _may_assign(self, now: Now) -> bool:
-        """A large group whose members come one by one is not assigned anew for each of them."""
+        """Return whether to assign now. A large group is not reassigned for each member that joins."""
         if self._assigned_ms is None or len(self.state.members) + self._partition_count < _SMALL_GROUP:
             return True
         return now.monotonic_ms - self._assigned_ms >= self.context.consumer_assignment_interval_ms(self.group_id)
 
     def _bytes_of(self, targets: Mapping[str, Assignment]) -> int:
-        """About what the records of `targets` take."""
+        """Estimate the size of the records for `targets`."""
         ids = len(self.group_id) * len(targets) + sum(map(len, targets))
         topics = sum(map(len, targets.values()))
         partitions = sum(map(size, targets.values()))
         return ids + len(targets) * _MEMBER_BYTES + topics * _TOPIC_BYTES + partitions * _PARTITION_BYTES
 
-    # A member's way to it.
+    # Reconciliation of a member.
 
     def _reconcile(self, now: Now, effects: Effects, member_id: str, owned: Assignment | None) -> Ownership:
         state = self.state
@@ -369,15 +369,15 @@ class Rebalance:
         return following
 
     def _watch_revocation(self, now: Now, member_id: str, member: ConsumerGroupMemberMetadataValue) -> None:
-        """Members of the classic protocol have their time to join instead."""
+        """Start the revocation timeout. Classic members have a join timeout instead."""
         is_revoking = self.state.ownership(member_id).state is MemberState.UNREVOKED_PARTITIONS
         if is_revoking and member.classic_member_metadata is None:
             self.revocations.set(member_id, now.monotonic_ms + member.rebalance_timeout_ms)
 
-    # Words.
+    # Explanations.
 
     def explain(self) -> list[str]:
-        """What the group does and why, a sentence a line; what happened lately comes last."""
+        """Describe the group's state and its causes, one sentence per line, with the recent history last."""
         state = self.state
         lines = [f"{len(state.members)} members, group epoch {state.epoch}, assignment of epoch {state.target_epoch}"]
         if state.members and state.epoch > state.target_epoch:
@@ -413,7 +413,7 @@ class Rebalance:
 
 
 def _subscription(member: ConsumerGroupMemberMetadataValue | None) -> tuple[tuple[str, ...], str]:
-    """Names and pattern; of nobody, nothing."""
+    """Return the member's topic names and pattern, which are empty for None."""
     if member is None:
         return (), ""
     return tuple(member.subscribed_topic_names), member.subscribed_topic_regex or ""

@@ -1,10 +1,8 @@
-"""How one member of a consumer group gets from what it has to what it is meant to have.
+"""Reconciliation: how one member of a consumer group moves from its current assignment to its target. No I/O.
 
-Owns the state of a member in this respect and the next step of it, as a pure function. A member first gives up what it
-must, and says so by no longer naming it among what it owns; only then does it reach the epoch of the target, and gets
-what is free. So a partition has one owner at a time, without a moment in which all members stop.
-
-Source: KIP-848 (reconciliation).
+A member first revokes partitions, and confirms that by no longer reporting them as owned. Only then does it get the
+target epoch and the partitions that are free. So a partition has one owner at a time, and the group never stops as a
+whole. Source: KIP-848 (reconciliation).
 """
 
 from collections.abc import Callable, Mapping
@@ -18,43 +16,43 @@ from cluster.value_class import value_class
 
 
 class MemberState(IntEnum):
-    """The numbers are those of records."""
+    """The values are those stored in records."""
 
-    #: Has what the target of its epoch says.
+    #: The member has the target assignment of its epoch.
     STABLE = 0
-    #: Was told to give up partitions, and has not said that it did.
+    #: The member was asked to revoke partitions, and has not confirmed it.
     UNREVOKED_PARTITIONS = 1
-    #: Is at the epoch of the target, and waits for partitions that others have not given up.
+    #: The member has the target epoch, and waits for partitions that others have not released.
     UNRELEASED_PARTITIONS = 2
-    #: Written by a later version.
+    #: Written by a later release.
     UNKNOWN = 127
 
 
 #: By topic id and partition.
 AssignmentEpochs = Mapping[Uuid, Mapping[int, int]]
 
-#: The epoch of a static member that went and is expected back (KIP-345, KIP-848).
+#: The epoch of a static member that has left temporarily (KIP-345, KIP-848).
 LEFT_EPOCH: Final = -2
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class Ownership:
-    """What a member has, as the coordinator told it."""
+    """A member's current assignment, as the coordinator sent it."""
 
-    #: 0 before it got anything; LEFT_EPOCH while a static member is away; else at most the target's.
+    #: 0 before its first assignment, LEFT_EPOCH while a static member is away, and otherwise at most the target epoch.
     epoch: int = 0
-    #: The one before: an answer may have been lost on its way.
+    #: The previous epoch, which is still accepted in case a response was lost.
     previous_epoch: int = 0
     state: MemberState = MemberState.STABLE
-    #: What it may read.
+    #: The partitions that it may read.
     assigned: Assignment = field(default_factory=dict)
-    #: What it was told to give up and may still read; nothing of it is in `assigned`. Empty but while unrevoked.
+    #: The partitions that it must revoke and may still read. Disjoint from `assigned`, and empty in other states.
     revoking: Assignment = field(default_factory=dict)
-    #: The epoch with which it was given each partition of either.
+    #: The epoch in which each assigned or revoking partition was given to it.
     since: AssignmentEpochs = field(default_factory=dict)
 
     def has_since(self, topic_id: Uuid, partition: int) -> int | None:
-        """The epoch with which the member was given a partition that it may still read; None for any other."""
+        """Return the epoch in which the member was given the partition, or None if it does not own it."""
         return self.since.get(topic_id, {}).get(partition)
 
     def is_reconciled_to(self, target_epoch: int) -> bool:
@@ -69,9 +67,9 @@ def next_ownership(
     owned: Assignment | None,
     is_free: Callable[[Uuid, int], bool],
 ) -> Ownership:
-    """One step towards `target`. `owned` is what the member says it has, None when it says nothing.
+    """Take one step toward `target`. `owned` is what the member reports as owned, or None if it reports nothing.
 
-    `is_free` tells whether nobody else owns a partition. Equal to `current` when there is nothing to do but wait.
+    `is_free` says whether no other member owns a partition. The result equals `current` if the member must wait.
     """
     match current.state:
         case MemberState.STABLE:
@@ -119,7 +117,7 @@ def _moved(current: Ownership, epoch: int, state: MemberState, assigned: Assignm
 
 
 def since_of(held: Assignment, epoch: int, known: AssignmentEpochs) -> AssignmentEpochs:
-    """Since when a member has `held`: as `known`, else since `epoch`."""
+    """Return the assignment epoch of each partition in `held`: the one in `known`, or else `epoch`."""
     return {
         topic_id: {partition: known.get(topic_id, {}).get(partition, epoch) for partition in partitions}
         for topic_id, partitions in held.items()

@@ -1,9 +1,7 @@
-"""Everything that the records of one consumer group say.
+"""The persistent state of one consumer group.
 
-Owns the state and how each record changes it. Live and in replay it changes in no other way, so both come to the same.
-Never decides what to write, knows no time and nobody who waits.
-
-Source: KIP-848 (records), KIP-1101 (metadata hash).
+The state changes only by applying records, both live and in replay, so the two always agree. `rebalance` decides what
+to write. Source: KIP-848 (records), KIP-1101 (metadata hash).
 """
 
 from collections import Counter
@@ -69,33 +67,33 @@ NOTHING_YET: Final = Ownership()
 
 
 class ConsumerGroupState:
-    """One group. Fields are read by everybody and written by `apply` only."""
+    """The state of one group. Only `apply` modifies the fields."""
 
     def __init__(self, group_id: str) -> None:
         self.group_id: Final = group_id
-        #: Raised by whatever asks for another assignment; never decreases. 0 before the first member.
+        #: The group epoch, bumped whenever a new assignment is needed. 0 before the first member.
         self.epoch = 0
-        #: The epoch that `targets` are of; never above `epoch`.
+        #: The epoch that `targets` were computed for. It is at most `epoch`.
         self.target_epoch = 0
-        #: Of the topics that the group read when it was last looked at.
+        #: The hash of the subscribed topics' metadata when it was last checked.
         self.metadata_hash = 0
-        #: What each member said of itself.
+        #: The metadata that each member sent.
         self.members: dict[str, ConsumerGroupMemberMetadataValue] = {}
-        #: What each member has; those that have nothing yet may be missing.
+        #: Each member's current assignment. Members without one may be missing.
         self.ownerships: dict[str, Ownership] = {}
-        #: What each member is meant to have; those that are meant to have nothing may be missing.
+        #: Each member's target assignment. Members with an empty one may be missing.
         self.targets: dict[str, Assignment] = {}
         #: The topics of each pattern that members subscribe to.
         self.patterns: dict[str, tuple[str, ...]] = {}
         #: Members by instance id.
         self.static_ids: dict[str, str] = {}
-        #: Who may read a partition, whether it is to give it up or not.
+        #: The member that may read each partition, including partitions that it is revoking.
         self._owners: dict[Uuid, dict[int, str]] = {}
-        #: How many members name each topic.
+        #: The number of members that subscribe to each topic by name.
         self._named: Counter[str] = Counter()
         self._subscribed_by_pattern: Counter[str] = Counter()
 
-    # What follows from it.
+    # Derived values.
 
     def ownership(self, member_id: str) -> Ownership:
         return self.ownerships.get(member_id, NOTHING_YET)
@@ -109,7 +107,7 @@ class ConsumerGroupState:
         return None if owners is None else owners.get(partition)
 
     def subscribed_topics(self) -> set[str]:
-        """The names of all topics that members want, whether they exist or not."""
+        """Return the names of all subscribed topics, whether they exist or not."""
         names = set(self._named)
         for pattern in self._subscribed_by_pattern:
             names.update(self.patterns.get(pattern, ()))
@@ -124,7 +122,7 @@ class ConsumerGroupState:
         return any(topic in self.patterns.get(pattern, ()) for pattern in self._subscribed_by_pattern)
 
     def unreconciled(self) -> list[str]:
-        """Members that are not where the target wants them, sorted."""
+        """Return the members that have not reached their target, sorted."""
         return [
             member_id
             for member_id in sorted(self.members)
@@ -133,7 +131,7 @@ class ConsumerGroupState:
 
     @property
     def name(self) -> str:
-        """The state as clients are told."""
+        """The name of the state, as reported to clients."""
         if not self.members:
             return EMPTY
         if self.epoch > self.target_epoch:
@@ -146,12 +144,12 @@ class ConsumerGroupState:
     # Records.
 
     def replay(self, key: ConsumerGroupKey, value: bytes | None) -> None:
-        """Take in a record of the log. Raises DecodeError."""
+        """Apply a record from the log. Raises DecodeError."""
         cls = _VALUES.get(type(key))
         self.apply(key, None if value is None or cls is None else decode_versioned(cls, value))
 
     def apply(self, key: ConsumerGroupKey, value: ConsumerGroupValue | None) -> None:
-        """Change as one record says; None is a tombstone, and of something unknown it changes nothing."""
+        """Apply one record. None is a tombstone, which is ignored if its key is unknown."""
         match key:
             case ConsumerGroupMetadataKey():
                 assert isinstance(value, ConsumerGroupMetadataValue | None)
@@ -177,7 +175,7 @@ class ConsumerGroupState:
                 if value is not None:
                     self.patterns[pattern] = tuple(value.topics)
             case ConsumerGroupPartitionMetadataKey():
-                # Of an earlier format, which kept more than the hash.
+                # A record of an earlier format, which the metadata hash replaced.
                 pass
             case _:
                 assert_never(key)
@@ -223,7 +221,7 @@ class ConsumerGroupState:
 
 
 def record_of(key: ConsumerGroupKey, value: ConsumerGroupValue | None) -> Record:
-    """What goes to the log."""
+    """Encode a record for the log."""
     (key_version,) = key.versions
     return Record(encode_versioned(key, key_version), None if value is None else encode_versioned(value, 0))
 
@@ -275,7 +273,7 @@ def _owned_rows(ownership: Ownership, part: Assignment) -> list[OwnedTopicPartit
 
 
 def tombstone_keys(state: ConsumerGroupState) -> list[ConsumerGroupKey]:
-    """The keys of everything that the log holds of a group, its own last."""
+    """Return the keys of all records of a group, with the group's own key last."""
     group_id = state.group_id
     keys: list[ConsumerGroupKey] = []
     for member_id in sorted({*state.members, *state.ownerships, *state.targets}):
@@ -290,7 +288,7 @@ def tombstone_keys(state: ConsumerGroupState) -> list[ConsumerGroupKey]:
 
 
 def member_keys(group_id: str, member_id: str) -> tuple[ConsumerGroupKey, ...]:
-    """The keys of everything that the log may hold of a member."""
+    """Return the keys of all records that a member may have."""
     return (
         ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id),
         ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id),

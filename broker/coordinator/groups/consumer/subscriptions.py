@@ -1,12 +1,8 @@
-"""What members of consumer groups subscribe to: topics by name or by pattern, and what these are at the moment.
+"""Resolves the subscriptions of consumer groups, by name or by pattern, to the topics that exist now.
 
-Owns patterns, their resolution, and the fingerprint of the topics that a group reads: when it changes, so must the
-assignment. Never knows members.
-
-A pattern comes from outside and is run here against every topic, so it must not be able to keep the broker busy: RE2
-never backtracks, its memory is bounded, and what a pattern may cost is known before it runs.
-
-Source: KIP-848 (patterns, RE2 syntax), KIP-1101 (metadata hash).
+The metadata hash of a group's topics shows when the assignment must change. A pattern comes from a client and is run
+against every topic, so it must not be able to stall the broker. RE2 never backtracks, its memory is bounded, and a
+pattern's cost is known before it runs. Source: KIP-848 (patterns, RE2 syntax), KIP-1101 (metadata hash).
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -18,11 +14,11 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
 
-#: Of one pattern, in characters: it is a key in the log, whose texts have lengths of 15 bits, in bytes.
+#: In characters. A pattern is part of a record key, where a string has at most 32767 bytes.
 PATTERN_LENGTH_MAX: Final = 8000
-#: Instructions of a pattern times characters of all topic names: a tenth of a second at the worst.
+#: The limit for a pattern's instructions times the characters of all topic names: a tenth of a second at worst.
 _COST_MAX: Final = 200_000_000
-#: What one pattern may use while it runs.
+#: The memory that one pattern may use while it runs.
 _MEMORY_BYTES_MAX: Final = 2 * 2**20
 
 
@@ -37,9 +33,9 @@ class TopicPattern:
         self._compiled = compile_pattern(text)
 
     def check(self, image: MetadataImage, matching_bytes_max: int) -> None:
-        """Raises INVALID_REGULAR_EXPRESSION for a pattern that is too heavy for the topics that there are.
+        """Raise INVALID_REGULAR_EXPRESSION if the pattern is too expensive for the existing topics.
 
-        `matching_bytes_max` is for the names that it matches.
+        `matching_bytes_max` limits the total size of the names that it matches.
         """
         if self._compiled.programsize * sum(map(len, image.topic_ids)) > _COST_MAX:
             raise _invalid(self.text, "too complex for the number of topics in this cluster")
@@ -53,20 +49,20 @@ class TopicPattern:
 
 
 def topics_of(names: Iterable[str], image: MetadataImage) -> frozenset[Uuid]:
-    """Those of `names` that exist."""
+    """Return the ids of the topics in `names` that exist."""
     topic_ids = image.topic_ids
     return frozenset(topic_ids[name] for name in names if name in topic_ids)
 
 
 def partition_counts(topic_ids: Collection[Uuid], image: MetadataImage) -> dict[Uuid, int]:
-    """How many partitions each topic has, in order of topic id; all of them exist."""
+    """Return the partition count of each topic, sorted by topic id. All topics must exist."""
     return {topic_id: len(image.topics[topic_id].partitions) for topic_id in sorted(topic_ids)}
 
 
 def metadata_hash(names: Iterable[str], image: MetadataImage) -> int:
-    """A fingerprint, int64, of the topics in `names` that exist: which they are and how many partitions they have.
+    """Return an int64 hash of the ids and partition counts of the existing topics in `names`, or 0 for none.
 
-    0 for none. Differs from Kafka: another hash, and racks do not matter, as no assignor looks at them.
+    Differs from Kafka: the hash function is another, and racks are left out, as no assignor uses them.
     """
     digest = blake2b(digest_size=8)
     found = False
@@ -84,10 +80,10 @@ def resolve(patterns: Mapping[str, TopicPattern], image: MetadataImage) -> dict[
 
 
 def compile_pattern(text: str) -> Any:
-    """Has `fullmatch`, as patterns of `re`. Raises INVALID_REGULAR_EXPRESSION."""
+    """Return a pattern with a `fullmatch` method like that of `re`. Raises INVALID_REGULAR_EXPRESSION."""
     if len(text) > PATTERN_LENGTH_MAX:
         raise _invalid(text[:40] + "...", f"longer than {PATTERN_LENGTH_MAX} characters")
-    # Few groups subscribe by pattern: the others need not pay for the library, where there is one.
+    # Import RE2 lazily, as few groups subscribe by pattern. It may also be unavailable.
     try:
         import re2
     except ImportError:
