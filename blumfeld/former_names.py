@@ -19,9 +19,7 @@ _PREFIX = f"{__package__}."
 
 
 def find(hook: Any, name: str) -> ModuleSpec | None:
-    """Return the spec for an old module name, or None if it is not one. `hook` is this finder's `sys.meta_path`
-    entry.
-    """
+    """Return the spec for an old module name, or None. `hook` is this finder's entry in `sys.meta_path`."""
     package, _, inner = name.partition(".")
     if inner:
         spec = getattr(sys.modules.get(package), "__spec__", None)

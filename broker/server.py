@@ -21,20 +21,20 @@ from broker.metadata.controller_link import (
     discover_cluster_id,
     wait_until_joined,
 )
-from broker.metadata.failover import Departures
+from broker.metadata.failover import FailoverTracker
 from broker.metadata.live_properties import LiveProperties
 from broker.network.connection import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
-from broker.network.sasl_setup import Logins
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.connection_quotas import Admission
+from broker.network.sasl_setup import SaslSetup
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.connection_quotas import ConnectionQuotas
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.isr_updater import IsrKeeper
+from broker.replication.isr_updater import IsrUpdater
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
-from broker.replication.log_maintenance import LogKeeper
+from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
 from broker.replication.readiness import out_of_sync
 from broker.replication.throttles import Throttles
@@ -107,7 +107,7 @@ class BrokerServer:
         self._live = LiveProperties(config.properties, self._dynamic_configs)
         self._configs = TopicConfigs(self._live, config.node_id)
         self._throttles = Throttles(config.node_id)
-        self._allowances = Allowances()
+        self._client_quotas = ClientQuotas()
         #: None when no authorizer is configured.
         self._gate = gate_of(self._properties, clock)
         connection_limits = ConnectionLimits(
@@ -118,9 +118,11 @@ class BrokerServer:
             connection=connection_limits,
             max_idle_ms=self._properties.integer("connections.max.idle.ms"),
         )
-        admission = Admission(self._live, self._allowances, files_max - min(FILES_RESERVED, files_max // 2))
-        self._connections = Connections(limits=limits, admission=admission, clock=clock)
-        self._logins = Logins(
+        connection_quotas = ConnectionQuotas(
+            self._live, self._client_quotas, files_max - min(FILES_RESERVED, files_max // 2)
+        )
+        self._connections = Connections(limits=limits, connection_quotas=connection_quotas, clock=clock)
+        self._logins = SaslSetup(
             properties=config.properties,
             limits=connection_limits,
             images=self._images,
@@ -136,9 +138,9 @@ class BrokerServer:
                 limits=connection_limits,
                 clock=clock,
                 spawner=spawner,
-                allowances=self._allowances,
+                client_quotas=self._client_quotas,
                 secure_port=None if secure_port is None else secure_port(listener),
-                desk=self._logins.desk(listener),
+                authenticator=self._logins.authenticator(listener),
             )
             for listener in config.listeners
         ]
@@ -146,7 +148,7 @@ class BrokerServer:
         self._logs: LogDir | None = None
         self._replicas: ReplicaManager | None = None
         self._link: ControllerLink | None = None
-        self._keeper: LogKeeper | None = None
+        self._maintenance: LogMaintenance | None = None
         self._apis: ApiTable | None = None
 
     @property
@@ -211,8 +213,8 @@ class BrokerServer:
             link.stop()
         await self._spawner.cancel_all()
         await self._net.stop()
-        if logs is not None and replicas is not None and link is not None and self._keeper is not None:
-            await self._keeper.write_out()
+        if logs is not None and replicas is not None and link is not None and self._maintenance is not None:
+            await self._maintenance.write_out()
             logs.close(replicas.high_watermarks(), link.broker_epoch if link.broker_epoch >= 0 else None)
 
     def why_not_ready(self) -> str | None:
@@ -270,10 +272,10 @@ class BrokerServer:
             voters=config.voters,
             identity=identity,
             settings=self._link_settings,
-            on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, departures, identity),
+            on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, failover, identity),
         )
-        departures = Departures(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
-        followers.watch(departures)
+        failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
+        followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,
             replicas=replicas,
@@ -296,7 +298,7 @@ class BrokerServer:
             ),
             on_storage_error=self._on_storage_error,
             shares=self._throttles.of,
-        ).watch(departures)
+        ).watch(failover)
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -309,21 +311,21 @@ class BrokerServer:
             spawner=self._spawner,
             unsent_bytes=lambda: self._connections.unsent_bytes,
             more=coordinators.handlers,
-            departures=departures,
-            enlistment=coordinators.enlistment,
-            allowances=self._allowances,
+            failover=failover,
+            txn_verifier=coordinators.txn_verifier,
+            client_quotas=self._client_quotas,
             gate=self._gate,
             read_stores=self._read_stores,
         )
-        isr_keeper = IsrKeeper(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
-        self._keeper = keeper = LogKeeper(
+        isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
+        self._maintenance = maintenance = LogMaintenance(
             logs=logs, replicas=replicas, flusher=flusher, clock=clock, properties=self._live
         )
         for name, task in (
             ("group-commit", group_commit.run()),
-            ("isr", isr_keeper.run()),
-            ("deadlines", isr_keeper.watch_time()),
-            *keeper.tasks(),
+            ("isr", isr_updater.run()),
+            ("deadlines", isr_updater.watch_time()),
+            *maintenance.tasks(),
         ):
             self._spawner.spawn(task, name)
 
@@ -337,7 +339,7 @@ class BrokerServer:
         logs: LogDir,
         replicas: ReplicaManager,
         coordinators: BrokerCoordinators,
-        departures: Departures,
+        failover: FailoverTracker,
         identity: BrokerIdentity,
     ) -> None:
         """Apply a new metadata image, if it contains this incarnation's registration.
@@ -352,9 +354,9 @@ class BrokerServer:
                 logs.remember_founding(image.founding_id)
             replicas.on_image(image)
             coordinators.on_image(image)
-            departures.on_image(image)
+            failover.on_image(image)
             self._throttles.on_image(image)
-            self._allowances.follow(image.client_quotas)
+            self._client_quotas.follow(image.client_quotas)
 
     def _images(self) -> ControllerLink:
         assert self._link is not None, "listeners accept only after everything was assembled"

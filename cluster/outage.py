@@ -13,20 +13,20 @@ NO_MAJORITY: Final = "no majority of the controllers for"
 NO_LEADER: Final = "no leader among the controllers for"
 
 #: Delay before the first warning. A normal election after a failure takes less time.
-FIRST_TOLD_MS: Final = 3000
+FIRST_WARNING_MS: Final = 3000
 #: Interval between warnings. It doubles after each warning, up to the maximum.
-TOLD_AGAIN_MS: Final = 15_000
-TOLD_AGAIN_MS_MAX: Final = 10 * 60_000
+WARNING_INTERVAL_MS: Final = 15_000
+WARNING_INTERVAL_MS_MAX: Final = 10 * 60_000
 
 
-class Reminder:
+class WarningSchedule:
     """Schedules warnings about an ongoing problem: the first after a few seconds, then at growing intervals."""
 
-    def __init__(self, first_ms: int = FIRST_TOLD_MS) -> None:
+    def __init__(self, first_ms: int = FIRST_WARNING_MS) -> None:
         self._first_ms = first_ms
         self._since_ms: int | None = None
         self._next_ms = 0
-        self._interval_ms = TOLD_AGAIN_MS
+        self._interval_ms = WARNING_INTERVAL_MS
 
     def due(self, has_problem: bool, now_ms: int) -> int | None:
         """Return how many ms the problem has lasted if a warning is due now, otherwise None."""
@@ -36,11 +36,11 @@ class Reminder:
         if self._since_ms is None:
             self._since_ms = now_ms
             self._next_ms = now_ms + self._first_ms
-            self._interval_ms = TOLD_AGAIN_MS
+            self._interval_ms = WARNING_INTERVAL_MS
         if now_ms < self._next_ms:
             return None
         self._next_ms = now_ms + self._interval_ms
-        self._interval_ms = min(2 * self._interval_ms, TOLD_AGAIN_MS_MAX)
+        self._interval_ms = min(2 * self._interval_ms, WARNING_INTERVAL_MS_MAX)
         return now_ms - self._since_ms
 
 

@@ -13,7 +13,7 @@ from cluster.seams import Spawner
 ResultT = TypeVar("ResultT")
 
 
-class SharedWork(Generic[ResultT]):
+class SingleFlight(Generic[ResultT]):
     """Runs `work` as a task named `name`. Callers get `otherwise` if the task is cancelled or fails."""
 
     def __init__(

@@ -12,7 +12,7 @@ from cluster.seams import Buffer, Disk, Unreadable
 #: Errno values for a full disk. No data is lost unless a sync failed, and space may become available again.
 FULL: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
 #: Errno values for running out of file descriptors. These errors are transient and do not indicate a disk failure.
-SHORT_OF_FILES: Final = frozenset((errno.EMFILE, errno.ENFILE))
+OUT_OF_DESCRIPTORS: Final = frozenset((errno.EMFILE, errno.ENFILE))
 #: Free space that a full disk must regain before it is used again.
 ROOM_BYTES: Final = 8 * 2**20
 

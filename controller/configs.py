@@ -31,7 +31,7 @@ from controller.decision import (
     caused,
     refuse,
 )
-from controller.elections import Changes, standing_of
+from controller.elections import Changes, eligibility_of
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
@@ -203,7 +203,7 @@ def _partition_changes(context: Context, records: list[CausedRecord]) -> list[Ca
     after = apply_records(context, records)
     event = f"{UNCLEAN_ELECTION} or {MIN_INSYNC_REPLICAS} was altered"
     chosen = _partitions_of(after.image, None if everywhere else topics)
-    return Changes(after, standing_of(after.image)).elect_anew(chosen, event)
+    return Changes(after, eligibility_of(after.image)).reelect(chosen, event)
 
 
 def _partitions_of(image: MetadataImage, topics: set[str] | None) -> Iterable[tuple[TopicImage, int]]:

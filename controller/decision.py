@@ -22,7 +22,7 @@ NUM_PARTITIONS = "num.partitions"
 DEFAULT_REPLICATION_FACTOR = "default.replication.factor"
 
 #: Maps a broker id to the reason why that broker cannot lead, or to None if it can.
-Standing = Callable[[int], str | None]
+LeaderEligibility = Callable[[int], str | None]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -12,8 +12,8 @@ from cluster.metadata.commands import AlterPartitions, PartitionAlteration
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RecoveryState
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
-from controller.decision import Context, Decision, Standing, current_broker, in_replica_order, refuse
-from controller.elections import Changes, Wanted, standing_of
+from controller.decision import Context, Decision, LeaderEligibility, current_broker, in_replica_order, refuse
+from controller.elections import Changes, PartitionChangeRequest, eligibility_of
 
 PARTITIONS_MAX = 10_000
 
@@ -26,7 +26,7 @@ def decide_alter_partitions(context: Context, command: AlterPartitions) -> Decis
     requested = [(item.topic_id, item.partition) for item in command.partitions]
     if len(requested) > PARTITIONS_MAX or len(set(requested)) < len(requested):
         return refuse(ErrorCode.INVALID_REQUEST, "a partition is there twice, or there are too many of them")
-    changes = Changes(context, standing_of(context.image))
+    changes = Changes(context, eligibility_of(context.image))
     records: list[CausedRecord] = []
     results: list[AlteredPartition] = []
     for item in command.partitions:
@@ -58,7 +58,7 @@ def _alter(
     if why_not(leader) is not None and len(isr) > 1:
         # A leader that is shutting down hands over as soon as another replica has caught up.
         target = tuple(member for member in isr if member != leader)
-    request = Wanted(_event(leader, partition, isr), isr=target, recovery_state=item.recovery_state)
+    request = PartitionChangeRequest(_event(leader, partition, isr), isr=target, recovery_state=item.recovery_state)
     record = changes.change(topic, item.partition, request)
     if record is None:
         return _current(item, partition), None
@@ -100,7 +100,7 @@ def _is_repeat(item: PartitionAlteration, partition: PartitionImage, isr: tuple[
 
 
 def _ineligible(
-    image: MetadataImage, item: PartitionAlteration, why_not: Standing, partition: PartitionImage
+    image: MetadataImage, item: PartitionAlteration, why_not: LeaderEligibility, partition: PartitionImage
 ) -> ErrorCode:
     for member in item.isr:
         broker = image.brokers.get(member.broker_id)

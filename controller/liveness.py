@@ -175,7 +175,7 @@ class Liveness:
         state.probe_reason = "its session stream broke"
         return self._probe(state, now_ms)
 
-    def on_rival(self, broker_id: int, incarnation_id: Uuid, now_ms: int) -> list[Effect]:
+    def on_competing_registration(self, broker_id: int, incarnation_id: Uuid, now_ms: int) -> list[Effect]:
         """Probe the registered incarnation of a broker, because another one is trying to register with its id."""
         state = self._brokers.get(broker_id)
         if state is None or state.broker.fenced or state.broker.incarnation_id == incarnation_id:

@@ -24,7 +24,7 @@ class Candidate:
     active: bool
 
 
-class Dice:
+class SeededRng:
     """A seeded random number generator whose output is the same on every machine and in every version."""
 
     def __init__(self, seed: bytes) -> None:
@@ -46,7 +46,7 @@ class Dice:
 class _Rack:
     """The brokers of one rack and its round-robin positions."""
 
-    def __init__(self, active: list[int], fenced: list[int], rng: Dice) -> None:
+    def __init__(self, active: list[int], fenced: list[int], rng: SeededRng) -> None:
         rng.shuffle(active)
         rng.shuffle(fenced)
         self._active = active
@@ -101,7 +101,7 @@ def place(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"Unable to place replicas: none of the {len(candidates)} registered broker(s) is active.",
         )
-    rng = Dice(seed)
+    rng = SeededRng(seed)
     names = sorted({candidate.rack or "" for candidate in candidates})
     order = list(range(len(names)))
     rng.shuffle(order)

@@ -12,7 +12,7 @@ from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord
 from cluster.metadata.results import PartitionsReassigned, ReassignedPartition
 from controller.decision import Context, Decision, refuse
-from controller.elections import Changes, Wanted, standing_of
+from controller.elections import Changes, PartitionChangeRequest, eligibility_of
 from controller.replica_sets import is_reassigning, keeps_records, reassigned, replicas_before, reverted
 
 #: Maximum number of partitions per command.
@@ -25,7 +25,7 @@ def decide_alter_partition_reassignments(context: Context, command: AlterPartiti
             ErrorCode.INVALID_REQUEST,
             f"{len(command.partitions)} reassignments in one request; {PARTITIONS_MAX} are allowed",
         )
-    changes = Changes(context, standing_of(context.image))
+    changes = Changes(context, eligibility_of(context.image))
     seen: set[tuple[str, int]] = set()
     records: list[CausedRecord] = []
     results: list[ReassignedPartition] = []
@@ -71,7 +71,7 @@ def _alter(
             "none of the replicas that would stay is in sync and able to lead; wait for them, or for the reassignment "
             "that is under way",
         )
-    return changes.change(topic, item.partition, Wanted(event, moved=moved))
+    return changes.change(topic, item.partition, PartitionChangeRequest(event, moved=moved))
 
 
 def _find(image: MetadataImage, item: PartitionReassignment) -> tuple[TopicImage, PartitionImage]:

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.records import NO_LEADER
-from controller.decision import Standing
+from controller.decision import LeaderEligibility
 
 
 def replicas_before(partition: PartitionImage) -> tuple[int, ...]:
@@ -37,7 +37,7 @@ def reverted(partition: PartitionImage) -> PartitionImage:
     return replace(partition, replicas=replicas_before(partition), adding_replicas=(), removing_replicas=())
 
 
-def settled(partition: PartitionImage, isr: Sequence[int], why_not: Standing) -> PartitionImage:
+def settled(partition: PartitionImage, isr: Sequence[int], why_not: LeaderEligibility) -> PartitionImage:
     """Return the partition with its reassignment completed if `isr` allows that, otherwise unchanged."""
     if not is_reassigning(partition):
         return partition
@@ -52,7 +52,7 @@ def is_reassigning(partition: PartitionImage) -> bool:
     return bool(partition.adding_replicas or partition.removing_replicas)
 
 
-def keeps_records(old: PartitionImage, new: PartitionImage, why_not: Standing) -> bool:
+def keeps_records(old: PartitionImage, new: PartitionImage, why_not: LeaderEligibility) -> bool:
     """Return whether changing to the replicas of `new` keeps all acknowledged records and, if it has one, a leader."""
     if old.leader != NO_LEADER:
         return any(member in new.replicas and why_not(member) is None for member in old.isr)

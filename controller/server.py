@@ -9,7 +9,7 @@ from cluster.ids import format_uuid
 from cluster.metadata.commands import Bootstrap, UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
-from cluster.security.first_users import first_users
+from cluster.security.initial_users import first_users
 from controller.liveness import LivenessSettings
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog

@@ -183,7 +183,7 @@ class ControllerService:
         if not self.is_active:
             return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
         if isinstance(request.command, RegisterBroker):
-            self._sessions.on_rival(request.command.broker_id, request.command.incarnation_id)
+            self._sessions.on_competing_registration(request.command.broker_id, request.command.incarnation_id)
         return _RESPONSE.encode(await self._applied(request))
 
     async def _applied(self, request: SubmitRequest) -> SubmitResponse:

@@ -20,7 +20,7 @@ from broker.coordinator.runtime import Replicas
 from broker.coordinator.transactions.coordinator import transaction_coordinator
 from broker.coordinator.transactions.markers import Markers
 from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
-from broker.coordinator.transactions.txn_verifier import AskingCoordinators
+from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier
 from broker.metadata.commands import Controller
 from broker.metadata.producer_ids import ProducerIds
 from broker.requests.peers import Peers
@@ -53,7 +53,7 @@ class BrokerCoordinators:
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
         producer_ids = ProducerIds(broker_id=config.node_id, controller=controller, spawner=spawner)
         #: Used by partition leaders and groups to verify that a partition belongs to a transaction.
-        self.enlistment = AskingCoordinators(peers=peers, images=controller, clock=clock, spawner=spawner)
+        self.txn_verifier = CoordinatorTxnVerifier(peers=peers, images=controller, clock=clock, spawner=spawner)
         self._groups = group_coordinator(
             topic=CONSUMER_OFFSETS,
             replicas=replicas,
@@ -89,7 +89,7 @@ class BrokerCoordinators:
                 images=controller, create={CONSUMER_OFFSETS: offsets.create, TRANSACTION_STATE: transactions.create}
             ),
             CommittedOffsetsApi(groups=self._groups),
-            TxnOffsetsApi(groups=self._groups, enlistment=self.enlistment),
+            TxnOffsetsApi(groups=self._groups, txn_verifier=self.txn_verifier),
             GroupsApi(groups=self._groups),
             ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
             ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),

@@ -13,7 +13,7 @@ from cluster.errors import ErrorCode
 PartT = TypeVar("PartT")
 
 
-class Waiting(Later[ResponseT]):
+class PendingResponse(Later[ResponseT]):
     """A `Waiter` for a whole request.
 
     `refusal` builds an error response. It is None for responses that have error codes only in their parts.
@@ -42,10 +42,12 @@ class Waiting(Later[ResponseT]):
         return self if self._response is None else self._response
 
 
-class Gathering(Generic[PartT, ResponseT]):
+class PartCollector(Generic[PartT, ResponseT]):
     """Collects the parts of one response. `assemble` builds the response from them, in request order."""
 
-    def __init__(self, count: int, whole: Waiting[ResponseT], assemble: Callable[[Sequence[PartT]], ResponseT]) -> None:
+    def __init__(
+        self, count: int, whole: PendingResponse[ResponseT], assemble: Callable[[Sequence[PartT]], ResponseT]
+    ) -> None:
         self._parts: list[PartT | None] = [None] * count
         self._missing = count
         self._whole = whole
@@ -67,14 +69,14 @@ class Gathering(Generic[PartT, ResponseT]):
 
 class _Part(Generic[PartT, ResponseT]):
     def __init__(
-        self, gathering: Gathering[PartT, ResponseT], index: int, refusal: Callable[[ErrorCode], PartT]
+        self, collector: PartCollector[PartT, ResponseT], index: int, refusal: Callable[[ErrorCode], PartT]
     ) -> None:
-        self._gathering = gathering
+        self._collector = collector
         self._index = index
         self._refusal = refusal
 
     def answer(self, response: PartT) -> None:
-        self._gathering.on_part(self._index, response)
+        self._collector.on_part(self._index, response)
 
     def refuse(self, code: ErrorCode) -> None:
         self.answer(self._refusal(code))

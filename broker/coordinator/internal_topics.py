@@ -21,7 +21,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.seams import Clock, Spawner
-from cluster.single_flight import SharedWork
+from cluster.single_flight import SingleFlight
 from cluster.topic_names import TRANSACTION_STATE
 
 log = logging.getLogger(__name__)
@@ -86,7 +86,7 @@ class InternalTopic:
         self._clock = clock
         self._nodes_expected = nodes_expected
         self._gathering_until_ms = clock.now_ms() + STARTUP_WAIT_MS
-        self._creation = SharedWork(
+        self._creation = SingleFlight(
             spawner=spawner, name=f"creation of {wanted.name}", work=self._create, otherwise=None
         )
 

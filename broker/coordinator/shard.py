@@ -61,4 +61,4 @@ ShardT = TypeVar("ShardT", bound=Shard)
 #: A request that may change a shard. It raises KafkaError before changing anything.
 Event = Callable[[ShardT, Now], Effects | Iterator[Effects]]
 #: A query, which changes neither records nor timers. Raises KafkaError.
-Question = Callable[[ShardT], Effects]
+Query = Callable[[ShardT], Effects]

@@ -4,19 +4,21 @@ from collections.abc import Callable
 
 from broker.log.partition_log import PartitionLog
 from broker.log.reader import ToSend
-from cluster.seams import Buffer, Unread
+from cluster.seams import Buffer, FileRange
 
 
-class RecordsCut(OSError):
+class RecordsTruncated(OSError):
     """The records were truncated while they were being sent."""
 
 
 class UnreadRecords:
-    """An `Unread` of `log`. A disk error is passed to `on_failure`; some of the records may have been sent by then."""
+    """An `FileRange` of `log`. A disk error is passed to `on_failure`; some of the records may have been sent by
+    then.
+    """
 
     __slots__ = ("_file", "_generation", "_log", "_on_failure")
 
-    def __init__(self, file: Unread, log: PartitionLog, on_failure: Callable[[OSError], None]) -> None:
+    def __init__(self, file: FileRange, log: PartitionLog, on_failure: Callable[[OSError], None]) -> None:
         self._file = file
         self._log = log
         self._generation = log.generation
@@ -41,12 +43,14 @@ class UnreadRecords:
             self._on_failure(error)
             raise
         if not data and length:
-            raise RecordsCut(f"the log of {self._log.partition} is shorter than it was")
+            raise RecordsTruncated(f"the log of {self._log.partition} is shorter than it was")
         return data
 
     def _check(self) -> None:
         if self._log.generation != self._generation:
-            raise RecordsCut(f"the log of {self._log.partition} was cut or closed while its records were being sent")
+            raise RecordsTruncated(
+                f"the log of {self._log.partition} was cut or closed while its records were being sent"
+            )
 
 
 def records_to_send(

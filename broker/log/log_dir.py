@@ -29,7 +29,7 @@ from broker.log.scan import LogCorrupt
 from broker.log.summaries import LogSummary, parse_summaries, render_summaries
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.seams import Disk, File
-from cluster.storage import FULL, SHORT_OF_FILES, TEMPORARY_SUFFIX, read_derived, read_file, replace_file
+from cluster.storage import FULL, OUT_OF_DESCRIPTORS, TEMPORARY_SUFFIX, read_derived, read_file, replace_file
 
 _SMALL_FILE_MAX: Final = 64 * 1024
 _OFFSET_CHECKPOINTS: Final = (
@@ -128,7 +128,7 @@ class LogDir:
             self._unlink_all(log.folder)
             return
         self.logs[partition] = log
-        log.rest()
+        log.close_idle_file()
 
     def create_partition(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> PartitionLog:
         """Create an empty log. Its directory must not exist; remove a corrupt log with `delete_partition` first.
@@ -153,7 +153,7 @@ class LogDir:
     def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
         """Close the log and rename its directory, if it exists. Return the new name, to pass to `remove_folder` later.
 
-        The caller must then call `settle_names`, once for all partitions that it deletes together.
+        The caller must then call `sync_renames`, once for all partitions that it deletes together.
         """
         target = names.deleted_folder(partition, topic_id)
         if self.disk.exists(names.partition_folder(partition)) and self.disk.exists(target):
@@ -208,11 +208,11 @@ class LogDir:
                 self._deleted[target] = None
         if damaged:
             # Sync the rename first. Without its recovery point, the next start would truncate the damaged log.
-            self.settle_names()
+            self.sync_renames()
             self.forget_recovery_points([partition])
         return target
 
-    def settle_names(self) -> None:
+    def sync_renames(self) -> None:
         """Make the renames of deleted and stray partitions durable."""
         if self._has_unsynced_names:
             self._with_spare_descriptor(lambda: self.disk.fsync_dir(""))
@@ -226,7 +226,7 @@ class LogDir:
             offsets = {partition: offset for partition, offset in known.items() if partition not in gone}
             self._write_offsets(names.RECOVERY_POINT_CHECKPOINT, offsets)
 
-    def distrust(self, path: str) -> None:
+    def force_full_recovery(self, path: str) -> None:
         """Make the next start verify every byte of the log that contains the damaged file `path`.
 
         Startup verifies only unsynced data if the log has a leader epoch checkpoint, so this deletes that checkpoint.
@@ -296,7 +296,7 @@ class LogDir:
         try:
             work()
         except OSError as error:
-            if error.errno not in SHORT_OF_FILES:
+            if error.errno not in OUT_OF_DESCRIPTORS:
                 raise
             self._spare.close()
             work()
@@ -350,7 +350,7 @@ class LogDir:
         for partition, log in self.logs.items():
             if log.finish():
                 self.flush(log, log.flush_plan())
-            summary = log.sum_up()
+            summary = log.summarize()
             if summary is not None:
                 summaries[partition] = summary
             log.close()

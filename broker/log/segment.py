@@ -74,9 +74,9 @@ class Segment:
         self.trusted_from = size
         #: The size of the larger of the two indexes, while the segment is active.
         self.index_bytes = 0
-        #: The file was truncated, possibly by the previous process, and must not be written before `settle_cut`. A
+        #: The file was truncated, possibly by the previous process, and must not be written before `sync_truncation`. A
         #: power loss could otherwise bring back pieces of the truncated data, mixed with the new.
-        self.is_final = False
+        self.has_unsynced_truncation = False
         #: The timestamp of the first batch, from which `segment.ms` counts. None while the segment is empty.
         self.first_timestamp: int | None = None
         self.txn_index = TxnIndex(files, self.path(names.TXN_INDEX_SUFFIX), exists=has_txn_index)
@@ -118,7 +118,7 @@ class Segment:
         self._last_batch = None
         file = self.hold()
         if file.size() != end:
-            self.is_final = True
+            self.has_unsynced_truncation = True
             file.truncate(end)
         self.size = end
         self.trusted_from = min(self.trusted_from, end)
@@ -134,7 +134,7 @@ class Segment:
             self._reset_entries()
         return self._complete_entries() if self._cut_entries() else self.rebuild_indexes()
 
-    def sum_up(self) -> ActiveSummary | None:
+    def summarize(self) -> ActiveSummary | None:
         """Return a summary for `resume` in the next process, or None if the index files may be out of date."""
         offsets, times = self._entries_in_memory()
         if self._written != (len(offsets), len(times)):
@@ -283,17 +283,17 @@ class Segment:
             file.pwrite((buffer,), position)
         except OSError:
             file.truncate(position)
-            self.settle_cut()
+            self.sync_truncation()
             raise
         return position
 
-    def settle_cut(self) -> None:
+    def sync_truncation(self) -> None:
         """Sync a truncation, so that the old data cannot reappear among new data. Blocks."""
         try:
             self.hold().sync()
         except OSError as error:
             raise SyncFailed(*error.args) from error
-        self.is_final = False
+        self.has_unsynced_truncation = False
 
     def note(self, header: BatchHeader, last_offset: int) -> None:
         """Add a batch that was just written to the segment's size and indexes."""

@@ -39,8 +39,8 @@ from cluster.metadata.records import Listener
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
-from cluster.outage import Reminder, describe_outage
-from cluster.seams import Clock, ForeseenFailure, Net, Rng, Spawner, Stream, StreamBroken, Task, Unavailable
+from cluster.outage import WarningSchedule, describe_outage
+from cluster.seams import Clock, ExpectedFatalError, Net, Rng, Spawner, Stream, StreamBroken, Task, Unavailable
 from cluster.value_class import value_class
 
 log = logging.getLogger(__name__)
@@ -57,7 +57,7 @@ _QUICK_SEARCHES = 10
 _FATAL_ERRORS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
 
 
-class RegistrationRefused(KafkaError, ForeseenFailure):
+class RegistrationRefused(KafkaError, ExpectedFatalError):
     """The controller will never accept this broker's registration."""
 
 
@@ -143,7 +143,7 @@ async def _status_of(net: Net, controller: Endpoint, timeout_ms: int) -> StatusR
 
 async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpoint], settings: LinkSettings) -> str:
     """Return the cluster id. Retries until one of the controllers knows it."""
-    outage = Reminder(settings.complaint_ms)
+    outage = WarningSchedule(settings.complaint_ms)
     while True:
         unreached: dict[int, str] = {}
         for controller_id, endpoint in voters.items():
@@ -416,7 +416,7 @@ class ControllerLink:
     async def _find_controllers(self) -> None:
         """Search for the active controller whenever it is unknown."""
         attempts = 0
-        outage = Reminder(self._settings.complaint_ms)
+        outage = WarningSchedule(self._settings.complaint_ms)
         while True:
             if self._controller_id is not None:
                 attempts = 0

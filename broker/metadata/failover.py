@@ -17,15 +17,15 @@ from cluster.seams import Clock
 #: The longest wait for the controllers' decision. It takes a tenth of this unless the active controller died too.
 DECISION_MS: Final = 500
 #: How often a waiting response checks whether the suspected broker is alive after all.
-LOOK_MS: Final = 50
+RECHECK_MS: Final = 50
 #: The longest time until the death of a process is visible on all its connections.
-SHOWS_MS: Final = 20
+DETECTION_MS: Final = 20
 #: The same for a client that has just connected, which has spent part of that time connecting.
-SHOWS_TO_NEW_MS: Final = 5
+NEW_CLIENT_DETECTION_MS: Final = 5
 #: A client that repeats its request is delayed at most once in this time, so polling loops are not slowed down.
 WAITS_EVERY_MS: Final = 1000
 #: The most clients whose last response is remembered.
-TOLD_MAX: Final = 10_000
+CLIENTS_MAX: Final = 10_000
 #: How long a fenced broker stays in the list of brokers.
 LISTED_MS: Final = 10_000
 
@@ -47,7 +47,7 @@ class _ClientState(NamedTuple):
     first_ms: int
 
 
-class Departures:
+class FailoverTracker:
     """Tracks the brokers that may have died, and those that were fenced recently.
 
     `next_change(timeout_ms)` waits for a new metadata image, or for the timeout.
@@ -94,7 +94,7 @@ class Departures:
     def may_have_switched(self, client: str) -> bool:
         """Return whether the client is new here, and so may have come because another broker died."""
         state = self._clients.get(client)
-        is_new = state is None or self._clock.now_ms() - state.first_ms < SHOWS_TO_NEW_MS
+        is_new = state is None or self._clock.now_ms() - state.first_ms < NEW_CLIENT_DETECTION_MS
         return is_new and len(self._metadata.image.brokers) > 1
 
     def should_wait(self, client: str, answer: bytes) -> bool:
@@ -106,19 +106,19 @@ class Departures:
         is_same = state == checksum
         if is_same and now_ms - waited_ms < WAITS_EVERY_MS:
             # Delay a second concurrent request too, or it could name the dead leader after the new one.
-            return now_ms - waited_ms < SHOWS_MS
-        if len(self._clients) >= TOLD_MAX and client not in self._clients:
+            return now_ms - waited_ms < DETECTION_MS
+        if len(self._clients) >= CLIENTS_MAX and client not in self._clients:
             del self._clients[next(iter(self._clients))]
         self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS, first_ms)
         return is_same
 
-    def wait_for_signs(self, timeout_ms: int = SHOWS_MS) -> Awaitable[object]:
+    def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> Awaitable[object]:
         """Wait long enough for a failure that a client has noticed to become visible here."""
         return self._next_change(timeout_ms)
 
-    def news(self) -> Awaitable[object]:
+    def wait_for_recheck(self) -> Awaitable[object]:
         """Wait until `is_undecided` is worth checking again."""
-        return self._next_change(LOOK_MS)
+        return self._next_change(RECHECK_MS)
 
     def on_image(self, image: MetadataImage) -> None:
         """Record which brokers were just fenced. Call it for every image: a broker may come and go between requests."""

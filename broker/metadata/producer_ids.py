@@ -11,7 +11,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.metadata.results import CommandFailed, ProducerIdBlock
 from cluster.seams import Spawner
-from cluster.single_flight import SharedWork
+from cluster.single_flight import SingleFlight
 
 #: The next block is requested when this many ids are left.
 PREFETCH_AT: Final = 200
@@ -27,7 +27,7 @@ class ProducerIds:
         #: The unused ids of the current block and of the prefetched one.
         self._current = range(0)
         self._ahead = range(0)
-        self._allocation = SharedWork(
+        self._allocation = SingleFlight(
             spawner=spawner, name="allocation of producer ids", work=self._fetch_block, otherwise=None
         )
 

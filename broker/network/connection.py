@@ -16,18 +16,18 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol, cast
 
 from broker.api.produce.bursts import Burst, find_burst
-from broker.quotas.client_quotas import Allowance
-from broker.quotas.request_throttle import Toll
+from broker.quotas.client_quotas import ClientBuckets
+from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import (
     Answer,
-    BareToken,
     BurstRefused,
     CloseConnection,
     Encoded,
     Later,
-    LoginWay,
+    RawToken,
     RequestContext,
+    SaslHandler,
 )
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
@@ -96,13 +96,13 @@ class ConnectionOwner(Protocol):
         ...
 
 
-class ConnectionLogin(LoginWay, Protocol):
-    """The SASL session of a connection. It calls the connection's `admit`, `confine` and `finish`."""
+class ConnectionLogin(SaslHandler, Protocol):
+    """The SASL session of a connection. It calls the connection's `admit`, `require_login` and `finish`."""
 
     #: Whether incoming frames are raw SASL tokens without a request header (SaslHandshake version 0).
-    takes_bare_tokens: bool
+    takes_raw_tokens: bool
 
-    def on_bare_token(self, token: bytes) -> BareToken | Later[Any]: ...
+    def on_raw_token(self, token: bytes) -> RawToken | Later[Any]: ...
 
     def on_close(self) -> None:
         """Called when the connection has closed."""
@@ -114,7 +114,7 @@ class _Slot:
 
     __slots__ = (
         "_connection",
-        "allowance",
+        "buckets",
         "buffers",
         "burst",
         "correlation_id",
@@ -130,7 +130,7 @@ class _Slot:
         correlation_id: int,
         version: int,
         size: int,
-        allowance: Allowance | None,
+        buckets: ClientBuckets | None,
         burst: Burst | None,
     ) -> None:
         self._connection = connection
@@ -139,7 +139,7 @@ class _Slot:
         #: The size of the request, plus that of the response once it is encoded.
         self.size = size
         #: The client's quotas; None if the cluster has none.
-        self.allowance = allowance
+        self.buckets = buckets
         self.burst = burst
         self.requests = 1 if burst is None else len(burst.correlation_ids)
         #: The encoded response; None until it is ready. A deque if part of it is still in a file.
@@ -165,11 +165,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         owner: ConnectionOwner,
         clock: Clock,
         spawner: Spawner,
-        toll: Toll,
+        throttle: RequestThrottle,
         receive: Receive | None = None,
     ) -> None:
-        self._request_throttle = toll
-        self._quotas = toll.allowances
+        self._request_throttle = throttle
+        self._quotas = throttle.client_quotas
         #: Whether the client has exceeded a quota, so that no request is read for a while.
         self._is_throttled = False
         self._listener = listener
@@ -311,7 +311,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             received.resize(size)
         self._long_frames = False
 
-    def confine(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
+    def require_login(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
         """Allow only the login APIs until `admit` is called. `reason` is logged if the client uses another API."""
         self._login = login
         self._login_reason = reason
@@ -369,7 +369,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         position, end, view = 0, received.end, received.view
         limits = self._limits
         size_max = limits.request_bytes
-        takes_tokens = self._login is not None and self._login.takes_bare_tokens
+        takes_tokens = self._login is not None and self._login.takes_raw_tokens
         size_min = 0 if takes_tokens else 1
         need = 0
         try:
@@ -431,17 +431,17 @@ class ClientConnection(asyncio.BufferedProtocol):
             context = self._context = RequestContext(
                 version, client_id, self._listener, self._client_address, self._principal, self._host, self._login
             )
-        allowance = self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
+        buckets = self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
         if position + size < self._received.end and (
-            taken := self._try_burst(route, request, context, position, body_offset, allowance)
+            taken := self._try_burst(route, request, context, position, body_offset, buckets)
         ):
             return taken
-        if allowance is None:
+        if buckets is None:
             answer = route.handle(request, context)
         else:
-            answer = self._handle_within_quotas(route, request, context, len(frame), allowance)
+            answer = self._handle_within_quotas(route, request, context, len(frame), buckets)
         if answer is not None:
-            self._expect(self._append_slot(correlation_id, version, len(frame), allowance), route, answer)
+            self._expect(self._append_slot(correlation_id, version, len(frame), buckets), route, answer)
         return size
 
     def _try_burst(
@@ -451,7 +451,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         context: RequestContext,
         position: int,
         body_offset: int,
-        allowance: Allowance | None,
+        buckets: ClientBuckets | None,
     ) -> int:
         """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
         if self._refused_requests:
@@ -462,9 +462,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         limits, version = self._limits, context.api_version
         size_max = limits.queued_bytes - self._queued_bytes
         began_ms = self._clock.now_ms()
-        if allowance is not None and allowance.produce is not None:
+        if buckets is not None and buckets.produce is not None:
             # The request that exceeds a quota is served alone, and throttles those behind it.
-            size_max = int(min(size_max, allowance.produce.left(began_ms)))
+            size_max = int(min(size_max, buckets.produce.left(began_ms)))
         received = self._received.view[position : min(self._received.end, position + size_max)]
         room = limits.requests - self._queued_requests
         found = find_burst(received, first, version, body_offset, limits.request_bytes, room)
@@ -478,12 +478,12 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._refused_requests = count - 1
             return 0
         finally:
-            if allowance is not None:
-                self._count_work(allowance, began_ms)
-        if allowance is not None:
-            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, allowance, began_ms)
+            if buckets is not None:
+                self._count_work(buckets, began_ms)
+        if buckets is not None:
+            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, buckets, began_ms)
         if answer is not None:
-            self._expect(self._append_slot(0, version, burst.size, allowance, burst), route, answer)
+            self._expect(self._append_slot(0, version, burst.size, buckets, burst), route, answer)
         return burst.size
 
     def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
@@ -498,17 +498,17 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._fill(slot, answer)
 
     def _handle_within_quotas(
-        self, route: Route, request: Request[Any], context: RequestContext, size: int, allowance: Allowance
+        self, route: Route, request: Request[Any], context: RequestContext, size: int, buckets: ClientBuckets
     ) -> Answer[Any]:
         began_ms = self._clock.now_ms()
-        answer = self._request_throttle.on_request(request, size, allowance, began_ms) or route.handle(request, context)
-        self._count_work(allowance, began_ms)
+        answer = self._request_throttle.on_request(request, size, buckets, began_ms) or route.handle(request, context)
+        self._count_work(buckets, began_ms)
         return answer
 
-    def _count_work(self, allowance: Allowance, began_ms: int) -> None:
+    def _count_work(self, buckets: ClientBuckets, began_ms: int) -> None:
         """Charge the time since `began_ms` to the client, and throttle it if it has exceeded a quota."""
         now_ms = self._clock.now_ms()
-        self._request_throttle.on_work(now_ms - began_ms, allowance, now_ms)
+        self._request_throttle.on_work(now_ms - began_ms, buckets, now_ms)
         self._throttle()
 
     def _has_to_wait(self, frame: memoryview) -> bool:
@@ -520,10 +520,10 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _throttle(self) -> None:
         """Stop dispatching requests for the current throttle time."""
-        silent_ms = self._request_throttle.silent_ms(self._clock.now_ms())
-        if silent_ms > 0 and not self._is_throttled:
+        throttle_time_ms = self._request_throttle.throttle_time_ms(self._clock.now_ms())
+        if throttle_time_ms > 0 and not self._is_throttled:
             self._is_throttled = True
-            self._clock.call_later_ms(silent_ms, self._end_throttle)
+            self._clock.call_later_ms(throttle_time_ms, self._end_throttle)
 
     def _end_throttle(self) -> None:
         self._is_throttled = False
@@ -533,7 +533,7 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _take_token(self, frame: memoryview) -> None:
         assert self._login is not None, "only SASL listeners take raw tokens"
-        answer = self._login.on_bare_token(bytes(frame))
+        answer = self._login.on_raw_token(bytes(frame))
         slot = self._append_slot(0, 0, len(frame))
         if isinstance(answer, Later):
             slot.later = answer
@@ -555,10 +555,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         correlation_id: int,
         version: int,
         size: int,
-        allowance: Allowance | None = None,
+        buckets: ClientBuckets | None = None,
         burst: Burst | None = None,
     ) -> _Slot:
-        slot = _Slot(self, correlation_id, version, size, allowance, burst)
+        slot = _Slot(self, correlation_id, version, size, buckets, burst)
         self._slots.append(slot)
         self._queued_bytes += size
         self._queued_requests += slot.requests
@@ -571,8 +571,8 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request is answered once"
-        if slot.allowance is not None and not isinstance(response, Encoded):
-            self._request_throttle.on_response(response, slot.allowance, self._clock.now_ms())
+        if slot.buckets is not None and not isinstance(response, Encoded):
+            self._request_throttle.on_response(response, slot.buckets, self._clock.now_ms())
             self._throttle()
         if isinstance(response, Encoded):
             slot.buffers = [response.frame(slot.correlation_id)]

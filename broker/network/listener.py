@@ -10,16 +10,16 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from broker.network.connection import ClientConnection, ConnectionLimits, Receive
-from broker.network.sasl_session import LoginDesk
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.connection_quotas import Admission, Visitor
-from broker.quotas.request_throttle import Toll
+from broker.network.sasl_session import SaslAuthenticator
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.connection_quotas import ConnectionQuotas, ConnectionSource
+from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable
-from cluster.complaints import Complaints
 from cluster.config.node import BoundListener
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
 from cluster.net.loopback import stop_pacing_on_loopback
+from cluster.rate_limited_log import RateLimitedLog
 from cluster.seams import Clock, Spawner, Timer
 from cluster.value_class import value_class
 
@@ -52,15 +52,15 @@ class SecurePort(Protocol):
 class Connections:
     """The open client connections of one broker, on all its listeners."""
 
-    def __init__(self, *, limits: ListenerLimits, admission: Admission, clock: Clock) -> None:
+    def __init__(self, *, limits: ListenerLimits, connection_quotas: ConnectionQuotas, clock: Clock) -> None:
         self._limits = limits
-        self._admission = admission
+        self._connection_quotas = connection_quotas
         self._clock = clock
         #: In the order in which they were opened. They are closed in the same order.
-        self._open: dict[ClientConnection, Visitor] = {}
+        self._open: dict[ClientConnection, ConnectionSource] = {}
         #: Clients that a port has accepted but not yet handed over. They already count against the limits.
-        self._handshakes: Counter[Visitor] = Counter()
-        self._complaints = Complaints(log, clock)
+        self._handshakes: Counter[ConnectionSource] = Counter()
+        self._complaints = RateLimitedLog(log, clock)
         #: The bytes of responses that are buffered because their clients are not reading them.
         self.unsent_bytes = 0
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
@@ -89,53 +89,53 @@ class Connections:
     # Callbacks of ports.
 
     def has_room(self, listener: str, host: str) -> bool:
-        return not self._admission.refusal(Visitor(listener, host), self._clock.now_ms())
+        return not self._connection_quotas.refusal(ConnectionSource(listener, host), self._clock.now_ms())
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
-        visitor = Visitor(listener, host)
-        if not self._enter(client, visitor):
+        source = ConnectionSource(listener, host)
+        if not self._enter(client, source):
             return False
-        self._handshakes[visitor] += 1
+        self._handshakes[source] += 1
         return True
 
     def on_handshake_failure(self, listener: str, host: str) -> None:
-        visitor = Visitor(listener, host)
-        if self._end_handshake(visitor):
-            self._admission.leave(visitor)
+        source = ConnectionSource(listener, host)
+        if self._end_handshake(source):
+            self._connection_quotas.leave(source)
 
-    def _end_handshake(self, visitor: Visitor) -> bool:
-        """Forget one pending handshake of `visitor`; returns False if pending is none. It stays counted in the
+    def _end_handshake(self, source: ConnectionSource) -> bool:
+        """Forget one pending handshake of `source`; returns False if pending is none. It stays counted in the
         limits.
         """
-        pending = self._handshakes[visitor]
-        self._handshakes[visitor] = pending - 1
+        pending = self._handshakes[source]
+        self._handshakes[source] = pending - 1
         if pending <= 1:
-            del self._handshakes[visitor]
+            del self._handshakes[source]
         return pending > 0
 
-    def _enter(self, client: str, visitor: Visitor) -> bool:
+    def _enter(self, client: str, source: ConnectionSource) -> bool:
         """Count one more client against the limits. Returns False if one of them is reached."""
         now_ms = self._clock.now_ms()
-        refusal = self._admission.refusal(visitor, now_ms)
+        refusal = self._connection_quotas.refusal(source, now_ms)
         if refusal:
             self.complain(f"{client}: turned away: {refusal}")
             return False
-        self._admission.enter(visitor, now_ms)
+        self._connection_quotas.enter(source, now_ms)
         return True
 
     # Callbacks of connections.
 
     def on_open(self, connection: ClientConnection) -> bool:
-        visitor = Visitor(connection.listener, connection.host)
-        if not self._end_handshake(visitor) and not self._enter(repr(connection), visitor):
+        source = ConnectionSource(connection.listener, connection.host)
+        if not self._end_handshake(source) and not self._enter(repr(connection), source):
             return False
-        self._open[connection] = visitor
+        self._open[connection] = source
         return True
 
     def on_close(self, connection: ClientConnection) -> None:
-        visitor = self._open.pop(connection, None)
-        if visitor is not None:
-            self._admission.leave(visitor)
+        source = self._open.pop(connection, None)
+        if source is not None:
+            self._connection_quotas.leave(source)
 
     def on_unsent(self, change: int) -> None:
         self.unsent_bytes += change
@@ -156,7 +156,7 @@ class Connections:
 class ClientListener:
     """One listening port. `table` is called for each connection, because the APIs do not exist yet at bind time.
 
-    A listener with TLS, or one that other nodes share, needs a `secure_port`. A SASL listener needs a `desk`.
+    A listener with TLS, or one that other nodes share, needs a `secure_port`. A SASL listener needs a `authenticator`.
     """
 
     def __init__(
@@ -168,18 +168,18 @@ class ClientListener:
         limits: ConnectionLimits,
         clock: Clock,
         spawner: Spawner,
-        allowances: Allowances,
+        client_quotas: ClientQuotas,
         secure_port: SecurePort | None = None,
-        desk: LoginDesk | None = None,
+        authenticator: SaslAuthenticator | None = None,
     ) -> None:
         assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
-        assert (listener.sasl is None) == (desk is None), "a SASL listener needs an authenticator"
+        assert (listener.sasl is None) == (authenticator is None), "a SASL listener needs an authenticator"
         self._secure_port = secure_port
-        self._receive: Receive | None = self._identify if desk is None and listener.tls is not None else None
-        if desk is not None:
-            self._receive = lambda connection, _: desk.receive(connection)
+        self._receive: Receive | None = self._identify if authenticator is None and listener.tls is not None else None
+        if authenticator is not None:
+            self._receive = lambda connection, _: authenticator.receive(connection)
         self._listener = listener
-        self._allowances = allowances
+        self._client_quotas = client_quotas
         self._table = table
         self._connections = connections
         self._limits = limits
@@ -240,6 +240,6 @@ class ClientListener:
             owner=self._connections,
             clock=self._clock,
             spawner=self._spawner,
-            toll=Toll(self._allowances),
+            throttle=RequestThrottle(self._client_quotas),
             receive=self._receive,
         )

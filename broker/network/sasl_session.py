@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
 
 from broker.network.connection import ConnectionLimits
-from broker.requests.responses import Answer, BareToken, Later
+from broker.requests.responses import Answer, Later, RawToken
 from broker.security.login import Challenge, LoggedIn, Login, Mechanism, Refused, Step, Undecided
-from broker.security.login_backoff import Patience
+from broker.security.login_backoff import LoginBackoff
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
@@ -30,7 +30,7 @@ class Connection(Protocol):
     @property
     def host(self) -> str: ...
 
-    def confine(self, reason: str, login: "ClientLogin", limits: ConnectionLimits | None = None) -> None: ...
+    def require_login(self, reason: str, login: "SaslSession", limits: ConnectionLimits | None = None) -> None: ...
 
     def admit(self, principal: str) -> None: ...
 
@@ -41,7 +41,7 @@ class Connection(Protocol):
     def complain(self, reason: str) -> None: ...
 
 
-class LoginDesk:
+class SaslAuthenticator:
     """The SASL settings of one listener. `protocol` is the `security.protocol` that its clients need."""
 
     def __init__(
@@ -50,35 +50,35 @@ class LoginDesk:
         protocol: str,
         mechanisms: Mapping[str, Mechanism],
         limits: ConnectionLimits,
-        patience: Patience,
+        backoff: LoginBackoff,
         failure_ms: int,
         clock: Clock,
     ) -> None:
         self.protocol = protocol
         self.mechanisms = mechanisms
         self.limits = limits
-        self.patience = patience
+        self.backoff = backoff
         #: connection.failed.authentication.delay.ms.
         self.failure_ms = failure_ms
         self.clock = clock
 
     def receive(self, connection: Connection) -> None:
         """Require a login on a new connection."""
-        ClientLogin(self, connection)
+        SaslSession(self, connection)
 
 
-class ClientLogin:
+class SaslSession:
     """The SASL session of one connection: its first login and each re-authentication."""
 
-    def __init__(self, desk: LoginDesk, connection: Connection) -> None:
-        self._desk = desk
+    def __init__(self, authenticator: SaslAuthenticator, connection: Connection) -> None:
+        self._authenticator = authenticator
         self._connection = connection
-        self._login = Login(desk.mechanisms)
-        self.takes_bare_tokens = False
-        reason = f"the client has not logged in: this listener takes security.protocol={desk.protocol}"
-        connection.confine(reason, self, desk.limits)
+        self._login = Login(authenticator.mechanisms)
+        self.takes_raw_tokens = False
+        reason = f"the client has not logged in: this listener takes security.protocol={authenticator.protocol}"
+        connection.require_login(reason, self, authenticator.limits)
         #: The login timeout at first, and then the expiry of the session.
-        self._timer: Timer | None = desk.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
+        self._timer: Timer | None = authenticator.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
 
     def on_close(self) -> None:
         if self._timer is not None:
@@ -90,9 +90,9 @@ class ClientLogin:
         refused = self._login.on_handshake(mechanism)
         if refused is None and version == 0 and self._login.principal is not None:
             refused = Refused("", "a login cannot be repeated by bare tokens", ErrorCode.ILLEGAL_SASL_STATE)
-        response = SaslHandshakeResponse(mechanisms=list(self._desk.mechanisms))
+        response = SaslHandshakeResponse(mechanisms=list(self._authenticator.mechanisms))
         if refused is None:
-            self.takes_bare_tokens = version == 0
+            self.takes_raw_tokens = version == 0
             return response
         response.error_code = refused.code
         return self._fail(refused, lambda: response)
@@ -106,14 +106,14 @@ class ClientLogin:
         answer: Answer[SaslAuthenticateResponse] = self._respond_to_token(token, _response)
         return answer
 
-    def on_bare_token(self, token: bytes) -> BareToken | Later[Any]:
-        answer: BareToken | Later[Any] = self._respond_to_token(token, _bare_response)
+    def on_raw_token(self, token: bytes) -> RawToken | Later[Any]:
+        answer: RawToken | Later[Any] = self._respond_to_token(token, _bare_response)
         return answer
 
     def _respond_to_token(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
         """Return the response to a token. It is delayed if the token is undecided or the address has to back off."""
-        desk, host = self._desk, self._connection.host
-        wait_ms = desk.patience.wait_ms(host, desk.clock.now_ms())
+        authenticator, host = self._authenticator, self._connection.host
+        wait_ms = authenticator.backoff.wait_ms(host, authenticator.clock.now_ms())
         if not wait_ms:
             step = self._step(token)
             if isinstance(step, Refused):
@@ -121,16 +121,18 @@ class ClientLogin:
             if not isinstance(step, Undecided):
                 return response_to(step)
             wait_ms = UNDECIDED_RETRY_MS
-        deadline_ms = desk.clock.now_ms() + wait_ms + UNDECIDED_MS_MAX
-        return _Delayed(desk.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token), deadline_ms))
+        deadline_ms = authenticator.clock.now_ms() + wait_ms + UNDECIDED_MS_MAX
+        return _Delayed(
+            authenticator.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token), deadline_ms)
+        )
 
     def _step(self, token: bytes) -> Step | Undecided:
-        desk, host = self._desk, self._connection.host
-        step = self._login.on_token(token, desk.clock.wall_ms())
+        authenticator, host = self._authenticator, self._connection.host
+        step = self._login.on_token(token, authenticator.clock.wall_ms())
         if isinstance(step, Refused):
-            desk.patience.on_failure(host, desk.clock.now_ms())
+            authenticator.backoff.on_failure(host, authenticator.clock.now_ms())
         if isinstance(step, LoggedIn):
-            self.takes_bare_tokens = False
+            self.takes_raw_tokens = False
             self._connection.admit(step.principal)
             self._set_timer(step.session_ms, self._on_session_end)
         return step
@@ -140,12 +142,12 @@ class ClientLogin:
     def _fail(self, refused: Refused, response: Callable[[], Any]) -> Later[Any]:
         """Send the failure after the configured delay, and then close the connection."""
         self._connection.complain(f"login failed: {refused.reason}")
-        return _Delayed(self._desk.clock, self._desk.failure_ms, response, self._connection.finish)
+        return _Delayed(self._authenticator.clock, self._authenticator.failure_ms, response, self._connection.finish)
 
     def _finish_late(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
         """Return the response to a token that was delayed already. A failure is not delayed a second time."""
         if isinstance(step, Undecided):
-            if self._desk.clock.now_ms() < deadline_ms:
+            if self._authenticator.clock.now_ms() < deadline_ms:
                 return _NOT_YET
             self._connection.complain(f"connection closed during the login: {step.reason}")
             self._connection.abort()
@@ -167,7 +169,7 @@ class ClientLogin:
     def _set_timer(self, delay_ms: int, callback: Callable[[], None]) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._desk.clock.call_later_ms(delay_ms, callback) if delay_ms else None
+        self._timer = self._authenticator.clock.call_later_ms(delay_ms, callback) if delay_ms else None
 
     def _on_login_timeout(self) -> None:
         self._timer = None
@@ -177,7 +179,7 @@ class ClientLogin:
     def _on_session_end(self) -> None:
         """Expire the session. As in Kafka, the connection stays open until a request other than a login arrives."""
         self._timer = None
-        self._connection.confine("the session is over, and the client has not logged in again", self)
+        self._connection.require_login("the session is over, and the client has not logged in again", self)
 
 
 class _Delayed(Later[Any]):
@@ -221,5 +223,5 @@ def _response(step: Step) -> SaslAuthenticateResponse:
             return SaslAuthenticateResponse(error_code=step.code, error_message=step.told)
 
 
-def _bare_response(step: Step) -> BareToken | None:
-    return None if isinstance(step, Refused) else BareToken(step.data)
+def _bare_response(step: Step) -> RawToken | None:
+    return None if isinstance(step, Refused) else RawToken(step.data)

@@ -4,9 +4,9 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
 from broker.network.connection import ConnectionLimits
-from broker.network.sasl_session import LoginDesk
+from broker.network.sasl_session import SaslAuthenticator
 from broker.security.login import Exchange
-from broker.security.login_backoff import Patience
+from broker.security.login_backoff import LoginBackoff
 from broker.security.mechanisms import Images, MetadataCredentials, build_mechanisms
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _DELAY: Final = "connection.failed.authentication.delay.ms"
 
 
-class Logins:
+class SaslSetup:
     """`images` provides the SCRAM credentials. `fetch` reads a JWKS URL; it is needed only for signed tokens."""
 
     def __init__(
@@ -40,15 +40,15 @@ class Logins:
         self._rng = rng
         self._images = images
         #: Shared by all listeners, so that an address backs off on all of them.
-        self._patience = Patience(properties.integer(_DELAY))
+        self._backoff = LoginBackoff(properties.integer(_DELAY))
         self._key_sets: list[KeySet] = []
 
-    def desk(self, listener: BoundListener) -> LoginDesk | None:
+    def authenticator(self, listener: BoundListener) -> SaslAuthenticator | None:
         """Return the authenticator of a listener; None if the listener has no SASL."""
         sasl = listener.sasl
         if sasl is None:
             return None
-        return LoginDesk(
+        return SaslAuthenticator(
             protocol=listener.advertised.security_protocol,
             mechanisms=build_mechanisms(
                 sasl,
@@ -61,7 +61,7 @@ class Logins:
                 queued_bytes=self._limits.queued_bytes,
                 requests=1,
             ),
-            patience=self._patience,
+            backoff=self._backoff,
             failure_ms=self._properties.integer(_DELAY),
             clock=self._clock,
         )

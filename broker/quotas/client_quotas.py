@@ -9,7 +9,7 @@ Source: KIP-13, KIP-55 (precedence of quotas).
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from broker.quotas.token_bucket import BURST_MS, Share
+from broker.quotas.token_bucket import BURST_MS, TokenBucket
 from cluster.security.quotas import (
     CLIENT_ID,
     CONNECTION_CREATION_RATE,
@@ -34,30 +34,30 @@ _Owner = tuple[str | None, str | None]
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
-class Allowance:
+class ClientBuckets:
     """The token buckets of one client; None where it has no quota."""
 
-    produce: Share | None = None
-    fetch: Share | None = None
+    produce: TokenBucket | None = None
+    fetch: TokenBucket | None = None
     #: Request time, in percent of the event loop's time.
-    work: Share | None = None
+    work: TokenBucket | None = None
     #: Partitions created and deleted.
-    mutations: Share | None = None
+    mutations: TokenBucket | None = None
 
 
-UNLIMITED: Final = Allowance()
+UNLIMITED: Final = ClientBuckets()
 
 
-class Allowances:
+class ClientQuotas:
     """The quotas of all clients of a broker."""
 
     def __init__(self) -> None:
         #: Only `follow` changes it. It is a plain attribute because every request reads it.
         self.limits: Mapping[QuotaEntity, Mapping[str, float]] = {}
         #: The buckets by quota key and owner.
-        self._buckets: dict[tuple[str, _Owner], Share] = {}
+        self._buckets: dict[tuple[str, _Owner], TokenBucket] = {}
         self._prune_at = _BUCKETS_PRUNE_AT
-        #: Incremented when limits change or buckets are dropped. A cached `Allowance` is then out of date.
+        #: Incremented when limits change or buckets are dropped. A cached `ClientBuckets` is then out of date.
         self.generation = 0
 
     def follow(self, limits: Mapping[QuotaEntity, Mapping[str, float]]) -> None:
@@ -73,11 +73,11 @@ class Allowances:
             else:
                 bucket.rate = found[0]
 
-    def of(self, user: str, client_id: str, now_ms: float) -> Allowance:
+    def of(self, user: str, client_id: str, now_ms: float) -> ClientBuckets:
         """Return the token buckets for the client `client_id` of `user`."""
         if not self.limits:
             return UNLIMITED
-        return Allowance(
+        return ClientBuckets(
             produce=self._bucket(PRODUCER_BYTE_RATE, user, client_id, now_ms),
             fetch=self._bucket(CONSUMER_BYTE_RATE, user, client_id, now_ms),
             work=self._bucket(REQUEST_PERCENTAGE, user, client_id, now_ms),
@@ -92,7 +92,9 @@ class Allowances:
                 return limit
         return None
 
-    def _bucket(self, key: str, user: str, client_id: str, now_ms: float, burst_ms: int = BURST_MS) -> Share | None:
+    def _bucket(
+        self, key: str, user: str, client_id: str, now_ms: float, burst_ms: int = BURST_MS
+    ) -> TokenBucket | None:
         found = self._find(key, user, client_id)
         if found is None:
             return None
@@ -100,7 +102,7 @@ class Allowances:
         bucket = self._buckets.get((key, owner))
         if bucket is None:
             self._drop_full_buckets(now_ms)
-            bucket = self._buckets[key, owner] = Share(rate, burst_ms)
+            bucket = self._buckets[key, owner] = TokenBucket(rate, burst_ms)
         return bucket
 
     def _find(self, key: str, user: str | None, client_id: str | None) -> tuple[float, _Owner] | None:
@@ -113,7 +115,7 @@ class Allowances:
 
     def _drop_full_buckets(self, now_ms: float) -> None:
         if len(self._buckets) >= self._prune_at:
-            self._buckets = {owner: bucket for owner, bucket in self._buckets.items() if not bucket.is_fresh(now_ms)}
+            self._buckets = {owner: bucket for owner, bucket in self._buckets.items() if not bucket.is_full(now_ms)}
             self._prune_at = max(_BUCKETS_PRUNE_AT, 2 * len(self._buckets))
             self.generation += 1
 

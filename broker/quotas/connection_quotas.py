@@ -9,8 +9,8 @@ Source: KIP-402 (listener limits), KIP-612 (rates).
 from collections import Counter
 from typing import Final, NamedTuple
 
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.token_bucket import Share
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.token_bucket import TokenBucket
 from cluster.config.connection_overrides import connection_overrides
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import INT_MAX
@@ -21,27 +21,27 @@ _BURST_MS: Final = 1000
 _ADDRESSES_MANY: Final = 10_000
 
 
-class Visitor(NamedTuple):
+class ConnectionSource(NamedTuple):
     """The listener and the client address of a connection."""
 
     listener: str
     host: str
 
 
-class Admission:
+class ConnectionQuotas:
     """`properties` must return the dynamic configs. `sockets_max` is the number of file descriptors for clients."""
 
-    def __init__(self, properties: BrokerProperties, allowances: Allowances, sockets_max: int) -> None:
+    def __init__(self, properties: BrokerProperties, client_quotas: ClientQuotas, sockets_max: int) -> None:
         self._properties = properties
-        self._allowances = allowances
+        self._client_quotas = client_quotas
         self._sockets_max = sockets_max
         self._total = 0
         self._by_listener: Counter[str] = Counter()
         self._by_host: Counter[str] = Counter()
         #: The buckets for creation rates: in total (""), per listener and per address.
-        self._rates: dict[str, Share] = {}
+        self._rates: dict[str, TokenBucket] = {}
 
-    def refusal(self, source: Visitor, now_ms: int) -> str:
+    def refusal(self, source: ConnectionSource, now_ms: int) -> str:
         """Return why another connection is not allowed now; "" if it is."""
         if self._total >= min(self._properties.integer("max.connections"), self._sockets_max):
             return f"{self._total} connections are open, no more are allowed"
@@ -52,11 +52,11 @@ class Admission:
         if from_host and from_host >= self._host_max(source.host):
             return f"{from_host} connections from this address are open, no more are allowed"
         for bucket in self._rates_of(source, now_ms):
-            if bucket is None or bucket.owes_ms(now_ms) > 0:
+            if bucket is None or bucket.deficit_ms(now_ms) > 0:
                 return "too many connections come in a short time"
         return ""
 
-    def enter(self, source: Visitor, now_ms: int) -> None:
+    def enter(self, source: ConnectionSource, now_ms: int) -> None:
         """Count a new connection."""
         self._total += 1
         self._by_listener[source.listener] += 1
@@ -65,7 +65,7 @@ class Admission:
             if bucket is not None:
                 bucket.use(1, now_ms)
 
-    def leave(self, source: Visitor) -> None:
+    def leave(self, source: ConnectionSource) -> None:
         """Stop counting a closed connection."""
         self._total -= 1
         for counter, name in ((self._by_listener, source.listener), (self._by_host, source.host)):
@@ -82,22 +82,22 @@ class Admission:
         overrides = connection_overrides(self._properties.string("max.connections.per.ip.overrides") or "")
         return overrides.get(host, self._properties.integer("max.connections.per.ip"))
 
-    def _rates_of(self, source: Visitor, now_ms: int) -> list[Share | None]:
+    def _rates_of(self, source: ConnectionSource, now_ms: int) -> list[TokenBucket | None]:
         """Return a bucket for each rate limit that applies. None stands for a limit of zero."""
         limits = (
             ("", self._properties.integer("max.connection.creation.rate")),
             (f"on {source.listener}", self._listener_limit(source.listener, "max.connection.creation.rate")),
-            (f"from {source.host}", self._allowances.connections_a_second(source.host)),
+            (f"from {source.host}", self._client_quotas.connections_a_second(source.host)),
         )
         return [self._rate(name, limit, now_ms) for name, limit in limits if limit is not None and limit < INT_MAX]
 
-    def _rate(self, name: str, limit: float, now_ms: int) -> Share | None:
+    def _rate(self, name: str, limit: float, now_ms: int) -> TokenBucket | None:
         if limit <= 0:
             return None
         bucket = self._rates.get(name)
         if bucket is None:
             if len(self._rates) >= _ADDRESSES_MANY:
-                self._rates = {known: bucket for known, bucket in self._rates.items() if not bucket.is_fresh(now_ms)}
-            bucket = self._rates[name] = Share(limit, _BURST_MS)
+                self._rates = {known: bucket for known, bucket in self._rates.items() if not bucket.is_full(now_ms)}
+            bucket = self._rates[name] = TokenBucket(limit, _BURST_MS)
         bucket.rate = limit
         return bucket

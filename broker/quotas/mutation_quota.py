@@ -7,8 +7,8 @@ Kafka, where the controller counts: here each broker does, as a client that crea
 from collections.abc import Callable, Iterable
 from typing import Final, TypeVar
 
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.token_bucket import Share
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.token_bucket import TokenBucket
 from broker.requests.responses import RequestContext
 from cluster.seams import Clock
 from cluster.security.principals import name_of
@@ -19,8 +19,8 @@ MESSAGE: Final = "The throttling quota has been exceeded: controller_mutation_ra
 
 
 class MutationQuota:
-    def __init__(self, allowances: Allowances, clock: Clock) -> None:
-        self._allowances = allowances
+    def __init__(self, client_quotas: ClientQuotas, clock: Clock) -> None:
+        self._client_quotas = client_quotas
         self._clock = clock
 
     def split(
@@ -34,7 +34,7 @@ class MutationQuota:
         admitted: list[T] = []
         refused: list[T] = []
         for item in items:
-            if strict and bucket.owes_ms(now_ms) > 0:
+            if strict and bucket.deficit_ms(now_ms) > 0:
                 refused.append(item)
             else:
                 admitted.append(item)
@@ -44,8 +44,8 @@ class MutationQuota:
     def throttle_time_ms(self, context: RequestContext) -> int:
         """Return how long the client is throttled."""
         bucket = self._bucket(context)
-        return 0 if bucket is None else int(bucket.owes_ms(self._clock.now_ms()))
+        return 0 if bucket is None else int(bucket.deficit_ms(self._clock.now_ms()))
 
-    def _bucket(self, context: RequestContext) -> Share | None:
+    def _bucket(self, context: RequestContext) -> TokenBucket | None:
         user, client_id = name_of(context.principal), context.client_id or ""
-        return self._allowances.of(user, client_id, self._clock.now_ms()).mutations
+        return self._client_quotas.of(user, client_id, self._clock.now_ms()).mutations

@@ -8,8 +8,8 @@ exceeded, produce requests also wait, though not long enough to time out, and fe
 import math
 from typing import Final
 
-from broker.quotas.client_quotas import UNLIMITED, Allowance, Allowances
-from broker.quotas.token_bucket import Share
+from broker.quotas.client_quotas import UNLIMITED, ClientBuckets, ClientQuotas
+from broker.quotas.token_bucket import TokenBucket
 from broker.requests.responses import RequestContext
 from cluster.seams import Buffer
 from cluster.security.principals import name_of
@@ -23,85 +23,87 @@ SLACK_MS: Final = 100
 WRITE_WAIT_MS_MAX: Final = 15_000
 
 
-class Toll:
+class RequestThrottle:
     """The throttle state of one connection."""
 
-    def __init__(self, allowances: Allowances) -> None:
-        self.allowances = allowances
+    def __init__(self, client_quotas: ClientQuotas) -> None:
+        self.client_quotas = client_quotas
         self._generation = -1
         self._context: RequestContext | None = None
-        self._allowance: Allowance = UNLIMITED
+        self._buckets: ClientBuckets = UNLIMITED
         #: When the next produce request began to wait; None if none is waiting.
         self._waits_since_ms: float | None = None
         #: No request is dispatched before this time.
-        self.silent_until_ms = 0.0
+        self.throttled_until_ms = 0.0
 
-    def of(self, context: RequestContext, now_ms: float) -> Allowance:
+    def of(self, context: RequestContext, now_ms: float) -> ClientBuckets:
         """Return the token buckets of the client in `context`."""
-        if context is not self._context or self._generation != self.allowances.generation:
-            self._context, self._generation = context, self.allowances.generation
-            self._allowance = self.allowances.of(name_of(context.principal), context.client_id or "", now_ms)
-        return self._allowance
+        if context is not self._context or self._generation != self.client_quotas.generation:
+            self._context, self._generation = context, self.client_quotas.generation
+            self._buckets = self.client_quotas.of(name_of(context.principal), context.client_id or "", now_ms)
+        return self._buckets
 
     def has_to_wait(self, api_key: int, now_ms: float) -> bool:
         """Return whether the next request is a produce request that must wait for its quota. If so, throttle."""
-        bucket = self._allowance.produce
+        bucket = self._buckets.produce
         if api_key != PRODUCE.key or bucket is None:
             return False
-        owes_ms = bucket.owes_ms(now_ms)
+        deficit_ms = bucket.deficit_ms(now_ms)
         since_ms = now_ms if self._waits_since_ms is None else self._waits_since_ms
-        if owes_ms <= SLACK_MS or now_ms - since_ms >= WRITE_WAIT_MS_MAX:
+        if deficit_ms <= SLACK_MS or now_ms - since_ms >= WRITE_WAIT_MS_MAX:
             self._waits_since_ms = None
             return False
         self._waits_since_ms = since_ms
-        self.be_silent(min(owes_ms - SLACK_MS, since_ms + WRITE_WAIT_MS_MAX - now_ms), now_ms)
+        self.throttle_for(min(deficit_ms - SLACK_MS, since_ms + WRITE_WAIT_MS_MAX - now_ms), now_ms)
         return True
 
-    def on_request(self, request: Request[Response], size: int, allowance: Allowance, now_ms: float) -> Response | None:
+    def on_request(
+        self, request: Request[Response], size: int, buckets: ClientBuckets, now_ms: float
+    ) -> Response | None:
         """Charge a request. Returns an empty response if the request must not reach its handler."""
         if request.api is PRODUCE:
-            self.on_write(size, allowance, now_ms)
-        elif isinstance(request, FetchRequest) and allowance.fetch is not None:
-            if _is_used_up(allowance.fetch, now_ms):
+            self.on_write(size, buckets, now_ms)
+        elif isinstance(request, FetchRequest) and buckets.fetch is not None:
+            if _is_used_up(buckets.fetch, now_ms):
                 return FetchResponse()
             # Limit a fetch to one second's quota. The response still holds whole batches.
-            request.max_bytes = min(request.max_bytes, max(int(allowance.fetch.rate), 1))
+            request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
         return None
 
-    def on_write(self, size: int, allowance: Allowance, now_ms: float) -> None:
+    def on_write(self, size: int, buckets: ClientBuckets, now_ms: float) -> None:
         """Charge `size` bytes of produce requests."""
-        if allowance.produce is not None:
-            self.be_silent(allowance.produce.use(size, now_ms), now_ms)
+        if buckets.produce is not None:
+            self.throttle_for(buckets.produce.use(size, now_ms), now_ms)
 
-    def on_response(self, response: Response, allowance: Allowance, now_ms: float) -> None:
+    def on_response(self, response: Response, buckets: ClientBuckets, now_ms: float) -> None:
         """Drop the fetched records if the quota is exceeded, and set the response's throttle time."""
-        bucket = allowance.fetch
+        bucket = buckets.fetch
         if bucket is not None and isinstance(response, FetchResponse):
             if _is_used_up(bucket, now_ms):
                 response.responses = []
-                self.be_silent(bucket.owes_ms(now_ms), now_ms)
+                self.throttle_for(bucket.deficit_ms(now_ms), now_ms)
             else:
-                self.be_silent(bucket.use(_records_size(response), now_ms), now_ms)
+                self.throttle_for(bucket.use(_records_size(response), now_ms), now_ms)
         handler_throttle_ms = getattr(response, "throttle_time_ms", None)
         if handler_throttle_ms is not None:
-            self.be_silent(handler_throttle_ms, now_ms)
-            response.throttle_time_ms = self.silent_ms(now_ms)  # type: ignore[attr-defined]
+            self.throttle_for(handler_throttle_ms, now_ms)
+            response.throttle_time_ms = self.throttle_time_ms(now_ms)  # type: ignore[attr-defined]
 
-    def on_work(self, duration_ms: float, allowance: Allowance, now_ms: float) -> None:
+    def on_work(self, duration_ms: float, buckets: ClientBuckets, now_ms: float) -> None:
         """Charge the time that the event loop spent on a request."""
-        if allowance.work is not None and duration_ms > 0:
-            self.be_silent(allowance.work.use(duration_ms / 10, now_ms), now_ms)
+        if buckets.work is not None and duration_ms > 0:
+            self.throttle_for(buckets.work.use(duration_ms / 10, now_ms), now_ms)
 
-    def be_silent(self, pause_ms: float, now_ms: float) -> None:
-        self.silent_until_ms = max(self.silent_until_ms, now_ms + pause_ms)
+    def throttle_for(self, pause_ms: float, now_ms: float) -> None:
+        self.throttled_until_ms = max(self.throttled_until_ms, now_ms + pause_ms)
 
-    def silent_ms(self, now_ms: float) -> int:
+    def throttle_time_ms(self, now_ms: float) -> int:
         """Return the remaining throttle time."""
-        return max(0, math.ceil(self.silent_until_ms - now_ms))
+        return max(0, math.ceil(self.throttled_until_ms - now_ms))
 
 
-def _is_used_up(bucket: Share, now_ms: float) -> bool:
-    return bucket.owes_ms(now_ms) > SLACK_MS
+def _is_used_up(bucket: TokenBucket, now_ms: float) -> bool:
+    return bucket.deficit_ms(now_ms) > SLACK_MS
 
 
 def _records_size(response: FetchResponse) -> int:

@@ -13,7 +13,7 @@ from typing import Final
 BURST_MS: Final = 200
 
 
-class Share:
+class TokenBucket:
     """The bucket of one quota. `rate` is in tokens per second."""
 
     __slots__ = ("_burst_ms", "_refilled_at_ms", "rate")
@@ -24,7 +24,7 @@ class Share:
         #: When the deficit will be refilled; in the past if there is none.
         self._refilled_at_ms = -math.inf
 
-    def owes_ms(self, now_ms: float) -> float:
+    def deficit_ms(self, now_ms: float) -> float:
         """Return the time until the deficit is refilled; 0 if there is none."""
         return max(self._refilled_at_ms - now_ms, 0)
 
@@ -36,8 +36,8 @@ class Share:
         """Take `amount` tokens and return the throttle time."""
         begin_ms = max(self._refilled_at_ms, now_ms - self._burst_ms)
         self._refilled_at_ms = begin_ms + amount * 1000 / self.rate
-        return self.owes_ms(now_ms)
+        return self.deficit_ms(now_ms)
 
-    def is_fresh(self, now_ms: float) -> bool:
+    def is_full(self, now_ms: float) -> bool:
         """Return whether the bucket is full, like a new one."""
         return self._refilled_at_ms <= now_ms - self._burst_ms

@@ -25,12 +25,12 @@ CHANGES_MAX = 1000
 #: could be rejected while the delayed first one still succeeds, and the leader would then ignore an ISR member.
 SUBMIT_TIMEOUT_MS = 24 * 3600 * 1000
 #: How many changes of one command are logged individually. Logging thousands would stall the broker.
-CHANGES_TOLD = 100
+CHANGES_LOGGED_MAX = 100
 #: The backoff after the controller was unreachable.
 RETRY_MS = 200
 
 
-class IsrKeeper:
+class IsrUpdater:
     def __init__(self, *, broker_id: int, replicas: ReplicaManager, controller: Commands, clock: Clock) -> None:
         self._broker_id = broker_id
         self._replicas = replicas
@@ -52,7 +52,7 @@ class IsrKeeper:
         began_ms = self._clock.now_ms()
         while True:
             began_ms = await self._sleep_after_work(began_ms)
-            self._replicas.attention.tick(began_ms)
+            self._replicas.active_partitions.tick(began_ms)
 
     async def _sleep_after_work(self, began_ms: int) -> int:
         """Sleep in proportion to the work that began at `began_ms`, and return the time afterwards."""
@@ -66,7 +66,7 @@ class IsrKeeper:
         epochs = {broker.broker_id: broker.broker_epoch for broker in image.brokers.values()}
         proposals = []
         # Idle partitions need no ISR change.
-        for partition in tuple(self._replicas.attention.partitions):
+        for partition in tuple(self._replicas.active_partitions.partitions):
             proposal = partition.decide_isr(now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs)
             if proposal is not None:
                 proposals.append((partition, proposal))
@@ -91,11 +91,11 @@ class IsrKeeper:
             return
         for (partition, proposal), answer in zip(proposals, result.partitions, strict=True):
             partition.on_isr_answer(proposal, answer)
-        for (partition, proposal), answer in zip(proposals[:CHANGES_TOLD], result.partitions, strict=False):
+        for (partition, proposal), answer in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
             isr = [member.broker_id for member in proposal.isr]
             log.info("%s-%d: ISR %s proposed, %s", partition.topic, partition.partition, isr, answer.error_code.name)
-        if len(proposals) > CHANGES_TOLD:
-            log.info("%d more changes of the ISR are decided", len(proposals) - CHANGES_TOLD)
+        if len(proposals) > CHANGES_LOGGED_MAX:
+            log.info("%d more changes of the ISR are decided", len(proposals) - CHANGES_LOGGED_MAX)
 
 
 def _joinable(image: MetadataImage, broker_id: int, broker_epoch: int) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from broker.log.file_records import records_to_send
-from broker.quotas.token_bucket import Share
+from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import (
     Acknowledgement,
     FrameError,
@@ -130,7 +130,7 @@ class LeaderSession:
         wake: Callable[[], None],
         wake_later: Callable[[], None],
         wake_after: Callable[[float], object],
-        shares: Callable[[str, int, int], tuple[Share, ...]],
+        shares: Callable[[str, int, int], tuple[TokenBucket, ...]],
         on_failure: Callable[[OSError], None],
     ) -> None:
         self._on_failure = on_failure
@@ -382,7 +382,7 @@ class LeaderSession:
             shares = self._shares(partition.topic, partition.partition, self.broker_id)
             if shares and self.broker_id in partition.leader_role().isr.maximal:
                 shares = ()
-            pause_ms = max([share.owes_ms(now_ms) for share in shares]) if shares else 0
+            pause_ms = max([share.deficit_ms(now_ms) for share in shares]) if shares else 0
             if pause_ms > 0:
                 self._resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:

@@ -35,7 +35,7 @@ MAKE_MS = 50
 PAUSE_MS = 1
 
 
-class LogKeeper:
+class LogMaintenance:
     """Five background tasks. Disk errors are passed to the replica manager, which decides how to react."""
 
     def __init__(
@@ -84,7 +84,7 @@ class LogKeeper:
                 await disk.fsync_dir_async(names.ROOT)
             for each, plan in due:
                 each.mark_flushed(plan)
-                each.rest()
+                each.close_idle_file()
 
     async def checkpoint(self) -> None:
         """Write the checkpoints. High watermarks are written more often, so that they are recent after a restart."""
@@ -130,7 +130,7 @@ class LogKeeper:
     async def make_logs(self) -> None:
         """Create the logs of new replicas that were deferred because too many arrived at once."""
         while True:
-            await self._clock.sleep_ms(PAUSE_MS if self._replicas.make_some() else MAKE_MS)
+            await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else MAKE_MS)
 
     def _clean(self, partition: Partition) -> None:
         now_ms = self._clock.wall_ms()
@@ -199,18 +199,18 @@ class LogKeeper:
         return [each for each, when in since.items() if now_ms - when >= each.config.flush_ms]
 
     async def _rest_idle_logs(self) -> None:
-        awake = {p.log: p.log.log_end_offset for p in self._replicas.partitions() if not p.log.is_resting}
+        awake = {p.log: p.log.log_end_offset for p in self._replicas.partitions() if not p.log.has_no_open_file}
         idle = [each for each, end in awake.items() if self._ends.get(each) == end]
         self._ends = awake
         for each in idle:
-            each.rest()
+            each.close_idle_file()
         # A file stays open until its data is synced. Force the sync only when too many files are open.
-        too_many = sum(not each.is_resting for each in awake) - OPEN_LOGS_MAX
+        too_many = sum(not each.has_no_open_file for each in awake) - OPEN_LOGS_MAX
         if too_many > 0:
-            written = [each for each in idle if not each.is_resting][: min(too_many, FLUSHED_AT_ONCE)]
+            written = [each for each in idle if not each.has_no_open_file][: min(too_many, FLUSHED_AT_ONCE)]
             await self._flush(written)
             for each in written:
-                each.rest()
+                each.close_idle_file()
 
     async def _flush(self, logs: list[PartitionLog]) -> None:
         for each in logs:

@@ -8,7 +8,7 @@ never throttled, as writes wait for them. No I/O. Source: KIP-73.
 from collections.abc import Mapping
 from typing import Final
 
-from broker.quotas.token_bucket import Share
+from broker.quotas.token_bucket import TokenBucket
 from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.records import ResourceType
 
@@ -25,8 +25,8 @@ class Throttles:
         #: The configs of the topics that have throttled replicas.
         self._topics: Mapping[str, Mapping[str, str]] = {}
         #: The bucket for all followers together, and one for each follower.
-        self._own: Share | None = None
-        self._of_followers: dict[int, Share] = {}
+        self._own: TokenBucket | None = None
+        self._of_followers: dict[int, TokenBucket] = {}
 
     def on_image(self, image: MetadataImage) -> None:
         """Apply the throttle configs in `image`."""
@@ -48,7 +48,7 @@ class Throttles:
                 if (share := _at(self._of_followers.get(broker), self._part_of(broker))) is not None
             }
 
-    def of(self, topic: str, partition: int, follower: int) -> tuple[Share, ...]:
+    def of(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
         """Return the buckets to charge for records sent to an out-of-sync follower, or () if it is not throttled."""
         values = self._topics.get(topic)
         if values is None:
@@ -78,10 +78,10 @@ class Throttles:
         return rate / max(len(leaders), 1)
 
 
-def _at(share: Share | None, rate: float | None) -> Share | None:
+def _at(share: TokenBucket | None, rate: float | None) -> TokenBucket | None:
     """Return the bucket with its rate changed and its deficit kept."""
     if share is None or rate is None:
-        return None if rate is None else Share(rate)
+        return None if rate is None else TokenBucket(rate)
     share.rate = rate
     return share
 

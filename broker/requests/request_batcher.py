@@ -11,7 +11,7 @@ from cluster.seams import Spawner
 ItemT = TypeVar("ItemT")
 
 
-class Bundles(Generic[ItemT]):
+class RequestBatcher(Generic[ItemT]):
     """`send` is called with a broker id and its pending items. `name`, followed by the id, names the task."""
 
     def __init__(self, *, spawner: Spawner, name: str, send: Callable[[int, list[ItemT]], Awaitable[None]]) -> None:

@@ -20,7 +20,7 @@ _PREFIX: Final = Struct(">ii")
 _CORRELATION_ID_SIZE: Final = 4
 
 
-class LoginWay(Protocol):
+class SaslHandler(Protocol):
     """The SASL session of a connection, as the SASL handlers use it."""
 
     def on_handshake(self, mechanism: str, version: int) -> "Answer[SaslHandshakeResponse]": ...
@@ -43,7 +43,7 @@ class RequestContext(NamedTuple):
     #: The client's IP address, without a port.
     host: str = ""
     #: None on listeners without SASL.
-    login: LoginWay | None = None
+    login: SaslHandler | None = None
 
 
 @value_class(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class Encoded:
 
 
 @value_class(frozen=True, slots=True)
-class BareToken(Encoded):
+class RawToken(Encoded):
     """A raw SASL token, as used after SaslHandshake version 0. Only its size precedes it."""
 
     def frame(self, correlation_id: int) -> bytes:

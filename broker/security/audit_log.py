@@ -21,7 +21,7 @@ LINES_MAX: Final = 100
 _NAME_CHARS_MAX: Final = 250
 
 
-class Refusals:
+class AuditLog:
     """The audit log of one broker."""
 
     def __init__(self, clock: Clock) -> None:

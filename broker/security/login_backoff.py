@@ -19,7 +19,7 @@ ADDRESSES_MAX: Final = 10_000
 _PREFIX_V6: Final = 64
 
 
-class Patience:
+class LoginBackoff:
     """One failure is forgotten every `interval_ms`. An interval of 0 disables the backoff."""
 
     def __init__(self, interval_ms: int) -> None:

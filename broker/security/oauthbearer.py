@@ -31,8 +31,8 @@ class UnknownKey(TokenRefused):
     """The token names a key that is not in the current key set."""
 
 
-class TokenJudge(Protocol):
-    def judge(self, token: str, wall_ms: int) -> Proven:
+class TokenValidator(Protocol):
+    def validate(self, token: str, wall_ms: int) -> Proven:
         """Validate a token, and return its user and expiry. Raises TokenRefused."""
         ...
 
@@ -42,8 +42,8 @@ class OAuthBearerExchange:
     unknown key is undecided.
     """
 
-    def __init__(self, judge: TokenJudge, are_keys_fresh: Callable[[], bool] = lambda: True) -> None:
-        self._judge = judge
+    def __init__(self, validate: TokenValidator, are_keys_fresh: Callable[[], bool] = lambda: True) -> None:
+        self._validator = validate
         self._are_keys_fresh = are_keys_fresh
         #: The failure to return once the client has acknowledged the error challenge.
         self._refused: Refused | None = None
@@ -57,7 +57,7 @@ class OAuthBearerExchange:
         if match is None or bearer is None:
             return _malformed("the first message cannot be read")
         try:
-            proof = self._judge.judge(bearer[1], wall_ms)
+            proof = self._validator.validate(bearer[1], wall_ms)
         except TokenRefused as error:
             if isinstance(error, UnknownKey) and not self._are_keys_fresh():
                 # Differs from Kafka, which rejects the first tokens of a new key and so makes Java clients fail.

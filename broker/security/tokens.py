@@ -76,13 +76,13 @@ def _algorithms(key: object) -> tuple[str, ...]:
 
 
 class SignedTokens:
-    """A `TokenJudge` for signed tokens."""
+    """A `TokenValidator` for signed tokens."""
 
     def __init__(self, settings: TokenSettings, keys: Keys) -> None:
         self._settings = settings
         self._keys = keys
 
-    def judge(self, token: str, wall_ms: int) -> Proven:
+    def validate(self, token: str, wall_ms: int) -> Proven:
         settings = self._settings
         claims = _claims(self._verified(token))
         _check_times(claims, wall_ms, settings.clock_skew_ms, needs_issued_at=True)
@@ -116,12 +116,12 @@ class SignedTokens:
 
 
 class UnsignedTokens:
-    """A `TokenJudge` that accepts unsigned tokens. For development only."""
+    """A `TokenValidator` that accepts unsigned tokens. For development only."""
 
     def __init__(self, settings: TokenSettings) -> None:
         self._settings = settings
 
-    def judge(self, token: str, wall_ms: int) -> Proven:
+    def validate(self, token: str, wall_ms: int) -> Proven:
         settings = self._settings
         try:
             found = jwt.PyJWS().decode_complete(token, options={"verify_signature": False})

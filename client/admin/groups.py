@@ -34,7 +34,7 @@ from cluster.wire.messages.groups import (
     LeaveGroupRequest,
     ListGroupsRequest,
     MemberIdentity,
-    ToldHappening,
+    RebalanceHistoryEntry,
 )
 from cluster.wire.messages.offsets import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from cluster.wire.primitives import DecodeError
@@ -384,7 +384,7 @@ def _classic_group(group: DescribedGroup, node_id: int) -> GroupDescription:
     )
 
 
-def _history(events: Sequence[ToldHappening]) -> tuple[GroupHappening, ...]:
+def _history(events: Sequence[RebalanceHistoryEntry]) -> tuple[GroupHappening, ...]:
     return tuple(GroupHappening(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in events)
 
 

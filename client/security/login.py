@@ -44,13 +44,13 @@ class Credentials(Protocol):
         ...
 
 
-class SaslCall(Protocol):
+class Ask(Protocol):
     """Sends a request on the connection that is authenticating, ahead of any held requests."""
 
     def __call__(self, request: Request[ResponseT], /) -> Awaitable[ResponseT]: ...
 
 
-async def log_in(ask: SaslCall, mechanism: str, exchange: Exchange, subject: str) -> int:
+async def log_in(ask: Ask, mechanism: str, exchange: Exchange, subject: str) -> int:
     """Authenticate and return the session lifetime in milliseconds, or 0 if the session does not expire.
 
     Raises AuthenticationError and any error raised by `ask`.

@@ -50,7 +50,7 @@ _POLICIES: Final = ("compact", "delete")
 
 
 @value_class(frozen=True, slots=True)
-class WantedTopic:
+class TopicToCreate:
     """A topic listed in KAFKA_CREATE_TOPICS. -1 selects the broker default."""
 
     name: str
@@ -178,12 +178,12 @@ def _split_commas(text: str) -> list[str]:
     return [word for word in map(str.strip, text.split(",")) if word]
 
 
-def wanted_topics(text: str) -> tuple[WantedTopic, ...]:
+def wanted_topics(text: str) -> tuple[TopicToCreate, ...]:
     """Parse KAFKA_CREATE_TOPICS: comma-separated entries of the form `name:partitions:replicas:key=value:...`.
 
     A bare `compact` or `delete` instead of `key=value` sets cleanup.policy. Raises ConfigError.
     """
-    topics: dict[str, WantedTopic] = {}
+    topics: dict[str, TopicToCreate] = {}
     for entry in _split_commas(text.replace("\n", ",")):
         topic = _wanted_topic(entry)
         if topic.name in topics:
@@ -192,7 +192,7 @@ def wanted_topics(text: str) -> tuple[WantedTopic, ...]:
     return tuple(topics.values())
 
 
-def _wanted_topic(entry: str) -> WantedTopic:
+def _wanted_topic(entry: str) -> TopicToCreate:
     name, *rest = map(str.strip, entry.split(":"))
     if not is_legal_name(name):
         raise ConfigError(
@@ -216,4 +216,4 @@ def _wanted_topic(entry: str) -> WantedTopic:
             raise ConfigError(f"{CREATE_TOPICS}: {key[:80]!r} is not a topic config, but is set for {name}{hint}")
         TOPIC_KEYS[key].parse(value)
         configs[key] = value
-    return WantedTopic(name, numbers[0], numbers[1], configs)
+    return TopicToCreate(name, numbers[0], numbers[1], configs)

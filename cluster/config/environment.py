@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.config.changed_meanings import escape_warnings
-from cluster.config.foreign import is_foreign
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import parse_value
+from cluster.config.unsupported_keys import is_foreign
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.ids import parse_uuid
 from cluster.value_class import value_class

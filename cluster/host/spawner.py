@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from cluster.seams import ForeseenFailure
+from cluster.seams import ExpectedFatalError
 
 log = logging.getLogger(__name__)
 
@@ -38,6 +38,6 @@ class TaskSpawner:
             return
         error = task.exception()
         if error is not None:
-            if not isinstance(error, ForeseenFailure):
+            if not isinstance(error, ExpectedFatalError):
                 log.critical("task %s failed", task.get_name(), exc_info=error)
             self._on_failure(task.get_name(), error)

@@ -41,7 +41,7 @@ class CreatedTopic:
     name: str
     error_code: ErrorCode = ErrorCode.NONE
     error_message: str = ""
-    #: The zero id when the topic was not created or only validated.
+    #: The zero id on errors.
     topic_id: Uuid = ZERO_UUID
     #: -1 on errors.
     partitions: int = -1

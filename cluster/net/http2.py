@@ -19,7 +19,7 @@ from hpack import Decoder, Encoder, HPACKError
 
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
-from cluster.seams import Buffer, Payload, StreamBroken, Unread
+from cluster.seams import Buffer, FileRange, Payload, StreamBroken
 
 #: The first bytes that a client sends.
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -163,7 +163,7 @@ class Http2Stream:
                 sent += len(data)
                 is_in_message = True
 
-    def _read(self, piece: Unread, length: int) -> memoryview:
+    def _read(self, piece: FileRange, length: int) -> memoryview:
         """Read the next bytes of a partially sent message. On failure, abort the stream and raise OSError."""
         try:
             data = piece.read(length)

@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
-from cluster.complaints import Complaints
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
 from cluster.net.dialer import Dialer
@@ -28,6 +27,7 @@ from cluster.net.node_security import (
     NoSecurity,
 )
 from cluster.net.port import Port
+from cluster.rate_limited_log import RateLimitedLog
 from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)
@@ -95,7 +95,7 @@ class LoopNet:
         self._handlers: dict[str, StreamHandler] = {}
         self._port: Port | None = None
         self._dialer = Dialer(self._connection)
-        self._complaints = Complaints(log, SystemClock())
+        self._complaints = RateLimitedLog(log, SystemClock())
         #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
         #: Unauthenticated incoming connections with their timeouts, oldest first.

@@ -24,7 +24,7 @@ _LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
 
 
-class Survey(NamedTuple):
+class RecordsSummary(NamedTuple):
     """A summary of a batch's records: the range of timestamp deltas in ms, and whether every record has a key."""
 
     timestamp_delta_min: int
@@ -32,17 +32,17 @@ class Survey(NamedTuple):
     all_keyed: bool
 
 
-def survey_records(payload: Buffer, record_count: int) -> Survey:
+def survey_records(payload: Buffer, record_count: int) -> RecordsSummary:
     """Validate and summarize the `record_count` records of a decompressed payload.
 
     Raises KafkaError(INVALID_RECORD) unless it consists of exactly that many well-formed records with the offset deltas
     0, 1, 2 and so on.
     """
     found = walk_in_c(payload, record_count) if HAS_C_WALK else None
-    return walk_in_python(payload, record_count) if found is None else tuple.__new__(Survey, found)
+    return walk_in_python(payload, record_count) if found is None else tuple.__new__(RecordsSummary, found)
 
 
-def walk_in_python(payload: Buffer, record_count: int) -> Survey:
+def walk_in_python(payload: Buffer, record_count: int) -> RecordsSummary:
     """See `survey_records`."""
     size = len(payload)
     if not 0 < record_count * RECORD_SIZE_MIN <= size:
@@ -121,7 +121,7 @@ def walk_in_python(payload: Buffer, record_count: int) -> Survey:
         raise _invalid(f"record {index} ends too early") from error
     if position != size:
         raise _invalid(f"{size - position} bytes behind the last record")
-    return Survey(lowest, highest, all_keyed)
+    return RecordsSummary(lowest, highest, all_keyed)
 
 
 def _long_number(data: bytes, position: int) -> tuple[int, int]:

@@ -8,7 +8,7 @@ which tests use to prove that the syncs are needed.
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.seams import Buffer, Disk, File, ForeseenFailure
+from cluster.seams import Buffer, Disk, ExpectedFatalError, File
 
 #: Suffix of a file that is still being written. Such a file left by a crash is overwritten.
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -21,7 +21,7 @@ Barrier = Iterator[File]
 SALVAGE: Final = "`blumfeld salvage --help` says how to go back to what was, and how to go on without it"
 
 
-def cure_for(disk: Disk, path: str) -> str:
+def recovery_advice(disk: Disk, path: str) -> str:
     """Return advice for the operator when the voter's file at `path` is corrupt or missing."""
     return (
         f"move the folder {disk.full_path(path.rpartition('/')[0])} away, and this controller copies everything from "
@@ -29,11 +29,11 @@ def cure_for(disk: Disk, path: str) -> str:
     )
 
 
-class StorageFailed(ForeseenFailure):
+class StorageFailed(ExpectedFatalError):
     """A disk operation of the quorum failed. The file's state is unknown, so the process must exit."""
 
 
-class StorageCorrupt(ForeseenFailure):
+class StorageCorrupt(ExpectedFatalError):
     """The stored data is corrupt, so the voter must not start. The message says how to recover."""
 
 

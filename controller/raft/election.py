@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.outage import majority
 from cluster.seams import Rng
-from controller.raft.journal import Journal, Standing
+from controller.raft.journal import Journal, VoterMembership
 from controller.raft.overlay import ControllerRaft
 from controller.raft.settings import RaftSettings
 
@@ -79,12 +79,12 @@ class Election:
         raft.forget_leader()
         # The library starts an election in any tick after the deadline, so move the deadline into the future.
         raft.set_election_deadline(now_ms + self._attempt_timeout_ms())
-        if self._journal.standing is Standing.OBSERVER or connected < self._majority_of_peers:
+        if self._journal.standing is VoterMembership.OBSERVER or connected < self._majority_of_peers:
             return False
         self._attempts += 1
         self._granted = set()
         # Two empty voters are a majority of three, but the third voter may have the log of an existing quorum.
-        needs_all_peers = self._journal.standing is Standing.BLANK and self._attempts <= _UNANIMOUS_ATTEMPTS
+        needs_all_peers = self._journal.standing is VoterMembership.BLANK and self._attempts <= _UNANIMOUS_ATTEMPTS
         self._needed = connected if needs_all_peers else self._majority_of_peers
         return True
 
@@ -92,7 +92,7 @@ class Election:
         if self._granted is None or term != self._raft.term() or self._raft.is_leader():
             return
         self._granted.add(peer)
-        if len(self._granted) >= self._needed and self._journal.standing is not Standing.OBSERVER:
+        if len(self._granted) >= self._needed and self._journal.standing is not VoterMembership.OBSERVER:
             self._granted = None
             self._won = True
             self._raft.set_election_deadline(now_ms - 1)
@@ -110,7 +110,7 @@ class Election:
     def would_vote(self, term: int, last_log_index: int, last_log_term: int, now_ms: int) -> bool:
         """Return whether to grant a pre-vote to a peer with this term and last log entry."""
         raft, last = self._raft, self._journal.last
-        if self._journal.standing is Standing.OBSERVER or raft.is_leader() or term < raft.term():
+        if self._journal.standing is VoterMembership.OBSERVER or raft.is_leader() or term < raft.term():
             return False
         if (last_log_term, last_log_index) < (last.term, last.index):
             return False

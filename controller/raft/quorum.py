@@ -10,10 +10,10 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 
 from cluster.ids import Endpoint
-from cluster.outage import Reminder, describe_outage, majority
+from cluster.outage import WarningSchedule, describe_outage, majority
 from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, UnknownOutcome, VoterState
 from controller.raft.barrier import SALVAGE, Barrier, StorageCorrupt, StorageFailed, sync_each
-from controller.raft.journal import Standing
+from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import StreamTransport
@@ -72,10 +72,10 @@ class PySyncObjQuorum:
         )
         self._role = self._voter.role
         #: The voter's status after the last round, which is durable.
-        self._standing = Standing.BLANK
+        self._standing = VoterMembership.BLANK
         self._role_callbacks: list[Callable[[], None]] = []
         self._voters = dict(sorted(voters.items()))
-        self._outage = Reminder()
+        self._outage = WarningSchedule()
         self._is_stopping = False
         self._ended = asyncio.Event()
 
@@ -93,7 +93,7 @@ class PySyncObjQuorum:
 
     @property
     def is_joining(self) -> bool:
-        return self._standing is not Standing.VOTER
+        return self._standing is not VoterMembership.VOTER
 
     @property
     def applied_index(self) -> int:
@@ -174,7 +174,7 @@ class PySyncObjQuorum:
                 voter.set_congested(transport.congested())
                 await _sync_each(voter.round())
                 transport.set_founding(voter.founding)
-                self._check_foreign_peers(transport.strangers)
+                self._check_foreign_peers(transport.foreign_peers)
                 transport.send(voter.take_outbox())
                 self._publish_role(voter.role)
                 self._log_status_change()
@@ -186,10 +186,10 @@ class PySyncObjQuorum:
             voter.abandon_proposals()
             self._ended.set()
 
-    def _check_foreign_peers(self, strangers: Sequence[int]) -> None:
+    def _check_foreign_peers(self, foreign_peers: Sequence[int]) -> None:
         """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""
-        if 2 * len(strangers) > len(self._voters):
-            others = " and ".join(map(str, strangers))
+        if 2 * len(foreign_peers) > len(self._voters):
+            others = " and ".join(map(str, foreign_peers))
             doubt = "" if self._voter.is_founding_confirmed else f"either {self._voter.founding_file} is damaged, or "
             raise StorageCorrupt(
                 f"{doubt}controllers {others} began a new cluster on empty disks, and controller {self.node_id} "
@@ -218,9 +218,9 @@ class PySyncObjQuorum:
 
     def _log_status_change(self) -> None:
         before, self._standing = self._standing, self._voter.standing
-        if self._standing is Standing.OBSERVER and before is not Standing.OBSERVER:
+        if self._standing is VoterMembership.OBSERVER and before is not VoterMembership.OBSERVER:
             log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
-        elif self._standing is Standing.VOTER and before is Standing.OBSERVER:
+        elif self._standing is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
             log.info("raft: this voter caught up with the quorum and counts again")
 
     def _log_outage(self) -> None:
@@ -229,7 +229,7 @@ class PySyncObjQuorum:
         is_alone = len(self._voters) - len(unreached) < majority(len(self._voters))
         lasts_ms = self._outage.due(is_alone or self.leader_id is None, self._clock.now_ms())
         if lasts_ms is not None:
-            reason = f"; {_NOT_ADMITTED}" if self._standing is Standing.OBSERVER else ""
+            reason = f"; {_NOT_ADMITTED}" if self._standing is VoterMembership.OBSERVER else ""
             log.warning("raft: %s%s", describe_outage(self._voters, unreached, lasts_ms), reason)
 
     async def _wait_until(self, condition: Callable[[], bool], timeout_ms: int) -> None:

@@ -11,7 +11,7 @@ import crc32c
 
 from cluster.seams import Disk, File
 from cluster.value_class import value_class
-from controller.raft.barrier import Barrier, StorageCorrupt, StorageFailed, cure_for, put_in_place, write_aside
+from controller.raft.barrier import Barrier, StorageCorrupt, StorageFailed, put_in_place, recovery_advice, write_aside
 
 _MAGIC: Final = b"BLRAFTS1"
 _HEADER: Final = Struct("<8sIQQQ")  # magic, checksum of the rest, last index, last term, length of the state
@@ -79,7 +79,7 @@ class SnapshotStore:
 
     def _corrupt(self, reason: str) -> StorageCorrupt:
         path = self._disk.full_path(self._path)
-        return StorageCorrupt(f"raft snapshot {path}: {reason}: {cure_for(self._disk, self._path)}")
+        return StorageCorrupt(f"raft snapshot {path}: {reason}: {recovery_advice(self._disk, self._path)}")
 
     def save(self, snapshot: Snapshot) -> Barrier:
         """Replace the snapshot atomically. The old snapshot is kept until the new one is durable."""

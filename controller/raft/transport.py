@@ -18,7 +18,7 @@ from cluster.ids import Endpoint
 from cluster.rpc.raft_pb2 import Frame, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task
 from controller.raft.settings import RaftSettings
-from controller.raft.voter import Connected, Disconnected, Event, Received, Silenced
+from controller.raft.voter import Connected, Disconnected, Event, IncomingStreamClosed, Received
 
 METHOD = "raft.Raft/Stream"
 
@@ -120,12 +120,12 @@ class StreamTransport:
                 link.queue.append(_founding_frame(founding))
                 link.queue_bytes += len(link.queue[-1])
                 link.wake.set()
-        for peer in self.strangers:
+        for peer in self.foreign_peers:
             if peer in self._incoming:
                 self._incoming[peer].abort()
 
     @property
-    def strangers(self) -> list[int]:
+    def foreign_peers(self) -> list[int]:
         """The peers with a different founding id, whose logs are unrelated to this voter's."""
         own = self._founding
         return [peer for peer, founding in sorted(self._foundings.items()) if own and founding and founding != own]
@@ -198,7 +198,7 @@ class StreamTransport:
         finally:
             if self._incoming.get(peer) is stream:
                 del self._incoming[peer]
-                self._report(Silenced(peer))
+                self._report(IncomingStreamClosed(peer))
 
     async def _read(self, peer: int, stream: Stream) -> None:
         inbox = self._inboxes[peer]
@@ -217,10 +217,10 @@ class StreamTransport:
         """Record the founding id that `peer` sent, if any, and return whether to accept its frames."""
         if founding and founding != self._foundings.get(peer):
             self._foundings[peer] = founding
-            if peer in self.strangers:
+            if peer in self.foreign_peers:
                 log.error("raft: controller %d is of another founding of this cluster and is not heard", peer)
                 self._wake()
-        return peer not in self.strangers
+        return peer not in self.foreign_peers
 
     # Outgoing
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from types import FrameType
 from typing import Final
 
-from node.testing.cluster_handle import kept_cluster
+from node.testing.cluster_handle import helper_cluster
 
 #: The environment variables that pass the cluster's address to the command.
 ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS")
@@ -26,7 +26,7 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
     """
     signals = _Signals()
     try:
-        with kept_cluster(nodes, settings) as cluster:
+        with helper_cluster(nodes, settings) as cluster:
             address = cluster.local.bootstrap_servers
             signals.hold()
             process = subprocess.Popen(command, env={**os.environ, **dict.fromkeys(ADDRESS_VARIABLES, address)})

@@ -36,7 +36,7 @@ def run_node() -> int:
     from cluster.config.node import node_config
     from cluster.config.properties import BrokerProperties
     from cluster.config.values import ConfigError
-    from node.container.settings import near, open_listener, read_container
+    from node.container.settings import local_address, open_listener, read_container
     from node.runtime.serving import serve_settings
 
     try:
@@ -50,7 +50,7 @@ def run_node() -> int:
             )
         bind = config.listeners[0].bind if config.listeners else config.controller_bind
         assert bind is not None, "a node without a broker has a controller"
-        endpoint = open_endpoint or near(bind)
+        endpoint = open_endpoint or local_address(bind)
         readiness_file = settings.node.values.get(_READINESS_KEY) or f"{HEALTH_FILE}-readiness"
         # If every listener requires a login, the health check only tests that it can connect.
         checked_id = "" if open_endpoint is None else config.node_id

@@ -16,7 +16,7 @@ from cluster.config.container import (
     OWN_FILE,
     SHIPPED,
     VOLUMES,
-    WantedTopic,
+    TopicToCreate,
     additions,
     config_file,
     wanted_topics,
@@ -36,7 +36,7 @@ class ContainerSettings:
     """The settings of a container's node and the topics to create."""
 
     node: Settings
-    topics: tuple[WantedTopic, ...]
+    topics: tuple[TopicToCreate, ...]
 
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
@@ -75,10 +75,10 @@ def open_listener(config: NodeConfig) -> Endpoint | None:
     """Return the local address of a PLAINTEXT listener, or None if every listener requires TLS or a login."""
     for listener in config.listeners:
         if listener.advertised.security_protocol == "PLAINTEXT":
-            return near(listener.bind)
+            return local_address(listener.bind)
     return None
 
 
-def near(bind: Endpoint) -> Endpoint:
+def local_address(bind: Endpoint) -> Endpoint:
     """Return the address at which a listener is reachable from inside the container."""
     return Endpoint("127.0.0.1", bind.port) if bind.host in _ANY else bind

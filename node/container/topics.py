@@ -11,7 +11,7 @@ import sys
 from collections.abc import Sequence
 
 from client.admin.admin import Admin, NewTopic
-from cluster.config.container import WantedTopic
+from cluster.config.container import TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
@@ -27,7 +27,7 @@ _WARN_AFTER_ATTEMPTS = 20
 _TEMPORARY_ERRORS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.BROKER_NOT_AVAILABLE, ErrorCode.NOT_CONTROLLER)
 
 
-async def make_topics(bootstrap: str, topics: Sequence[WantedTopic]) -> int:
+async def make_topics(bootstrap: str, topics: Sequence[TopicToCreate]) -> int:
     """Create the topics, retrying temporary errors. Return the number that failed permanently."""
     left = {topic.name: topic for topic in topics}
     refused = attempts = 0
@@ -53,7 +53,7 @@ async def make_topics(bootstrap: str, topics: Sequence[WantedTopic]) -> int:
     return refused
 
 
-async def _attempt(bootstrap: str, topics: Sequence[WantedTopic]) -> dict[str, KafkaError | None]:
+async def _attempt(bootstrap: str, topics: Sequence[TopicToCreate]) -> dict[str, KafkaError | None]:
     """Try once. Return None for each created topic and the error for each other."""
     new_topics = [
         NewTopic(name=topic.name, partitions=topic.partitions, replication_factor=topic.replicas, configs=topic.configs)

@@ -28,10 +28,12 @@ def brokers_seen_by(host: str, port: int, cluster_id: str | None = None) -> froz
 
     The result is empty if the broker does not respond or belongs to a cluster other than `cluster_id`.
     """
-    return _brokers_in(ask(host, port, DescribeClusterRequest(), DescribeClusterResponse, 0), cluster_id)
+    return _brokers_in(send_request(host, port, DescribeClusterRequest(), DescribeClusterResponse, 0), cluster_id)
 
 
-def brokers_told_to(settings: Mapping[str, str], host: str, port: int, cluster_id: str | None = None) -> frozenset[int]:
+def brokers_seen_with_login(
+    settings: Mapping[str, str], host: str, port: int, cluster_id: str | None = None
+) -> frozenset[int]:
     """Like `brokers_seen_by`, but connect with these client settings, for a listener that requires TLS or SASL."""
     import asyncio
 
@@ -61,7 +63,9 @@ def _brokers_in(response: DescribeClusterResponse | None, cluster_id: str | None
     return frozenset(broker.broker_id for broker in response.brokers)
 
 
-def ask(host: str, port: int, request: Request[ResponseT], response: type[ResponseT], version: int) -> ResponseT | None:
+def send_request(
+    host: str, port: int, request: Request[ResponseT], response: type[ResponseT], version: int
+) -> ResponseT | None:
     """Send one blocking request to the broker at `host`:`port`. Return its response, or None on any failure."""
     try:
         with socket.create_connection((host, port), _TIMEOUT_S) as connection:
@@ -74,7 +78,7 @@ def ask(host: str, port: int, request: Request[ResponseT], response: type[Respon
         return None
 
 
-def trouble_in(log_file: Path, since_s: float) -> str | None:
+def latest_problem_in_log(log_file: Path, since_s: float) -> str | None:
     """Return the latest warning or error from the last `since_s` seconds of a node's log, or None.
 
     A message about a missing controller majority or leader takes priority, as it explains the others.

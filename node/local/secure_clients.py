@@ -70,7 +70,7 @@ def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
     _write_client_files(cluster, password)
 
 
-def on_founded(cluster: LocalCluster) -> None:
+def on_bootstrapped(cluster: LocalCluster) -> None:
     """Remove the first user's password from the node configs, now that the user is in the metadata."""
     for node in cluster.nodes:
         if node.settings().get(_FIRST_USERS):

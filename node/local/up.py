@@ -32,14 +32,14 @@ from node.local.cluster import (
     start_node,
     stop_all,
 )
-from node.local.readiness import brokers_seen_by, brokers_told_to, trouble_in
+from node.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from node.local.secure_clients import (
     JSON_FILE,
     LIBRDKAFKA_FILE,
     check_possible,
     client_settings,
     has_secure_clients,
-    on_founded,
+    on_bootstrapped,
     renew_client_files,
     secure_clients,
 )
@@ -101,7 +101,7 @@ def bring_up(
         click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - began:.2f} s")
         click.echo(describe_build())
         if has_secure_clients(folder):
-            on_founded(cluster)
+            on_bootstrapped(cluster)
             _print_client_settings(folder, renew_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
@@ -124,14 +124,14 @@ def wait_until_served(
     waiting = list(nodes)
     expected = frozenset(node.node_id for node in nodes)
     settings = client_settings(cluster.folder)
-    seen_by = brokers_seen_by if settings is None else partial(brokers_told_to, settings)
+    seen_by = brokers_seen_by if settings is None else partial(brokers_seen_with_login, settings)
     while waiting := [n for n in waiting if not expected <= seen_by(HOST, n.port, cluster.cluster_id)]:
         for node in waiting:
             if has_ended(node):
                 raise ClusterError(f"node {node.node_id} ended at once; {node.log_file} says\n{_tail(node)}")
         if time.monotonic() - began > READY_S:
             ids = ", ".join(str(node.node_id) for node in waiting)
-            problem = trouble_in(waiting[0].log_file, READY_S)
+            problem = latest_problem_in_log(waiting[0].log_file, READY_S)
             reason = f": {problem}" if problem else ""
             see = f"see {waiting[0].log_file}"
             raise ClusterError(f"node {ids} is not in service after {READY_S:.0f} s{reason}; {see}")

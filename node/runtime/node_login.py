@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from broker.security import plain, scram
 from broker.security.login import Challenge, Exchange, Proven, Refused
-from broker.security.login_backoff import Patience
+from broker.security.login_backoff import LoginBackoff
 from client.security import mechanisms
 from cluster.config.node_links import NodeLogin
 from cluster.config.properties import BrokerProperties
@@ -19,7 +19,7 @@ from cluster.host.clock import SystemClock
 from cluster.metadata.image import MetadataImage
 from cluster.net.node_security import LoginFailed
 from cluster.seams import Stream
-from cluster.security.first_users import first_users
+from cluster.security.initial_users import first_users
 from cluster.security.principals import user
 from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, credential, salted_password
 
@@ -34,7 +34,7 @@ class NodeSasl:
         self._login = login
         self._clock = SystemClock()
         self._failure_ms = properties.integer("connection.failed.authentication.delay.ms")
-        self._backoff = Patience(self._failure_ms)
+        self._backoff = LoginBackoff(self._failure_ms)
         self._scram = None if login.mechanism == PLAIN else _Scram(login, properties)
 
     async def log_in(self, stream: Stream) -> None:

@@ -23,7 +23,7 @@ _PR_SET_NAME = 15
 #: Exit code of a role that refuses to run and has logged the reason.
 EXIT_REFUSED = 3
 #: Exit code of a role whose disk is full. It is restarted when space is free.
-EXIT_NO_ROOM = 4
+EXIT_DISK_FULL = 4
 
 #: Signals that a parent handles. A child resets them to the default action.
 _WATCHED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)

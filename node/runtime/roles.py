@@ -39,13 +39,13 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
 from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
-from node.runtime.processes import EXIT_NO_ROOM, EXIT_REFUSED
+from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED
 from node.runtime.readiness_file import report_readiness
 
 log = logging.getLogger(__name__)
 
 #: The subdirectory of the log directory that holds the controller's journal.
-CONTROLLER_FOLDER = "__cluster_metadata"
+CONTROLLER_DIRECTORY = "__cluster_metadata"
 
 #: Request handling must not create reference cycles, so the garbage collector can run rarely. With the default
 #: threshold of 700 and a thousand requests in flight, it used a tenth of a broker's CPU time.
@@ -67,7 +67,7 @@ _STREAMS = (FOLLOW_METHOD, SESSION, WATCH, transport.METHOD)
 
 
 #: A test hook that wraps a role's network.
-Through = Callable[[Net], Net]
+NetWrapper = Callable[[Net], Net]
 
 
 class Server(Protocol):
@@ -76,7 +76,7 @@ class Server(Protocol):
     async def stop(self) -> None: ...
 
 
-def run_controller(config: NodeConfig, through: Through | None = None) -> int:
+def run_controller(config: NodeConfig, through: NetWrapper | None = None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
     def build() -> Server:
@@ -87,7 +87,7 @@ def run_controller(config: NodeConfig, through: Through | None = None) -> int:
         server = ControllerServer(
             config=config,
             net=net if through is None else through(net),
-            disk=HostDisk(os.path.join(config.log_dir, CONTROLLER_FOLDER)),
+            disk=HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY)),
             clock=SystemClock(),
             rng=SystemRng(),
             spawner=spawner,
@@ -99,7 +99,7 @@ def run_controller(config: NodeConfig, through: Through | None = None) -> int:
     return _run(f"controller-{config.node_id}", build)
 
 
-def run_broker(config: NodeConfig, through: Through | None = None) -> int:
+def run_broker(config: NodeConfig, through: NetWrapper | None = None) -> int:
     """Run this node's broker until SIGTERM and return the exit code."""
 
     def build() -> Server:
@@ -113,7 +113,7 @@ def run_broker(config: NodeConfig, through: Through | None = None) -> int:
             rng=SystemRng(),
             spawner=spawner,
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
-            await_room=lambda reason: _exit_now("broker", reason, EXIT_NO_ROOM),
+            await_room=lambda reason: _exit_now("broker", reason, EXIT_DISK_FULL),
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             secure_port=_ports(config, net),
             fetch=web.fetch,
@@ -188,7 +188,7 @@ async def _serve(name: str, build: Callable[[], Server]) -> int:
         started = await _start_unless_stopped(stop, server.start())
     except (StartRefused, StorageCorrupt, StorageFailed, OSError, ValueError) as error:
         log.critical("%s does not start: %s", name, error)
-        return EXIT_NO_ROOM if _is_full_disk(error) else EXIT_REFUSED
+        return EXIT_DISK_FULL if _is_full_disk(error) else EXIT_REFUSED
     if started:
         log.info("%s is up", name)
         await stop.wait()
@@ -220,7 +220,7 @@ def _fail_stop(task: str, error: BaseException) -> None:
     """Exit immediately, because the process's state cannot be trusted after an unexpected error."""
     if isinstance(error, StorageCorrupt | RegistrationRefused):
         _exit_now(task, str(error), EXIT_REFUSED)
-    _exit_now(task, repr(error), EXIT_NO_ROOM if _is_full_disk(error) else EXIT_FAIL_STOP)
+    _exit_now(task, repr(error), EXIT_DISK_FULL if _is_full_disk(error) else EXIT_FAIL_STOP)
 
 
 def _exit_now(task: str, reason: str, code: int) -> None:

@@ -14,7 +14,7 @@ from time import monotonic, sleep
 from cluster.config.node import NodeConfig
 from cluster.host.disk import HostDisk
 from cluster.storage import ROOM_BYTES
-from node.runtime.processes import EXIT_NO_ROOM, EXIT_REFUSED, SignalQueue, describe_exit, fork, reap
+from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, SignalQueue, describe_exit, fork, reap
 
 log = logging.getLogger(__name__)
 
@@ -82,7 +82,7 @@ class Supervisor:
         """Handle a child's exit. Return the reason if the node must stop, else None."""
         if pid == self._broker:
             self._broker = None
-            if code == EXIT_NO_ROOM:
+            if code == EXIT_DISK_FULL:
                 self._wait_for_space(self._start_broker, "broker")
                 return None
             if code == EXIT_REFUSED:
@@ -91,7 +91,7 @@ class Supervisor:
         if pid != self._controller:
             return None
         self._controller = None
-        if code == EXIT_NO_ROOM:
+        if code == EXIT_DISK_FULL:
             self._wait_for_space(self._start_controller, "controller")
             return None
         if code == EXIT_REFUSED:

@@ -23,7 +23,7 @@ from cluster.value_class import value_class
 from controller.raft.barrier import StorageCorrupt
 from controller.raft.copy import copy_voter, founding_on, voter_on
 from node.runtime import node_lock
-from node.runtime.roles import CONTROLLER_FOLDER
+from node.runtime.roles import CONTROLLER_DIRECTORY
 
 _CHECKPOINTS: Final = (
     names.RECOVERY_POINT_CHECKPOINT,
@@ -94,16 +94,16 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
         raise SalvageError("the first directory holds no metadata to copy")
     owner = check_owner(target, cluster_id=None, node_id=node_id)
     if owner is not None and (owner.founding_id or ZERO_UUID) != founding_on(_metadata(source)):
-        begin_anew(target)
+        reset_node(target)
     _set_metadata_aside(target)
-    target.mkdir(CONTROLLER_FOLDER)
+    target.mkdir(CONTROLLER_DIRECTORY)
     try:
         copy_voter(_metadata(source), _metadata(target), node_id)
     except StorageCorrupt as error:
         raise SalvageError(str(error)) from None
 
 
-def begin_anew(disk: Disk) -> list[str]:
+def reset_node(disk: Disk) -> list[str]:
     """Reset the directory to that of a new node by setting its logs and metadata aside. Return their new names."""
     renamed = _set_metadata_aside(disk)
     for log in stored_logs(disk):
@@ -144,15 +144,15 @@ def _segments(disk: Disk, folder: str) -> list[str]:
 
 def _metadata(disk: Disk) -> HostDisk:
     assert isinstance(disk, HostDisk)
-    return HostDisk(os.path.join(disk.root, CONTROLLER_FOLDER))
+    return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY))
 
 
 def _set_metadata_aside(disk: Disk) -> list[str]:
-    if not disk.exists(CONTROLLER_FOLDER):
+    if not disk.exists(CONTROLLER_DIRECTORY):
         return []
     number = 1
-    while disk.exists(target := f"{CONTROLLER_FOLDER}.{number}-stray"):
+    while disk.exists(target := f"{CONTROLLER_DIRECTORY}.{number}-stray"):
         number += 1
-    disk.rename(CONTROLLER_FOLDER, target)
+    disk.rename(CONTROLLER_DIRECTORY, target)
     disk.fsync_dir("")
     return [target]

@@ -19,7 +19,7 @@ from node.local.cluster import ClusterError, LocalCluster, load
 _EXIT_TIMEOUT_S = 40.0
 
 
-class KeptCluster:
+class ClusterHandle:
     """A handle on a cluster in a helper process. The helper starts nodes; callers signal them through `local`."""
 
     def __init__(self, local: LocalCluster, keeper: "subprocess.Popen[str]", errors: IO[str]) -> None:
@@ -48,7 +48,7 @@ class KeptCluster:
 
 
 @contextmanager
-def kept_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[KeptCluster]:
+def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterHandle]:
     """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
 
     Raises ClusterError.
@@ -69,7 +69,7 @@ def kept_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[KeptCluste
         )
         try:
             _read_response(keeper, errors)
-            yield KeptCluster(load(Path(folder)), keeper, errors)
+            yield ClusterHandle(load(Path(folder)), keeper, errors)
         finally:
             _end(keeper)
 

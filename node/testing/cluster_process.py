@@ -31,7 +31,7 @@ from node.local.free_ports import free_ports
 from node.local.up import fork_node, wait_until_served
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
-from node.testing.network_faults import can_be_cut
+from node.testing.network_faults import make_partitionable
 
 #: Commands are much shorter than this, so each arrives in one read.
 _COMMAND_BYTES_MAX = 4096
@@ -109,7 +109,7 @@ class _CommandHandler:
                 raise ClusterError(f"node {node.node_id} runs already (pid {node.pid})")
         # The nodes are killed when this process exits, however it exits.
         pids = {
-            node: fork_node(node, parent_death_signal=signal.SIGKILL, through=partial(can_be_cut, node))
+            node: fork_node(node, parent_death_signal=signal.SIGKILL, through=partial(make_partitionable, node))
             for node in nodes
         }
         wait_until_served(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)

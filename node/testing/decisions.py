@@ -45,7 +45,7 @@ async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
     for topic, items in histories:
         for item in items:
             if item.timestamp_ms >= since_ms:
-                lines[item.offset, tell(topic, item)] = None
+                lines[item.offset, format_change(topic, item)] = None
     return [line for _, line in sorted(lines)]
 
 
@@ -58,7 +58,7 @@ async def _history(net: GrpcNet, node: LocalNode, topic: str) -> tuple[str, Sequ
     return topic, codec(HistoryResponse).decode(response).items
 
 
-def tell(topic: str, item: HistoryItem) -> str:
+def format_change(topic: str, item: HistoryItem) -> str:
     """Format a change, such as `12:00:01.500 orders/0 leader 2, in sync 2 3: broker 1 was fenced (...)`."""
     time = datetime.fromtimestamp(item.timestamp_ms / 1000).isoformat(sep=" ", timespec="milliseconds")[11:]
     return f"{time} {_change(topic, item.change.record)}: {_reason(item.change.cause)}"

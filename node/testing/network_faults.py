@@ -15,13 +15,13 @@ from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, LocalNode
 _STREAM_STALL_S = 2.0
 
 
-def can_be_cut(node: LocalNode, net: Net) -> Net:
+def make_partitionable(node: LocalNode, net: Net) -> Net:
     """Wrap a role's network so that it is partitioned while the file `node.cut_file` exists."""
     roles = frozenset(f"{role}-{node.node_id}" for role in ("controller", "broker"))
-    return CutNet(net, node.cut_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles)
+    return PartitionableNet(net, node.cut_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles)
 
 
-class CutNet:
+class PartitionableNet:
     """Drops traffic with other nodes while `is_cut` returns true. `controller` and `roles` identify this node."""
 
     def __init__(self, net: Net, is_cut: Callable[[], bool], controller: Endpoint, roles: frozenset[str]) -> None:

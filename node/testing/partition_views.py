@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.ids import TopicPartition
 from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponsePartition
-from node.local.readiness import ask
+from node.local.readiness import send_request
 
 #: The first Metadata version with leader epochs, which all current brokers support.
 _VERSION: Final = 7
@@ -18,7 +18,7 @@ View = Mapping[TopicPartition, MetadataResponsePartition]
 
 def view_of(host: str, port: int) -> View | None:
     """Return all partitions as the broker at `host`:`port` reports them, or None if it does not respond."""
-    response = ask(host, port, MetadataRequest(topics=None), MetadataResponse, _VERSION)
+    response = send_request(host, port, MetadataRequest(topics=None), MetadataResponse, _VERSION)
     if response is None:
         return None
     return {

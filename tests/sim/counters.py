@@ -12,17 +12,17 @@ from typing import Any, Final
 
 #: Class -> its counters -> by how much the counter differs from what it counts.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
-    "Admission": {"_total": lambda it: it._total - sum(it._by_host.values())},
+    "ConnectionQuotas": {"_total": lambda it: it._total - sum(it._by_host.values())},
     "ClientConnection": {
         "_queued_bytes": lambda it: it._queued_bytes - sum(slot.size for slot in it._slots),
         "_queued_requests": lambda it: it._queued_requests - sum(slot.requests for slot in it._slots),
     },
     "Connections": {
         "unsent_bytes": lambda it: it.unsent_bytes - sum(each._unsent_bytes for each in it._open),
-        "_admission": lambda it: it._admission._total - len(it._open) - sum(it._handshakes.values()),
+        "_connection_quotas": lambda it: it._connection_quotas._total - len(it._open) - sum(it._handshakes.values()),
     },
     "Coordinator": {"_reply_count": lambda it: it._reply_count},
-    "Enlisting": {"_waiting_bytes": lambda it: it._waiting_bytes},
+    "VerificationQueue": {"_waiting_bytes": lambda it: it._waiting_bytes},
     "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
     "LogReader": {"_fresh_size": lambda it: it._fresh_size - sum(len(batches) for _, batches in it._fresh)},
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},

@@ -16,7 +16,7 @@ import pytest
 
 from broker.api.produce.bursts import Burst
 from broker.api.produce.refused_batches import RefusedBatches, Way
-from broker.api.produce.verification_queue import Enlisting
+from broker.api.produce.verification_queue import VerificationQueue
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.groups.classic.group import ClassicGroup
 from broker.coordinator.groups.classic.lifecycle import Lifecycle
@@ -50,7 +50,7 @@ from controller import brokers, isr
 from controller.clients import ClientTable
 from controller.raft import quorum
 from controller.raft.barrier import Barrier
-from controller.raft.journal import Journal, Standing
+from controller.raft.journal import Journal, VoterMembership
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
 from tests.sim.scenario import Scenario, draw, draw_with_copiers, draw_with_groups
@@ -325,7 +325,7 @@ def commands_are_carried_out_as_often_as_they_arrive(patch: Patch) -> None:
 def votes_are_forgotten_with_the_process(patch: Patch) -> None:
     right = Journal.set_meta
 
-    def set_meta(self: Journal, term: int, voted_for: int | None, standing: Standing) -> None:
+    def set_meta(self: Journal, term: int, voted_for: int | None, standing: VoterMembership) -> None:
         right(self, term, None, standing)
         self.voted_for = voted_for
 
@@ -429,7 +429,7 @@ def a_new_producer_keeps_the_epoch_of_the_old_one(patch: Patch) -> None:
 
 
 def nobody_asks_whether_a_partition_is_in_the_transaction(patch: Patch) -> None:
-    patch.setattr(Enlisting, "is_settled", lambda *_arguments: True)
+    patch.setattr(VerificationQueue, "is_settled", lambda *_arguments: True)
     right = ProducerStates.check
     patch.setattr(ProducerStates, "check", lambda self, header, **_more: right(self, header, transaction_verified=True))
 

@@ -18,7 +18,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from cluster.rpc.raft_pb2 import Message
-from controller.raft.journal import Standing
+from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected
 from tests.unit.controller.raft.rig import Call, Checker, Rig, Violation
@@ -196,8 +196,8 @@ class StockRig(Rig):
     def wipe(self, node_id: int) -> None:
         """The library has no answer to that: it is spared."""
 
-    def standing(self, node_id: int) -> Standing:
-        return Standing.VOTER
+    def standing(self, node_id: int) -> VoterMembership:
+        return VoterMembership.VOTER
 
     def leader(self) -> int | None:
         voters: list[tuple[int, Any]] = [(node_id, node.voter) for node_id, node in self.nodes.items()]

@@ -15,7 +15,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import CreateTopics, NewTopic
 from cluster.metadata.results import CommandFailed
 from cluster.seams import Spawner
-from cluster.single_flight import SharedWork
+from cluster.single_flight import SingleFlight
 
 #: How long a request may wait for the topic and its leader.
 CREATE_TIMEOUT_MS: Final = 1000
@@ -37,7 +37,7 @@ class TopicCreator:
         wanted = tuple(dict.fromkeys(names))
         new = tuple(name for name in wanted if name not in self._in_flight)[: CREATIONS_MAX - len(self._in_flight)]
         if new:
-            creation = SharedWork[Mapping[str, ErrorCode]](
+            creation = SingleFlight[Mapping[str, ErrorCode]](
                 spawner=self._spawner,
                 name=f"creation of {len(new)} topics",
                 work=partial(self._create, new),

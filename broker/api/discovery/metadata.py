@@ -18,7 +18,7 @@ from typing import Final
 from broker.api.discovery.auto_create import TopicCreator
 from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, leader_error, live_brokers
-from broker.metadata.failover import SHOWS_MS, SHOWS_TO_NEW_MS, Departures
+from broker.metadata.failover import DETECTION_MS, NEW_CLIENT_DETECTION_MS, FailoverTracker
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, Encoded, RequestContext, encoded
@@ -61,14 +61,14 @@ class MetadataApi:
         creator: TopicCreator | None,
         quota: MutationQuota,
         default_partitions: int,
-        departures: Departures | None = None,
+        failover: FailoverTracker | None = None,
     ) -> None:
         self._quota = quota
         self._default_partitions = default_partitions
         self._broker_id = broker_id
         self._images = images
         self._creator = creator
-        self._departures = departures
+        self._failover = failover
         self._cached_image: MetadataImage | None = None
         self._cache: dict[CacheKey, Encoded] = {}
         self._cached_bytes = 0
@@ -89,43 +89,43 @@ class MetadataApi:
             missing, _ = self._quota.split(context, missing, lambda _: self._default_partitions, strict=True)
             if missing:
                 return self._create_and_answer(self._creator, missing, request, references, context)
-        departures = self._departures
-        if departures is None:
+        failover = self._failover
+        if failover is None:
             return self._answer(image, request, references, context)
-        if departures.is_undecided:
-            return self._answer_when_decided(departures, request, references, context)
+        if failover.is_undecided:
+            return self._answer_when_decided(failover, request, references, context)
         answer = self._answer(image, request, references, context)
-        may_have_switched = departures.may_have_switched(context.client_address)
-        if departures.should_wait(context.client_address, answer.body):
-            return self._answer_during_failover(departures, SHOWS_MS, request, references, context)
+        may_have_switched = failover.may_have_switched(context.client_address)
+        if failover.should_wait(context.client_address, answer.body):
+            return self._answer_during_failover(failover, DETECTION_MS, request, references, context)
         if may_have_switched:
-            return self._answer_during_failover(departures, SHOWS_TO_NEW_MS, request, references, context)
+            return self._answer_during_failover(failover, NEW_CLIENT_DETECTION_MS, request, references, context)
         return answer
 
     async def _answer_during_failover(
         self,
-        departures: Departures,
+        failover: FailoverTracker,
         wait_ms: int,
         request: MetadataRequest,
         references: tuple[Reference, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse | Encoded:
         """Respond to a client whose leader may have just died."""
-        await departures.wait_for_signs(wait_ms)
-        if departures.is_undecided:
-            return await self._answer_when_decided(departures, request, references, context)
+        await failover.wait_for_failure(wait_ms)
+        if failover.is_undecided:
+            return await self._answer_when_decided(failover, request, references, context)
         return self._answer(self._images.image, request, references, context)
 
     async def _answer_when_decided(
         self,
-        departures: Departures,
+        failover: FailoverTracker,
         request: MetadataRequest,
         references: tuple[Reference, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse:
-        while departures.is_undecided:
-            await departures.news()
-        return _ResponseBuilder(self._images.image, context, self._broker_id, departures.still_listed()).response(
+        while failover.is_undecided:
+            await failover.wait_for_recheck()
+        return _ResponseBuilder(self._images.image, context, self._broker_id, failover.still_listed()).response(
             request, references
         )
 
@@ -155,7 +155,7 @@ class MetadataApi:
             self._cached_image = image
             self._cache.clear()
             self._cached_bytes = 0
-        listed = () if self._departures is None else self._departures.still_listed()
+        listed = () if self._failover is None else self._failover.still_listed()
         key = (
             context.api_version,
             context.listener,

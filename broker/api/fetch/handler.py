@@ -123,7 +123,7 @@ class FetchApi:
             raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs version {_FIRST_VERSION_WITH_ZSTD}")
         return partition
 
-    def nearer(self, partition: Partition, offset: int, rack: str, listener: str) -> int:
+    def preferred_replica(self, partition: Partition, offset: int, rack: str, listener: str) -> int:
         """Return the replica that a consumer at `offset` should read from instead of this one, or -1."""
         role = partition.role
         if not (self._rack_aware and rack and isinstance(role, LeaderRole)) or offset < partition.log.log_start_offset:
@@ -289,9 +289,11 @@ class _Fetch(Later[FetchResponse]):
         data.last_stable_offset = log.last_stable_offset(limit)
         data.log_start_offset = log.log_start_offset
         if not part.buffers:
-            nearer = self._api.nearer(partition, part.next_offset, self._rack, self._context.listener)
-            data.preferred_read_replica = nearer
-            if nearer >= 0:
+            preferred_replica = self._api.preferred_replica(
+                partition, part.next_offset, self._rack, self._context.listener
+            )
+            data.preferred_read_replica = preferred_replica
+            if preferred_replica >= 0:
                 part.settled = True
                 return
         if request.last_fetched_epoch >= 0 and _diverges(partition, request, data):

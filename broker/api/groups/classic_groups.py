@@ -17,10 +17,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.groups.group_description import as_asked
-from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.api.groups.group_description import with_requested_fields
+from broker.api.waiting import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, RequestContext
 from cluster.errors import ErrorCode
@@ -69,9 +69,9 @@ class Groups(Protocol):
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, question: GroupQuestion, waiter: Waiter) -> None: ...
+    def ask(self, key: str, query: GroupQuery, waiter: Waiter) -> None: ...
 
-    def ask_partition(self, partition: int, question: GroupQuestion, waiter: Waiter) -> None: ...
+    def ask_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None: ...
 
 
 class GroupsApi:
@@ -90,7 +90,7 @@ class GroupsApi:
     @serves(SYNC_GROUP, "0-5")
     def sync_group(self, request: SyncGroupRequest, context: RequestContext) -> Answer[SyncGroupResponse]:
         caller = caller_of(context)
-        waiting = Waiting(_sync_refused)
+        waiting = PendingResponse(_sync_refused)
         named = request.protocol_type is not None and request.protocol_name is not None
         if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not named:
             waiting.refuse(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
@@ -101,7 +101,7 @@ class GroupsApi:
     @serves(HEARTBEAT, "0-4")
     def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> Answer[HeartbeatResponse]:
         caller = caller_of(context)
-        waiting = Waiting(_heartbeat_refused)
+        waiting = PendingResponse(_heartbeat_refused)
         self._submit(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiting), waiting)
         return waiting.outcome
 
@@ -131,17 +131,17 @@ class GroupsApi:
                     if group.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
                         group.error_code = ErrorCode.NONE
             return DescribeGroupsResponse(
-                groups=as_asked(
+                groups=with_requested_fields(
                     groups,
                     include_authorized_operations=request.include_authorized_operations,
                     include_history=request.include_history,
                 )
             )
 
-        whole = Waiting[DescribeGroupsResponse]()
-        gathering = Gathering[DescribedGroup, DescribeGroupsResponse](len(request.groups), whole, assemble)
+        whole = PendingResponse[DescribeGroupsResponse]()
+        collector = PartCollector[DescribedGroup, DescribeGroupsResponse](len(request.groups), whole, assemble)
         for index, group_id in enumerate(request.groups):
-            self._describe(group_id, gathering.part(index, partial(_describe_refused, group_id)))
+            self._describe(group_id, collector.part(index, partial(_describe_refused, group_id)))
         return whole.outcome
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
@@ -152,10 +152,10 @@ class GroupsApi:
         states = {state.lower() for state in request.states_filter}
         kinds = {kind.lower() for kind in request.types_filter}
         partitions = self._groups.partitions
-        whole = Waiting[ListGroupsResponse]()
-        gathering = Gathering[ListedPart, ListGroupsResponse](len(partitions), whole, _listed)
+        whole = PendingResponse[ListGroupsResponse]()
+        collector = PartCollector[ListedPart, ListGroupsResponse](len(partitions), whole, _listed)
         for index, partition in enumerate(partitions):
-            self._list(partition, gathering.part(index, _list_refused), states, kinds)
+            self._list(partition, collector.part(index, _list_refused), states, kinds)
         return whole.outcome
 
     def _list(self, partition: int, waiter: Waiter, states: set[str], kinds: set[str]) -> None:
@@ -164,19 +164,19 @@ class GroupsApi:
     @serves(DELETE_GROUPS, "0-2")
     def delete_groups(self, request: DeleteGroupsRequest, context: RequestContext) -> Answer[DeleteGroupsResponse]:
         names = list(dict.fromkeys(request.groups_names))
-        whole = Waiting[DeleteGroupsResponse]()
-        gathering = Gathering[DeletableGroupResult, DeleteGroupsResponse](
+        whole = PendingResponse[DeleteGroupsResponse]()
+        collector = PartCollector[DeletableGroupResult, DeleteGroupsResponse](
             len(names), whole, lambda results: DeleteGroupsResponse(results=results)
         )
         for index, group_id in enumerate(names):
-            self._delete(group_id, gathering.part(index, partial(_delete_refused, group_id)))
+            self._delete(group_id, collector.part(index, partial(_delete_refused, group_id)))
         return whole.outcome
 
     def _delete(self, group_id: str, waiter: Waiter) -> None:
         self._groups.submit(group_id, lambda shard, now: shard.delete_group(group_id, waiter), waiter)
 
 
-class _JoinWaiting(Waiting[JoinGroupResponse]):
+class _JoinWaiting(PendingResponse[JoinGroupResponse]):
     """Sets the protocol name of an error response to null, or to "" in versions where it is not nullable."""
 
     __slots__ = ("_no_name",)
@@ -191,7 +191,7 @@ class _JoinWaiting(Waiting[JoinGroupResponse]):
         super().answer(response)
 
 
-class _LeaveWaiting(Waiting[LeaveGroupResponse]):
+class _LeaveWaiting(PendingResponse[LeaveGroupResponse]):
     """Before version 3 a request names one member, whose error code becomes that of the response."""
 
     __slots__ = ("_version",)

@@ -13,9 +13,9 @@ A response is sent only when the records that it depends on are replicated.
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.api.waiting import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, RequestContext
 from cluster.errors import ErrorCode
@@ -48,7 +48,7 @@ class Groups(Protocol):
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, question: GroupQuestion, waiter: Waiter, *, certain: bool = False) -> None: ...
+    def ask(self, key: str, query: GroupQuery, waiter: Waiter, *, certain: bool = False) -> None: ...
 
 
 class CommittedOffsetsApi:
@@ -58,7 +58,7 @@ class CommittedOffsetsApi:
     @serves(OFFSET_COMMIT, "1-10")
     def offset_commit(self, request: OffsetCommitRequest, context: RequestContext) -> Answer[OffsetCommitResponse]:
         caller = caller_of(context)
-        waiting = Waiting(lambda code: commit_refused(request, code))
+        waiting = PendingResponse(lambda code: commit_refused(request, code))
         self._groups.submit(
             request.group_id, lambda shard, now: shard.commit_offsets(now, caller, request, waiting), waiting
         )
@@ -68,13 +68,13 @@ class CommittedOffsetsApi:
     def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext) -> Answer[OffsetFetchResponse]:
         by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
         if context.api_version >= _FIRST_VERSION_WITH_GROUPS:
-            whole = Waiting[OffsetFetchResponse]()
-            gathering = Gathering[OffsetFetchResponseGroup, OffsetFetchResponse](
+            whole = PendingResponse[OffsetFetchResponse]()
+            collector = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
                 len(request.groups), whole, lambda groups: OffsetFetchResponse(groups=groups)
             )
             for index, group in enumerate(request.groups):
                 self._fetch(
-                    group, gathering.part(index, _fetch_refused(group)), by_id=by_id, stable=request.require_stable
+                    group, collector.part(index, _fetch_refused(group)), by_id=by_id, stable=request.require_stable
                 )
             return whole.outcome
         topics = request.topics
@@ -87,9 +87,9 @@ class CommittedOffsetsApi:
                 OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics
             ],
         )
-        single = Waiting[OffsetFetchResponse]()
-        only = Gathering[OffsetFetchResponseGroup, OffsetFetchResponse](
-            1, single, lambda groups: of_one_group(request, groups, context.api_version)
+        single = PendingResponse[OffsetFetchResponse]()
+        only = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
+            1, single, lambda groups: single_group_response(request, groups, context.api_version)
         )
         self._fetch(group, only.part(0, _fetch_refused(group)), by_id=by_id, stable=request.require_stable)
         return single.outcome
@@ -105,7 +105,7 @@ class CommittedOffsetsApi:
 
     @serves(OFFSET_DELETE, "0")
     def offset_delete(self, request: OffsetDeleteRequest, context: RequestContext) -> Answer[OffsetDeleteResponse]:
-        waiting = Waiting(lambda code: OffsetDeleteResponse(error_code=code))
+        waiting = PendingResponse(lambda code: OffsetDeleteResponse(error_code=code))
         if not request.group_id:
             waiting.refuse(ErrorCode.INVALID_GROUP_ID)
             return waiting.outcome
@@ -133,7 +133,7 @@ def _fetch_refused(group: OffsetFetchRequestGroup) -> Callable[[ErrorCode], Offs
     return lambda code: OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
 
 
-def of_one_group(
+def single_group_response(
     request: OffsetFetchRequest, groups: Sequence[OffsetFetchResponseGroup], version: int
 ) -> OffsetFetchResponse:
     """Convert to the single-group response of older versions. Before version 2, each partition carries the error."""

@@ -13,8 +13,8 @@ from functools import partial
 from typing import Final
 
 from broker.api.groups.classic_groups import Groups
-from broker.api.groups.group_description import as_asked
-from broker.api.waiting import Gathering, Waiting, caller_of
+from broker.api.groups.group_description import with_requested_fields
+from broker.api.waiting import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, RequestContext
@@ -53,7 +53,7 @@ class ConsumerGroupsApi:
         except KafkaError as error:
             return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
         caller = caller_of(context)
-        waiting = Waiting(_heartbeat_refused)
+        waiting = PendingResponse(_heartbeat_refused)
         self._groups.submit(
             request.group_id,
             lambda shard, now: shard.consumer_group_heartbeat(now, caller, request, waiting),
@@ -67,19 +67,19 @@ class ConsumerGroupsApi:
     ) -> Answer[ConsumerGroupDescribeResponse]:
         def assemble(groups: Sequence[DescribedConsumerGroup]) -> ConsumerGroupDescribeResponse:
             return ConsumerGroupDescribeResponse(
-                groups=as_asked(
+                groups=with_requested_fields(
                     groups,
                     include_authorized_operations=request.include_authorized_operations,
                     include_history=request.include_history,
                 )
             )
 
-        whole = Waiting[ConsumerGroupDescribeResponse]()
-        gathering = Gathering[DescribedConsumerGroup, ConsumerGroupDescribeResponse](
+        whole = PendingResponse[ConsumerGroupDescribeResponse]()
+        collector = PartCollector[DescribedConsumerGroup, ConsumerGroupDescribeResponse](
             len(request.group_ids), whole, assemble
         )
         for index, group_id in enumerate(request.group_ids):
-            self._describe(group_id, gathering.part(index, partial(_describe_refused, group_id)))
+            self._describe(group_id, collector.part(index, partial(_describe_refused, group_id)))
         return whole.outcome
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:

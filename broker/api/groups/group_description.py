@@ -13,7 +13,7 @@ from cluster.wire.messages.groups import DescribedGroup
 DescribedT = TypeVar("DescribedT", DescribedGroup, DescribedConsumerGroup)
 
 
-def as_asked(
+def with_requested_fields(
     groups: Sequence[DescribedT], *, include_authorized_operations: bool, include_history: bool
 ) -> Sequence[DescribedT]:
     """Clear the optional fields that were not requested, in place, and return `groups`."""

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from broker.api.admin.configs import BROKER_LOGGER
-from broker.api.guards.forms import on_each, told
+from broker.api.guards.forms import error_message_for, on_each
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
@@ -31,7 +31,10 @@ def _resource(_image: MetadataImage, item: Any) -> Resource | None:
 
 def _not_described(item: DescribeConfigsResource, code: ErrorCode) -> DescribeConfigsResult:
     return DescribeConfigsResult(
-        error_code=code, error_message=told(code), resource_type=item.resource_type, resource_name=item.resource_name
+        error_code=code,
+        error_message=error_message_for(code),
+        resource_type=item.resource_type,
+        resource_name=item.resource_name,
     )
 
 
@@ -42,7 +45,10 @@ def _not_altered(
     item: AlterConfigsResource | IncrementalAlterConfigsResource, code: ErrorCode
 ) -> AlterConfigsResourceResponse:
     return AlterConfigsResourceResponse(
-        error_code=code, error_message=told(code), resource_type=item.resource_type, resource_name=item.resource_name
+        error_code=code,
+        error_message=error_message_for(code),
+        resource_type=item.resource_type,
+        resource_name=item.resource_name,
     )
 
 

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from broker.api.discovery.find_coordinator import KeyType
-from broker.api.guards.forms import Guard, on, on_each, told
+from broker.api.guards.forms import Guard, error_message_for, on, on_each
 from broker.api.guards.gate import Gate
 from broker.requests.registry import Handle
 from broker.requests.responses import Answer, RequestContext
@@ -15,11 +15,11 @@ _FIRST_VERSION_WITH_MANY: Final = 4
 
 
 def _not_found(_request: FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse:
-    return FindCoordinatorResponse(error_code=code, error_message=told(code), node_id=-1, host="", port=-1)
+    return FindCoordinatorResponse(error_code=code, error_message=error_message_for(code), node_id=-1, host="", port=-1)
 
 
 def _one_not_found(key: str, code: ErrorCode) -> Coordinator:
-    return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=code, error_message=told(code))
+    return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=code, error_message=error_message_for(code))
 
 
 def _guards_of(kind: AclResourceType) -> tuple[Guard, Guard]:

@@ -42,20 +42,20 @@ def guarded(gate: Gate, guards: Sequence[Guard], handle: Handle) -> Handle:
 # One permission for a whole request.
 
 
-def plainly(request: Request[Any], code: ErrorCode) -> Response:
+def top_level_error(request: Request[Any], code: ErrorCode) -> Response:
     """Return a response with `code` as its top-level error."""
     response: Response = request.api.response(error_code=code)
     if "error_message" in response.rows:
-        response.error_message = told(code)  # type: ignore[attr-defined]
+        response.error_message = error_message_for(code)  # type: ignore[attr-defined]
     return response
 
 
-def told(code: ErrorCode) -> str:
+def error_message_for(code: ErrorCode) -> str:
     """Return Kafka's message for an authorization error, such as "Topic authorization failed."."""
     return code.name.replace("_", " ").capitalize() + "."
 
 
-def on_cluster(operation: AclOperation, refuse: Callable[[Any, ErrorCode], Response] = plainly) -> Guard:
+def on_cluster(operation: AclOperation, refuse: Callable[[Any, ErrorCode], Response] = top_level_error) -> Guard:
     """Return a guard that requires `operation` on the cluster."""
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:
@@ -70,7 +70,7 @@ def on(
     operation: AclOperation,
     kind: AclResourceType,
     field: str,
-    refuse: Callable[[Any, ErrorCode], Response] = plainly,
+    refuse: Callable[[Any, ErrorCode], Response] = top_level_error,
 ) -> Guard:
     """Return a guard that requires `operation` on the resource named in the request's `field`."""
 
@@ -129,7 +129,7 @@ def on_each(
         for item in items:
             wanted = resource(image, item)
             if wanted is not None and not may(operation, wanted):
-                gate.tell_refused(context, operation, wanted)
+                gate.log_denial(context, operation, wanted)
                 refused.append((item, REFUSED[wanted[0]]))
         if refused and repeated_pass:
             names = Counter(item.name for item in items)

@@ -9,7 +9,7 @@ from typing import Final
 
 from broker.coordinator.effects import Caller
 from broker.requests.responses import RequestContext
-from broker.security.audit_log import Refusals
+from broker.security.audit_log import AuditLog
 from broker.security.authorizer import AccessRules, Authorizer, Resource, Subject, access_rules
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
@@ -34,7 +34,7 @@ def gate_of(properties: BrokerProperties, clock: Clock) -> "Gate | None":
         return None
     return Gate(
         rules=rules,
-        refusals=Refusals(clock),
+        refusals=AuditLog(clock),
         creates_topics=properties.boolean("auto.create.topics.enable"),
         deletes_topics=properties.boolean("delete.topic.enable"),
     )
@@ -46,7 +46,7 @@ class Gate:
     The owner must call `follow` with every new image.
     """
 
-    def __init__(self, *, rules: AccessRules, refusals: Refusals, creates_topics: bool, deletes_topics: bool) -> None:
+    def __init__(self, *, rules: AccessRules, refusals: AuditLog, creates_topics: bool, deletes_topics: bool) -> None:
         self._rules = rules
         self._refusals = refusals
         self.creates_topics: Final = creates_topics
@@ -77,7 +77,7 @@ class Gate:
         """Return whether the client may do `operation` on `resource`, and audit-log a denial."""
         if self.subject(context).may(operation, resource):
             return True
-        self.tell_refused(context, operation, resource)
+        self.log_denial(context, operation, resource)
         return False
 
     def hidden(self, context: RequestContext, topics: Iterable[str]) -> set[str]:
@@ -86,5 +86,5 @@ class Gate:
             name for name in topics if not self.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, name))
         }
 
-    def tell_refused(self, context: RequestContext, operation: AclOperation, resource: Resource) -> None:
+    def log_denial(self, context: RequestContext, operation: AclOperation, resource: Resource) -> None:
         self._refusals.tell(context.principal, context.host, operation, *resource)

@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from broker.api.guards.forms import changed, on_each, plainly
+from broker.api.guards.forms import changed, on_each, top_level_error
 from broker.api.guards.gate import Gate
 from broker.api.operations import GROUP_OPERATIONS
 from broker.requests.registry import Handle
@@ -59,7 +59,7 @@ def syncing(gate: Gate, handle: Handle, request: SyncGroupRequest, context: Requ
         request.protocol_name,
     )
     if complete and not gate.allows(context, AclOperation.READ, (AclResourceType.GROUP, request.group_id)):
-        return plainly(request, ErrorCode.GROUP_AUTHORIZATION_FAILED)
+        return top_level_error(request, ErrorCode.GROUP_AUTHORIZATION_FAILED)
     return handle(request, context)
 
 
@@ -68,7 +68,7 @@ def subscribing(
 ) -> Answer[Any]:
     """A member may subscribe only to topics that it may describe. Regex matches are filtered by the coordinator."""
     if gate.hidden(context, request.subscribed_topic_names or ()):
-        return plainly(request, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        return top_level_error(request, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     return handle(request, context)
 
 

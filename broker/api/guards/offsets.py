@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
-from broker.api.groups.committed_offsets import commit_refused, of_one_group
+from broker.api.groups.committed_offsets import commit_refused, single_group_response
 from broker.api.guards.forms import changed, on, on_each, topic, topic_or_id
 from broker.api.guards.gate import Gate
 from broker.requests.registry import Handle
@@ -68,7 +68,7 @@ def fetching(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: R
     if gate.allows(context, AclOperation.DESCRIBE, (AclResourceType.GROUP, request.group_id)):
         return handle(request, context)
     refused = OffsetFetchResponseGroup(group_id=request.group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
-    return of_one_group(request, [refused], context.api_version)
+    return single_group_response(request, [refused], context.api_version)
 
 
 def fetched(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: RequestContext) -> Answer[Any]:

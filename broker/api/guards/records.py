@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from broker.api.guards.forms import guarded, on_each, told, topic, topic_or_id
+from broker.api.guards.forms import error_message_for, guarded, on_each, topic, topic_or_id
 from broker.api.guards.gate import Gate
 from broker.requests.registry import Handle
 from broker.requests.responses import Answer, CloseConnection, RequestContext
@@ -219,7 +219,9 @@ def _no_producers(item: DescribeProducersTopic, code: ErrorCode) -> DescribeProd
     return DescribeProducersTopicResponse(
         name=item.name,
         partitions=[
-            DescribeProducersPartitionResponse(partition_index=number, error_code=code, error_message=told(code))
+            DescribeProducersPartitionResponse(
+                partition_index=number, error_code=code, error_message=error_message_for(code)
+            )
             for number in item.partition_indexes
         ],
     )

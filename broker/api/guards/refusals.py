@@ -1,6 +1,6 @@
 """Error responses for admin requests that need more than a top-level error code."""
 
-from broker.api.guards.forms import told
+from broker.api.guards.forms import error_message_for
 from cluster.errors import ErrorCode
 from cluster.wire.messages.acls import (
     AclCreationResult,
@@ -42,13 +42,15 @@ from cluster.wire.messages.scram import (
 
 def no_acls_created(request: CreateAclsRequest, code: ErrorCode) -> CreateAclsResponse:
     return CreateAclsResponse(
-        results=[AclCreationResult(error_code=code, error_message=told(code)) for _ in request.creations]
+        results=[AclCreationResult(error_code=code, error_message=error_message_for(code)) for _ in request.creations]
     )
 
 
 def no_acls_deleted(request: DeleteAclsRequest, code: ErrorCode) -> DeleteAclsResponse:
     return DeleteAclsResponse(
-        filter_results=[DeleteAclsFilterResult(error_code=code, error_message=told(code)) for _ in request.filters]
+        filter_results=[
+            DeleteAclsFilterResult(error_code=code, error_message=error_message_for(code)) for _ in request.filters
+        ]
     )
 
 
@@ -59,7 +61,7 @@ def no_leaders_elected(request: ElectLeadersRequest, code: ErrorCode) -> ElectLe
             ReplicaElectionResult(
                 topic=item.topic,
                 partition_result=[
-                    PartitionResult(partition_id=number, error_code=code, error_message=told(code))
+                    PartitionResult(partition_id=number, error_code=code, error_message=error_message_for(code))
                     for number in item.partitions
                 ],
             )
@@ -73,13 +75,15 @@ def nothing_reassigned(
 ) -> AlterPartitionReassignmentsResponse:
     return AlterPartitionReassignmentsResponse(
         error_code=code,
-        error_message=told(code),
+        error_message=error_message_for(code),
         responses=[
             ReassignableTopicResponse(
                 name=item.name,
                 partitions=[
                     ReassignablePartitionResponse(
-                        partition_index=partition.partition_index, error_code=code, error_message=told(code)
+                        partition_index=partition.partition_index,
+                        error_code=code,
+                        error_message=error_message_for(code),
                     )
                     for partition in item.partitions
                 ],
@@ -106,13 +110,13 @@ def nothing_moved(request: AlterReplicaLogDirsRequest, code: ErrorCode) -> Alter
 
 
 def quotas_not_described(request: DescribeClientQuotasRequest, code: ErrorCode) -> DescribeClientQuotasResponse:
-    return DescribeClientQuotasResponse(error_code=code, error_message=told(code), entries=None)
+    return DescribeClientQuotasResponse(error_code=code, error_message=error_message_for(code), entries=None)
 
 
 def no_quotas_altered(request: AlterClientQuotasRequest, code: ErrorCode) -> AlterClientQuotasResponse:
     return AlterClientQuotasResponse(
         entries=[
-            AlteredQuotaEntry(error_code=code, error_message=told(code), entity=entry.entity)
+            AlteredQuotaEntry(error_code=code, error_message=error_message_for(code), entity=entry.entity)
             for entry in request.entries
         ]
     )
@@ -124,6 +128,7 @@ def no_credentials_altered(
     users = dict.fromkeys([item.name for item in request.deletions] + [item.name for item in request.upsertions])
     return AlterUserScramCredentialsResponse(
         results=[
-            AlterUserScramCredentialsResult(user=user, error_code=code, error_message=told(code)) for user in users
+            AlterUserScramCredentialsResult(user=user, error_code=code, error_message=error_message_for(code))
+            for user in users
         ]
     )

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any, Final
 
-from broker.api.guards.forms import changed, on_each, told, topic
+from broker.api.guards.forms import changed, error_message_for, on_each, topic
 from broker.api.guards.gate import Gate
 from broker.requests.registry import Handle
 from broker.requests.responses import Answer, RequestContext
@@ -122,5 +122,5 @@ def _refusal(gate: Gate, context: RequestContext, name: str | None, topic_id: Uu
         name=wanted[1] if name is not None or may_describe else None,
         topic_id=topic_id,
         error_code=code,
-        error_message=told(code) if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else None,
+        error_message=error_message_for(code) if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else None,
     )

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from broker.api.guards.forms import changed, on, on_each, plainly, topic
+from broker.api.guards.forms import changed, on, on_each, top_level_error, topic
 from broker.api.guards.gate import Gate
 from broker.requests.registry import Handle
 from broker.requests.responses import Answer, RequestContext
@@ -69,7 +69,7 @@ def joining(gate: Gate, handle: Handle, request: AddPartitionsToTxnRequest, cont
     if context.api_version >= _FIRST_ADD_VERSION_OF_BROKERS:
         if gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
             return handle(request, context)
-        return plainly(request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+        return top_level_error(request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     topics = request.v3_and_below_topics
     wanted = AclResourceType.TRANSACTIONAL_ID, request.v3_and_below_transactional_id
     if not gate.allows(context, AclOperation.WRITE, wanted):

@@ -19,9 +19,9 @@ from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from broker.api.produce.pending_produce import PendingProduce
-from broker.api.produce.refused_batches import RefusedBatches, Way
-from broker.api.produce.verification_queue import Enlisting, Question
-from broker.coordinator.transactions.txn_verifier import Enlistment, TransactionalProducer
+from broker.api.produce.refused_batches import ProducerPartition, RefusedBatches
+from broker.api.produce.verification_queue import VerificationCheck, VerificationQueue
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.log.partition_log import AppendInfo
 from broker.log.validator import AppendOrigin, RecordsRejected
 from broker.metadata.cluster_view import Address, Images, leader_hint
@@ -95,14 +95,14 @@ class Replicas(Protocol):
 
 class ProduceApi:
     def __init__(
-        self, *, broker_id: int, replicas: Replicas, images: Images, clock: Clock, enlistment: Enlistment
+        self, *, broker_id: int, replicas: Replicas, images: Images, clock: Clock, txn_verifier: TxnVerifier
     ) -> None:
         self._broker_id = broker_id
         self._replicas = replicas
         self._images = images
         self._clock = clock
         self._refused = RefusedBatches()
-        self._verification = Enlisting(enlistment)
+        self._verification = VerificationQueue(txn_verifier)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
     def produce(self, request: ProduceRequest, context: RequestContext) -> Answer[ProduceResponse]:
@@ -214,7 +214,7 @@ class ProduceApi:
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "records of a transaction must be acknowledged")
         partition.leader_role()
         partition.log.producers.check_epoch(producer_id, producer_epoch)
-        question = Question(
+        question = VerificationCheck(
             TransactionalProducer(transactional_id, producer_id, producer_epoch),
             join=version >= _FIRST_VERSION_THAT_JOINS,
             knows_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
@@ -226,7 +226,7 @@ class ProduceApi:
         return response
 
     def _on_verified(
-        self, batch: "_UnverifiedBatch", question: Question, records: bytearray, refusal: KafkaError | None
+        self, batch: "_UnverifiedBatch", question: VerificationCheck, records: bytearray, refusal: KafkaError | None
     ) -> None:
         """Append or reject a batch once the coordinator has said whether the partition is in the transaction."""
         topic, partition, header, pending, response = batch
@@ -254,12 +254,14 @@ class ProduceApi:
         header = _idempotent_header(records)
         if header is not None:
             next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
-            self._refused.check(Way(topic, partition.partition, header.producer_id), header, next_sequence)
+            self._refused.check(
+                ProducerPartition(topic, partition.partition, header.producer_id), header, next_sequence
+            )
 
     def _remember(self, topic: str | Uuid, number: int, records: Buffer | None, code: ErrorCode) -> None:
         header = _idempotent_header(records)
         if header is not None and (isinstance(topic, bytes) or is_legal_name(topic)):
-            self._refused.on_refused(Way(topic, number, header.producer_id), header, code)
+            self._refused.on_refused(ProducerPartition(topic, number, header.producer_id), header, code)
 
     def add_hints(self, response: ProduceResponse, context: RequestContext) -> None:
         """Add the current leader for each partition that this broker does not lead (KIP-951)."""

@@ -33,7 +33,7 @@ _RETRIED_ERRORS: Final = frozenset(
 REFUSED_MAX: Final = 10_000
 
 
-class Way(NamedTuple):
+class ProducerPartition(NamedTuple):
     """Identifies one producer's batches to one partition."""
 
     #: The topic as in the request, which this broker may not know: a name, or an id from Produce version 13 on.
@@ -55,12 +55,12 @@ class _Refused:
 
 class RefusedBatches:
     def __init__(self) -> None:
-        self._first: dict[Way, _Refused] = {}
+        self._first: dict[ProducerPartition, _Refused] = {}
 
     def __len__(self) -> int:
         return len(self._first)
 
-    def on_refused(self, key: Way, header: BatchHeader, code: ErrorCode) -> None:
+    def on_refused(self, key: ProducerPartition, header: BatchHeader, code: ErrorCode) -> None:
         """Record that a batch was rejected with `code` before anything was written."""
         known = self._first.get(key)
         if known is not None and _follows(header, known):
@@ -74,7 +74,7 @@ class RefusedBatches:
                 del self._first[next(iter(self._first))]
             self._first[key] = _Refused(header.producer_epoch, header.base_sequence, code)
 
-    def check(self, key: Way, header: BatchHeader, next_sequence: int | None) -> None:
+    def check(self, key: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
         """Raise the error of an earlier rejected batch if this batch must wait for its retry.
 
         `next_sequence` is the sequence that the log expects from this producer and epoch, or None if it does not know

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, NamedTuple
 
-from broker.coordinator.transactions.txn_verifier import Enlistment, TransactionalProducer
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
@@ -37,7 +37,7 @@ _COORDINATOR_ERRORS: Final = frozenset(
 )
 
 
-class Question(NamedTuple):
+class VerificationCheck(NamedTuple):
     """What must be verified for a batch. Batches with an equal value share one request to the coordinator."""
 
     producer: TransactionalProducer
@@ -53,7 +53,7 @@ Settle = Callable[[bytearray, KafkaError | None], None]
 
 @value_class(frozen=True, slots=True)
 class WaitingBatch:
-    check: Question
+    check: VerificationCheck
     #: A copy, because the receive buffer is reused once the request has been handled.
     records: bytearray
     settle: Settle
@@ -70,9 +70,9 @@ class _Queue:
     batches: deque[WaitingBatch] = field(default_factory=deque)
 
 
-class Enlisting:
-    def __init__(self, enlistment: Enlistment) -> None:
-        self._enlistment = enlistment
+class VerificationQueue:
+    def __init__(self, txn_verifier: TxnVerifier) -> None:
+        self._txn_verifier = txn_verifier
         self._queues: dict[_Key, _Queue] = {}
         self._waiting_bytes = 0
 
@@ -82,7 +82,7 @@ class Enlisting:
             not self._queues or _Key(partition.key, producer_id) not in self._queues
         )
 
-    def wait(self, partition: Partition, check: Question, records: Buffer, settle: Settle) -> None:
+    def wait(self, partition: Partition, check: VerificationCheck, records: Buffer, settle: Settle) -> None:
         """Queue a batch for verification. `settle` is called later.
 
         Raises KafkaError if the queues are full.
@@ -106,7 +106,7 @@ class Enlisting:
         check = queue.batches[0].check
         partition = queue.partition
         partition.log.producers.expect_transaction(key.producer_id)
-        self._enlistment.ask(
+        self._txn_verifier.ask(
             check.producer,
             TopicPartition(partition.topic, partition.partition),
             join=check.join,
@@ -131,7 +131,7 @@ class Enlisting:
             del self._queues[key]
 
 
-def _refusal(code: ErrorCode, check: Question) -> KafkaError:
+def _refusal(code: ErrorCode, check: VerificationCheck) -> KafkaError:
     """Return the error for the producer when its coordinator responds with `code`."""
     if code is ErrorCode.PRODUCER_FENCED:
         return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, "a later producer with this transactional id has begun")

@@ -13,12 +13,12 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.waiting import Gathering, Waiting
+from broker.api.waiting import PartCollector, PendingResponse
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.consumer.subscriptions import compile_pattern
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.routing import partition_for
-from broker.coordinator.transactions.coordinator import TransactionEvent, TransactionQuestion
+from broker.coordinator.transactions.coordinator import TransactionEvent, TransactionQuery
 from broker.coordinator.transactions.shard import Joining
 from broker.coordinator.transactions.transaction import PASSING_STATES, VERSION_2, State, Transaction
 from broker.metadata.cluster_view import Images
@@ -64,12 +64,12 @@ class Transactions(Protocol):
 
     def submit(self, key: str, event: TransactionEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, question: TransactionQuestion, waiter: Waiter) -> None: ...
+    def ask(self, key: str, query: TransactionQuery, waiter: Waiter) -> None: ...
 
     @property
     def partitions(self) -> tuple[int, ...]: ...
 
-    def ask_partition(self, partition: int, question: TransactionQuestion, waiter: Waiter) -> None: ...
+    def ask_partition(self, partition: int, query: TransactionQuery, waiter: Waiter) -> None: ...
 
 
 class TransactionsApi:
@@ -96,12 +96,12 @@ class TransactionsApi:
     ) -> Answer[AddPartitionsToTxnResponse]:
         version = context.api_version
         transactions = request.transactions if version >= _FIRST_ADD_VERSION_WITH_MANY else [_only_one(request)]
-        whole = Waiting[AddPartitionsToTxnResponse]()
-        gathering = Gathering[AddPartitionsToTxnResult, AddPartitionsToTxnResponse](
+        whole = PendingResponse[AddPartitionsToTxnResponse]()
+        collector = PartCollector[AddPartitionsToTxnResult, AddPartitionsToTxnResponse](
             len(transactions), whole, partial(_added, version)
         )
         for index, txn in enumerate(transactions):
-            self._add(txn, version, gathering.part(index, partial(_same_for_all, txn, version)))
+            self._add(txn, version, collector.part(index, partial(_same_for_all, txn, version)))
         return whole.outcome
 
     def _add(self, txn: AddPartitionsToTxnTransaction, version: int, waiter: Waiter) -> None:
@@ -139,7 +139,7 @@ class TransactionsApi:
         topic = self._images.image.topic(CONSUMER_OFFSETS)
         if topic is None:
             return self._create_offsets()
-        waiting = Waiting(partial(_offsets_refused, context.api_version))
+        waiting = PendingResponse(partial(_offsets_refused, context.api_version))
         if not request.transactional_id:
             waiting.refuse(ErrorCode.INVALID_REQUEST)
             return waiting.outcome
@@ -163,7 +163,7 @@ class TransactionsApi:
 
     @serves(END_TXN, "0-5")
     def end_txn(self, request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResponse]:
-        waiting = Waiting(partial(_end_refused, context.api_version))
+        waiting = PendingResponse(partial(_end_refused, context.api_version))
         if not request.transactional_id:
             waiting.refuse(ErrorCode.INVALID_REQUEST)
             return waiting.outcome
@@ -180,12 +180,12 @@ class TransactionsApi:
         self, request: DescribeTransactionsRequest, context: RequestContext
     ) -> Answer[DescribeTransactionsResponse]:
         names = list(dict.fromkeys(request.transactional_ids))
-        whole = Waiting[DescribeTransactionsResponse]()
-        gathering = Gathering[DescribedTransaction, DescribeTransactionsResponse](
+        whole = PendingResponse[DescribeTransactionsResponse]()
+        collector = PartCollector[DescribedTransaction, DescribeTransactionsResponse](
             len(names), whole, lambda states: DescribeTransactionsResponse(transaction_states=states)
         )
         for index, name in enumerate(names):
-            self._describe(name, gathering.part(index, partial(_describe_refused, name)))
+            self._describe(name, collector.part(index, partial(_describe_refused, name)))
         return whole.outcome
 
     def _describe(self, transactional_id: str, waiter: Waiter) -> None:
@@ -203,12 +203,12 @@ class TransactionsApi:
         except KafkaError as error:
             return ListTransactionsResponse(error_code=error.code)
         partitions = self._transactions.partitions
-        whole = Waiting[ListTransactionsResponse]()
-        gathering = Gathering[_ListedPart, ListTransactionsResponse](
+        whole = PendingResponse[ListTransactionsResponse]()
+        collector = PartCollector[_ListedPart, ListTransactionsResponse](
             len(partitions), whole, partial(_listed, wanted.unknown_states)
         )
         for index, partition in enumerate(partitions):
-            self._list(partition, wanted, gathering.part(index, lambda code: code))
+            self._list(partition, wanted, collector.part(index, lambda code: code))
         return whole.outcome
 
     def _list(self, partition: int, wanted: "_Filter", waiter: Waiter) -> None:
@@ -287,7 +287,7 @@ def _result(txn: AddPartitionsToTxnTransaction, codes: Mapping[TopicPartition, E
 
 
 def _same_for_all(txn: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
-    return _result(txn, dict.fromkeys(_partitions_of(txn), known_code(version, _FIRST_VERSION_WITH_FENCED, code)))
+    return _result(txn, dict.fromkeys(_partitions_of(txn), code_for_version(version, _FIRST_VERSION_WITH_FENCED, code)))
 
 
 def _verified(txn: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]) -> AddPartitionsToTxnResult:
@@ -306,17 +306,17 @@ def _added(version: int, results: Sequence[AddPartitionsToTxnResult]) -> AddPart
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results[0].topic_results)
 
 
-def known_code(version: int, first: int, code: ErrorCode) -> ErrorCode:
+def code_for_version(version: int, first: int, code: ErrorCode) -> ErrorCode:
     """Map PRODUCER_FENCED to INVALID_PRODUCER_EPOCH in versions before `first`."""
     return ErrorCode.INVALID_PRODUCER_EPOCH if code is ErrorCode.PRODUCER_FENCED and version < first else code
 
 
 def _offsets_refused(version: int, code: ErrorCode) -> AddOffsetsToTxnResponse:
-    return AddOffsetsToTxnResponse(error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code))
+    return AddOffsetsToTxnResponse(error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code))
 
 
 def _end_refused(version: int, code: ErrorCode) -> EndTxnResponse:
-    return EndTxnResponse(error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code))
+    return EndTxnResponse(error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code))
 
 
 def _describe_refused(transactional_id: str, code: ErrorCode) -> DescribedTransaction:

@@ -9,8 +9,8 @@ transaction.
 from functools import partial
 from typing import Final
 
-from broker.api.transactions.handler import Transactions, known_code
-from broker.api.waiting import Waiting
+from broker.api.transactions.handler import Transactions, code_for_version
+from broker.api.waiting import PendingResponse
 from broker.metadata.producer_ids import ProducerIds
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, RequestContext, settled
@@ -38,7 +38,7 @@ class ProducerIdsApi:
             return self._refill(request, context)
         if request.transactional_id is None:
             return InitProducerIdResponse(producer_id=self._producer_ids.fresh(), producer_epoch=0)
-        waiting = Waiting(partial(_refused, context.api_version))
+        waiting = PendingResponse(partial(_refused, context.api_version))
         self._transactions.submit(
             request.transactional_id, lambda shard, now: shard.init_producer_id(now, request, waiting), waiting
         )
@@ -53,7 +53,7 @@ class ProducerIdsApi:
 
 def _refused(version: int, code: ErrorCode) -> InitProducerIdResponse:
     return InitProducerIdResponse(
-        error_code=known_code(version, _FIRST_VERSION_WITH_FENCED, code),
+        error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code),
         producer_id=NO_PRODUCER_ID,
         producer_epoch=NO_PRODUCER_EPOCH,
     )

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.waiting import Waiting
+from broker.api.waiting import PendingResponse
 from broker.log.partition_log import AppendInfo
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
@@ -136,7 +136,7 @@ class TxnMarkersApi:
             _set_error(results, error.code)
 
 
-class _Commits(Waiting[WriteTxnMarkersResponse]):
+class _Commits(PendingResponse[WriteTxnMarkersResponse]):
     """Holds the response back until all of its markers are committed."""
 
     __slots__ = ("_complete_response", "_outstanding")

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.produce.verification_queue import Enlisting, Question
-from broker.api.waiting import Waiting, caller_of
+from broker.api.produce.verification_queue import VerificationCheck, VerificationQueue
+from broker.api.waiting import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupEvent
-from broker.coordinator.transactions.txn_verifier import Enlistment, TransactionalProducer
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import Answer, RequestContext
@@ -42,15 +42,15 @@ class Groups(Protocol):
 
 
 class TxnOffsetsApi:
-    def __init__(self, *, groups: Groups, enlistment: Enlistment) -> None:
+    def __init__(self, *, groups: Groups, txn_verifier: TxnVerifier) -> None:
         self._groups = groups
-        self._verification = Enlisting(enlistment)
+        self._verification = VerificationQueue(txn_verifier)
 
     @serves(TXN_OFFSET_COMMIT, "0-5")
     def txn_offset_commit(
         self, request: TxnOffsetCommitRequest, context: RequestContext
     ) -> Answer[TxnOffsetCommitResponse]:
-        waiting = Waiting(partial(_refused, request, context.api_version))
+        waiting = PendingResponse(partial(_refused, request, context.api_version))
         caller = caller_of(context)
 
         def commit(home: Partition) -> None:
@@ -68,7 +68,7 @@ class TxnOffsetsApi:
                 commit(home)
             else:
                 home.log.producers.check_epoch(request.producer_id, request.producer_epoch)
-                question = Question(
+                question = VerificationCheck(
                     TransactionalProducer(request.transactional_id, request.producer_id, request.producer_epoch),
                     join=context.api_version >= _FIRST_VERSION_THAT_JOINS,
                     knows_abortable=context.api_version >= _FIRST_VERSION_WITH_ABORTABLE,
@@ -80,7 +80,7 @@ class TxnOffsetsApi:
 
 
 def _on_verified(
-    waiting: Waiting[TxnOffsetCommitResponse],
+    waiting: PendingResponse[TxnOffsetCommitResponse],
     commit: Callable[[], None],
     _records: bytearray,
     refusal: KafkaError | None,

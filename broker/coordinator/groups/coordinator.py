@@ -3,13 +3,13 @@
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.shard import GroupShard
 from broker.coordinator.runtime import Coordinator, Replicas
-from broker.coordinator.shard import Event, Question
+from broker.coordinator.shard import Event, Query
 from cluster.seams import Clock, Spawner
 
 GroupCoordinator = Coordinator[GroupShard]
 #: The requests that a group shard accepts; see `coordinator.shard`.
 GroupEvent = Event[GroupShard]
-GroupQuestion = Question[GroupShard]
+GroupQuery = Query[GroupShard]
 
 
 def group_coordinator(

@@ -101,7 +101,7 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     if size_bytes(effects.records) > context.config.batch_bytes_max // 2:
         raise _cannot_upgrade(classic, "the group is too large to be written in one step")
     group.rebalance.history.follow(classic.history)
-    group.rebalance.tell(now, "upgraded from a classic group: a member of the consumer protocol came")
+    group.rebalance.record_cause(now, "upgraded from a classic group: a member of the consumer protocol came")
     group.rebalance.start_timers(now)
     group.predecessor = classic
     return group, effects.records

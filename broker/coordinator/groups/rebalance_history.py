@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from broker.coordinator.effects import Now
-from cluster.wire.messages.groups import ToldHappening
+from cluster.wire.messages.groups import RebalanceHistoryEntry
 
 #: The lines kept for each group. Beyond this the oldest is dropped.
-HAPPENINGS_MAX: Final = 16
+HISTORY_LINES_MAX: Final = 16
 #: The first line for a group that was loaded, as the previous coordinator's history is lost.
 LOADED: Final = "the group was loaded from the log: its coordinator began here"
 #: How many members are named when many have the same cause.
@@ -34,7 +34,7 @@ class Cause(NamedTuple):
         return f"member {self.member_id} {self.what}" if self.member_id else self.what
 
 
-class Happening(NamedTuple):
+class HistoryEntry(NamedTuple):
     """One line of a group's history."""
 
     #: When it last occurred.
@@ -67,21 +67,21 @@ class _Line:
         return f"members {', '.join(names[:-1])} and {names[-1]} {self.what}{within}"
 
 
-class Happenings:
-    """The recent history of one group. Iterates over `Happening`, oldest first."""
+class RebalanceHistory:
+    """The recent history of one group. Iterates over `HistoryEntry`, oldest first."""
 
     __slots__ = ("_lines",)
 
     def __init__(self) -> None:
-        self._lines: deque[_Line] = deque(maxlen=HAPPENINGS_MAX)
+        self._lines: deque[_Line] = deque(maxlen=HISTORY_LINES_MAX)
 
-    def __iter__(self) -> Iterator[Happening]:
-        return (Happening(line.wall_ms, line.generation, line.text) for line in self._lines)
+    def __iter__(self) -> Iterator[HistoryEntry]:
+        return (HistoryEntry(line.wall_ms, line.generation, line.text) for line in self._lines)
 
     def __len__(self) -> int:
         return len(self._lines)
 
-    def tell(self, now: Now, generation: int, cause: Cause) -> None:
+    def record_cause(self, now: Now, generation: int, cause: Cause) -> None:
         """Add a cause. Repeats, and the same cause for consecutive members, are merged into one line."""
         cause = Cause(_sanitized(cause.what), cause.member_id)
         line = self._lines[-1] if self._lines else None
@@ -95,13 +95,15 @@ class Happenings:
             if len(line.named) < _NAMED_MAX:
                 line.named.append(name)
 
-    def follow(self, earlier: "Happenings") -> None:
+    def follow(self, earlier: "RebalanceHistory") -> None:
         """Prepend the history of the group that this one was converted from."""
         self._lines.extendleft(reversed(earlier._lines))
 
-    def told(self) -> list[ToldHappening]:
+    def told(self) -> list[RebalanceHistoryEntry]:
         """Return the history in its wire format."""
-        return [ToldHappening(wall_ms=each.wall_ms, generation=each.generation, text=each.text) for each in self]
+        return [
+            RebalanceHistoryEntry(wall_ms=each.wall_ms, generation=each.generation, text=each.text) for each in self
+        ]
 
 
 def news(group_id: str, change: str, causes: Sequence[Cause]) -> str:

@@ -1,7 +1,7 @@
 """The transaction coordinator: a `runtime.Coordinator` with transaction shards, on `__transaction_state`."""
 
 from broker.coordinator.runtime import Coordinator, Replicas
-from broker.coordinator.shard import Event, Question
+from broker.coordinator.shard import Event, Query
 from broker.coordinator.transactions.shard import TransactionContext, TransactionShard
 from cluster.seams import Clock, Spawner
 from cluster.topic_names import TRANSACTION_STATE
@@ -9,7 +9,7 @@ from cluster.topic_names import TRANSACTION_STATE
 TransactionCoordinator = Coordinator[TransactionShard]
 #: The requests that a transaction shard accepts; see `coordinator.shard`.
 TransactionEvent = Event[TransactionShard]
-TransactionQuestion = Question[TransactionShard]
+TransactionQuery = Query[TransactionShard]
 
 #: How long a response may wait for its records to be replicated.
 _COMMIT_TIMEOUT_MS = 5000

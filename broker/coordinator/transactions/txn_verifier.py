@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, Protocol
 from broker.coordinator.routing import leader_of_key
 from broker.metadata.cluster_view import Images
 from broker.requests.peers import Peers
-from broker.requests.request_batcher import Bundles
+from broker.requests.request_batcher import RequestBatcher
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.seams import Clock, Spawner, Unavailable
@@ -37,7 +37,7 @@ class TransactionalProducer(NamedTuple):
     producer_epoch: int
 
 
-class Enlistment(Protocol):
+class TxnVerifier(Protocol):
     """Sends verifications to transaction coordinators."""
 
     def ask(
@@ -64,14 +64,16 @@ class _Verification(NamedTuple):
     done: Callable[[ErrorCode], None]
 
 
-class AskingCoordinators:
-    """An `Enlistment` that uses the connections between brokers."""
+class CoordinatorTxnVerifier:
+    """An `TxnVerifier` that uses the connections between brokers."""
 
     def __init__(self, *, peers: Peers, images: Images, clock: Clock, spawner: Spawner) -> None:
         self._peers = peers
         self._images = images
         self._clock = clock
-        self._pending = Bundles(spawner=spawner, name="verifications for the coordinator on broker", send=self._send)
+        self._pending = RequestBatcher(
+            spawner=spawner, name="verifications for the coordinator on broker", send=self._send
+        )
 
     def ask(
         self,
@@ -81,7 +83,7 @@ class AskingCoordinators:
         join: bool,
         done: Callable[[ErrorCode], None],
     ) -> None:
-        """See `Enlistment`."""
+        """See `TxnVerifier`."""
         broker_id = leader_of_key(self._images.image, TRANSACTION_STATE, producer.transactional_id)
         if broker_id is None:
             self._clock.call_later_ms(0, lambda: done(ErrorCode.COORDINATOR_NOT_AVAILABLE))

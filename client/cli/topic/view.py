@@ -82,9 +82,7 @@ def described(view: TopicView, *, wide: bool) -> str:
 
 
 def listed(topics: Sequence[TopicMetadata], troubles: Mapping[int, str]) -> str:
-    """Format the topic list. `troubles` maps broker ids to problems outside the metadata, like "disk full
-    on".
-    """
+    """Format the topic list. `troubles` maps broker ids to problems outside the metadata, such as a full disk."""
     return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, troubles) for topic in topics])
 
 

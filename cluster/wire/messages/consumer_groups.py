@@ -6,7 +6,7 @@ Source: KIP-848; KIP-1082 (client-generated member ids), KIP-1099 (member types)
 from __future__ import annotations
 
 from cluster.ids import Uuid
-from cluster.wire.messages.groups import PRIVATE_TAG, ToldHappening
+from cluster.wire.messages.groups import PRIVATE_TAG, RebalanceHistoryEntry
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32
 
 #: v1 subscribed_topic_regex, member ids made by the client (KIP-1082).
@@ -72,7 +72,7 @@ class DescribedConsumerGroup(Struct):
     members: Array[DescribedMember] = field("0+")
     authorized_operations: int32 = field("0+", default=-(1 << 31))
     #: The rebalance history, oldest first, if it was requested.
-    history: Array[ToldHappening] = field("0+", tag=PRIVATE_TAG)
+    history: Array[RebalanceHistoryEntry] = field("0+", tag=PRIVATE_TAG)
 
 
 class DescribedMember(Struct):

@@ -179,10 +179,10 @@ class DescribedGroup(Struct):
     members: Array[DescribedGroupMember] = field("0+")
     authorized_operations: int32 = field("3+", default=-(1 << 31))
     #: The rebalance history, oldest first, if it was requested.
-    history: Array[ToldHappening] = field("5+", tag=PRIVATE_TAG)
+    history: Array[RebalanceHistoryEntry] = field("5+", tag=PRIVATE_TAG)
 
 
-class ToldHappening(Struct):
+class RebalanceHistoryEntry(Struct):
     """One human-readable event of a group's rebalance history. `generation` is the generation or group epoch."""
 
     wall_ms: int64 = field("0+")

@@ -239,13 +239,15 @@ def test_a_heartbeat_of_an_unknown_incarnation_is_told_to_register() -> None:
 def test_a_rival_has_the_incumbent_probed() -> None:
     case = Case()
     case.heartbeat(1)
-    (probe,) = case.liveness.on_rival(1, incarnation(1, life=2), case.now)
+    (probe,) = case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     assert isinstance(probe, Probe)
-    assert case.liveness.on_rival(1, incarnation(1, life=2), case.now) == []
-    assert case.liveness.on_rival(1, incarnation(1), case.now) == [], "a repeated registration is no rival"
+    assert case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now) == []
+    assert case.liveness.on_competing_registration(1, incarnation(1), case.now) == [], (
+        "a repeated registration is no rival"
+    )
     assert case.probed(1, None) == [], "a session says more than a probe that found nobody"
     case.now += 1000
-    case.liveness.on_rival(1, incarnation(1, life=2), case.now)
+    case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
     assert "another incarnation asks to be registered" in reason
 

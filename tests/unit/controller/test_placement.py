@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from cluster.errors import ErrorCode, KafkaError
-from controller.placement import Candidate, Dice, place
+from controller.placement import Candidate, SeededRng, place
 
 GOLDEN = [(1, 2), (2, 0), (0, 1), (1, 0)]
 SEEDS = [bytes([number]) * 16 for number in range(20)]
@@ -69,5 +69,5 @@ def test_too_few_brokers_are_an_error_with_counts(brokers: list[Candidate], fact
 
 def test_a_seed_fixes_the_outcome_for_ever() -> None:
     """Voters of different versions must place alike."""
-    assert Dice(bytes(16)).below(10**6) == 5603
+    assert SeededRng(bytes(16)).below(10**6) == 5603
     assert place(_brokers("a", "b", "c"), 4, 2, bytes(16)) == GOLDEN

@@ -22,7 +22,7 @@ from broker.coordinator.groups.classic.records import group_tombstone
 from broker.coordinator.groups.classic.states import CompletingRebalance, Dead, Empty, PreparingRebalance, Stable
 from broker.coordinator.groups.group import CLASSIC, GroupContext
 from broker.coordinator.groups.offsets import OffsetRef
-from broker.coordinator.groups.rebalance_history import Cause, Happenings
+from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import (
     DescribedGroup,
@@ -102,7 +102,7 @@ class ClassicGroup:
         return self._lifecycle.next_deadline_ms
 
     @property
-    def history(self) -> Happenings:
+    def history(self) -> RebalanceHistory:
         """The reasons for recent rebalances."""
         return self._lifecycle.history
 
@@ -227,7 +227,7 @@ class ClassicGroup:
                 member = self._lifecycle.members.known(request.member_id, request.group_instance_id)
                 self._join_known(now, request, member, waiter, effects)
         if not self._lifecycle.in_log:
-            self._lifecycle.write_birth(now, effects)
+            self._lifecycle.write_creation(now, effects)
         return effects
 
     def sync_group(self, now: Now, caller: Caller, request: SyncGroupRequest, waiter: Waiter) -> Effects:
@@ -372,7 +372,7 @@ class ClassicGroup:
         if replaced is not None:
             self._replace_static(now, caller, request, replaced, member_id, waiter, effects)
         elif instance_id is None and caller.api_version >= _KNOWN_ID_FROM:
-            self._lifecycle.give_id(now, member_id, request.session_timeout_ms)
+            self._lifecycle.add_pending(now, member_id, request.session_timeout_ms)
             response = JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id)
             effects.replies.append(Reply(waiter, response))
         else:
@@ -443,7 +443,7 @@ class ClassicGroup:
         what = f"is static member {old.instance_id} that came back{because(request.reason)}"
         match self._lifecycle.state:
             case Stable() if self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits():
-                self._lifecycle.tell(now, Cause(f"{what}; nobody else had to do anything", member_id))
+                self._lifecycle.record_cause(now, Cause(f"{what}; nobody else had to do anything", member_id))
                 self._lifecycle.find_subscribed()
                 self._lifecycle.write(now, effects)
                 self._lifecycle.members.take_join(member)

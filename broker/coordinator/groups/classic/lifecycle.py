@@ -31,7 +31,7 @@ from broker.coordinator.groups.classic.states import (
     State,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.rebalance_history import LOADED, Cause, Happenings, news
+from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, news
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
 from cluster.wire.messages.internal_records import GroupMetadataValue
@@ -68,7 +68,7 @@ class Lifecycle:
         self.subscribed: frozenset[str] | None = None
         #: Whether the log has a record of the group.
         self.in_log = False
-        self.history: Final = Happenings()
+        self.history: Final = RebalanceHistory()
 
     # State.
 
@@ -110,7 +110,7 @@ class Lifecycle:
         for member in self.members:
             self.restart_session(now, member)
         if self.members and not self.history:
-            self.tell(now, Cause(LOADED))
+            self.record_cause(now, Cause(LOADED))
         size_max = self._context.config.size_max
         if len(self.members) > size_max:
             what = f"the group was loaded with {len(self.members)} members, more than the {size_max} allowed by now"
@@ -128,7 +128,7 @@ class Lifecycle:
 
     # Membership.
 
-    def give_id(self, now: Now, member_id: str, session_timeout_ms: int) -> None:
+    def add_pending(self, now: Now, member_id: str, session_timeout_ms: int) -> None:
         """Register `member_id` as pending. It must rejoin within the session timeout."""
         if len(self.pending) >= PENDING_MEMBERS_MAX:
             self.forget_pending(next(iter(self.pending)))
@@ -242,10 +242,10 @@ class Lifecycle:
 
     # Rebalances.
 
-    def tell(self, now: Now, *causes: Cause) -> None:
+    def record_cause(self, now: Now, *causes: Cause) -> None:
         """Add the causes to the rebalance history."""
         for cause in causes:
-            self.history.tell(now, self.generation, cause)
+            self.history.record_cause(now, self.generation, cause)
 
     def changed(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
         """Handle a membership change: start a rebalance, or check whether the running one can complete.
@@ -253,14 +253,14 @@ class Lifecycle:
         `causes` may be empty if there is nothing worth recording.
         """
         if isinstance(self.state, PreparingRebalance):
-            self.tell(now, *causes)
+            self.record_cause(now, *causes)
             self.complete_if_all_joined(now, effects)
         else:
             self.prepare_rebalance(now, causes, effects)
 
     def prepare_rebalance(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
         """Start the join phase. `causes` must not be empty."""
-        self.tell(now, *causes)
+        self.record_cause(now, *causes)
         change = f"generation {self.generation}, {self.state.name} -> {PreparingRebalance.name}"
         effects.news.append(news(self._group_id, change, causes))
         timeout_ms = self.members.rebalance_timeout_ms
@@ -293,7 +293,7 @@ class Lifecycle:
         for member in [item for item in self.members if item.join_waiter is None and item.instance_id is None]:
             self.remove(member, effects)
             what = f"did not join again within {seconds(member.rebalance_timeout_ms)}"
-            self.tell(now, Cause(what, member.member_id))
+            self.record_cause(now, Cause(what, member.member_id))
         timeout_ms = self.members.rebalance_timeout_ms
         if self.members and not self.members.elect():
             # Only static members remain and none has rejoined. Keep waiting until one does or their sessions expire.
@@ -365,7 +365,7 @@ class Lifecycle:
             protocol_name=self.protocol_name,
             leader=self.members.leader_id or "",
             member_id=member.member_id,
-            members=self.members.told_to_leader(self.protocol_name) if leads else (),
+            members=self.members.for_join_response(self.protocol_name) if leads else (),
         )
 
     def sync_response(self, member: Member) -> SyncGroupResponse:
@@ -400,7 +400,7 @@ class Lifecycle:
         effects.records.append(group_record(self._group_id, self._value(self.state_since_ms)))
         self.in_log = True
 
-    def write_birth(self, now: Now, effects: Effects) -> None:
+    def write_creation(self, now: Now, effects: Effects) -> None:
         """Write a record for a new group that has no members yet."""
         effects.records.append(group_record(self._group_id, GroupMetadataValue(current_state_timestamp=now.wall_ms)))
         self.in_log = True

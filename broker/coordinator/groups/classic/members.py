@@ -208,7 +208,7 @@ class Members:
         preference = [item.name for item in leader.protocols if item.name in candidates]
         return max(preference, key=lambda name: votes[name])
 
-    def told_to_leader(self, protocol: str | None) -> list[JoinGroupResponseMember]:
+    def for_join_response(self, protocol: str | None) -> list[JoinGroupResponseMember]:
         """Return all members with their metadata for `protocol`, for the leader's JoinGroup response."""
         return [
             JoinGroupResponseMember(

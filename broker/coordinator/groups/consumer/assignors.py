@@ -16,7 +16,7 @@ from cluster.ids import Uuid
 Partition = tuple[Uuid, int]
 
 
-class Wish(NamedTuple):
+class MemberSpec(NamedTuple):
     """One member's subscription and current target."""
 
     #: The subscribed topics. Topics that do not exist are ignored.
@@ -28,10 +28,12 @@ class Wish(NamedTuple):
 
 
 #: Maps (members by id, partition counts by topic) to each member's target assignment.
-Assignor = Callable[[Mapping[str, Wish], Mapping[Uuid, int]], dict[str, Assignment]]
+Assignor = Callable[[Mapping[str, MemberSpec], Mapping[Uuid, int]], dict[str, Assignment]]
 
 
-def assign_uniform(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+def assign_uniform(
+    members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]
+) -> dict[str, Assignment]:
     """Assign partitions as evenly as possible, and with as few moves as that allows.
 
     Members with the same subscription get partition counts that differ by at most one. Otherwise, no partition can move
@@ -45,7 +47,9 @@ def assign_uniform(members_by_id: Mapping[str, Wish], partition_counts: Mapping[
     return _balance(members_by_id, partition_counts)
 
 
-def assign_range(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+def assign_range(
+    members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]
+) -> dict[str, Assignment]:
     """Give each subscriber a range of consecutive partitions of every topic. The first subscribers get one more.
 
     Topics with the same subscribers are split in the same member order, so topics with equal partition counts are
@@ -80,7 +84,7 @@ ASSIGNORS: Final[Mapping[str, Assignor]] = {"uniform": assign_uniform, "range": 
 def _range_order(
     members: Iterable[str],
     topic_ids: list[Uuid],
-    members_by_id: Mapping[str, Wish],
+    members_by_id: Mapping[str, MemberSpec],
     partition_counts: Mapping[Uuid, int],
 ) -> list[str]:
     """Sort members by where their ranges start, relative to topic size. Integer arithmetic keeps ties exact."""
@@ -99,7 +103,7 @@ def _range_order(
 
 
 def _assign_homogeneous(
-    members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]
+    members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]
 ) -> dict[str, Assignment]:
     """Assign partitions when all members have the same subscription."""
     topics = sorted(next(iter(members_by_id.values())).topics & partition_counts.keys())
@@ -125,7 +129,7 @@ def _assign_homogeneous(
     return {member_id: _grouped(kept[member_id]) for member_id in members_by_id}
 
 
-def _balance(members_by_id: Mapping[str, Wish], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
+def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
     """Assign for mixed subscriptions: keep current partitions, give the rest to the least loaded, then even out."""
     subscribers: dict[Uuid, list[str]] = {}
     for member_id in sorted(members_by_id):
@@ -194,7 +198,7 @@ def _even_out(
     return moved
 
 
-def _retained(spec: Wish, partition_counts: Mapping[Uuid, int]) -> list[Partition]:
+def _retained(spec: MemberSpec, partition_counts: Mapping[Uuid, int]) -> list[Partition]:
     """Return the member's current partitions that still exist and that it still subscribes to."""
     return [
         (topic_id, partition)

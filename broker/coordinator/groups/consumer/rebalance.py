@@ -14,7 +14,7 @@ from typing import Final
 from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Caller, Effects, Now
 from broker.coordinator.groups.consumer.assignments import NOTHING, Assignment, size
-from broker.coordinator.groups.consumer.assignors import ASSIGNORS, Wish
+from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
 from broker.coordinator.groups.consumer.reconciliation import LEFT_EPOCH, MemberState, Ownership, next_ownership
 from broker.coordinator.groups.consumer.state import (
     ConsumerGroupKey,
@@ -33,7 +33,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.rebalance_history import Cause, Happenings, news
+from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, news
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import TopicImage
@@ -80,7 +80,7 @@ class Rebalance:
         self.joins: Final = Deadlines()
         self.syncs: Final = Deadlines()
         #: The reasons for recent rebalances.
-        self.history: Final = Happenings()
+        self.history: Final = RebalanceHistory()
         #: The compiled patterns that are in use.
         self._patterns: dict[str, TopicPattern] = {}
         #: The latest caller. Pattern matches are limited to the topics that it may describe.
@@ -132,10 +132,10 @@ class Rebalance:
 
     # Changes.
 
-    def tell(self, now: Now, what: str, member_id: str = "") -> Cause:
+    def record_cause(self, now: Now, what: str, member_id: str = "") -> Cause:
         """Add a cause to the rebalance history, for one member or for the whole group."""
         cause = Cause(what, member_id)
-        self.history.tell(now, self.state.epoch, cause)
+        self.history.record_cause(now, self.state.epoch, cause)
         return cause
 
     def write(self, effects: Effects, key: ConsumerGroupKey, value: ConsumerGroupValue | None) -> None:
@@ -173,7 +173,7 @@ class Rebalance:
         causes = []
         if before is None or changed:
             what = "joined" if before is None else "subscribes to other topics than before"
-            causes.append(self.tell(now, what, member_id))
+            causes.append(self.record_cause(now, what, member_id))
         self._follow_topics(now, effects, causes, subscription_changed=changed)
         self._renew_target(now, effects)
         return self._reconcile(now, effects, member_id, owned)
@@ -192,7 +192,7 @@ class Rebalance:
             ConsumerGroupTargetAssignmentMemberValue(topic_partitions=rows_of(target)),
         )
         self._own(effects, new_id, replace(ownership, epoch=0, previous_epoch=0))
-        self.tell(now, f"took the place of {old_id} under instance id {member.instance_id}", new_id)
+        self.record_cause(now, f"took the place of {old_id} under instance id {member.instance_id}", new_id)
 
     def suspend(self, now: Now, effects: Effects, member_id: str) -> None:
         """Mark a static member as temporarily gone. Its partitions are kept for it until its session expires."""
@@ -203,7 +203,7 @@ class Rebalance:
             replace(current, epoch=LEFT_EPOCH, revoking=NOTHING),
         )
         self.revocations.cancel(member_id)
-        self.tell(now, "left for a while, as static members may", member_id)
+        self.record_cause(now, "left for a while, as static members may", member_id)
 
     def fence(self, now: Now, effects: Effects, causes: Sequence[Cause]) -> None:
         """Remove the members in `causes`, of which there is at least one. Their partitions go to the others."""
@@ -236,7 +236,7 @@ class Rebalance:
         self._resolve_patterns(now, effects)
         digest = metadata_hash(state.subscribed_topics(), image)
         if not subscription_changed and digest != state.metadata_hash:
-            causes = [*causes, self.tell(now, "topics that it reads were created, deleted or given partitions")]
+            causes = [*causes, self.record_cause(now, "topics that it reads were created, deleted or given partitions")]
         raised = subscription_changed or digest != state.metadata_hash
         epoch = max(state.epoch, 1) + raised
         if epoch != state.epoch:
@@ -266,7 +266,9 @@ class Rebalance:
             if state.patterns.get(text) != topics:
                 budget -= sum(map(len, topics)) + _LENGTH_BYTES * len(topics) + len(text)
                 if budget < 0:
-                    self.tell(now, f"pattern {text} matches more topics than can be kept, and stays with those before")
+                    self.record_cause(
+                        now, f"pattern {text} matches more topics than can be kept, and stays with those before"
+                    )
                     break
                 key = ConsumerGroupRegularExpressionKey(group_id=self.group_id, regular_expression=text)
                 value = ConsumerGroupRegularExpressionValue(topics=topics, version=image.offset, timestamp=now.wall_ms)
@@ -305,7 +307,7 @@ class Rebalance:
             member_id: target for member_id, target in sorted(targets.items()) if target != state.target(member_id)
         }
         if self._bytes_of(changed) > self.context.config.batch_bytes_max // _BATCH_SHARE:
-            self.tell(now, "the new assignment is too large to be written, the old one stays")
+            self.record_cause(now, "the new assignment is too large to be written, the old one stays")
             return
         for member_id, target in changed.items():
             self.write(
@@ -319,7 +321,7 @@ class Rebalance:
             ConsumerGroupTargetAssignmentMetadataValue(assignment_epoch=state.epoch),
         )
 
-    def _member_specs(self) -> dict[str, Wish]:
+    def _member_specs(self) -> dict[str, MemberSpec]:
         state, image = self.state, self.context.image
         # Most members of a group have the same subscription.
         topics: dict[tuple[tuple[str, ...], str], frozenset[Uuid]] = {}
@@ -331,7 +333,7 @@ class Rebalance:
                 names, pattern = subscription
                 found = topics_of({*names, *state.patterns.get(pattern, ())}, image)
                 topics[subscription] = found
-            specs[member_id] = Wish(found, state.target(member_id), member.instance_id)
+            specs[member_id] = MemberSpec(found, state.target(member_id), member.instance_id)
         return specs
 
     def _may_assign(self, now: Now) -> bool:

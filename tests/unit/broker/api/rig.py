@@ -16,7 +16,7 @@ from broker.log.reader import LogSlice
 from broker.log.recovery import create_log
 from broker.log.validator import AppendOrigin
 from broker.metadata.producer_ids import ProducerIds
-from broker.quotas.client_quotas import Allowances
+from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.partition import ACKS_ALL, LeaderRole, Partition, ReplicationConfig
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
@@ -200,7 +200,7 @@ class Replicas:
         self.storage_errors.append(error)
 
 
-class Question(NamedTuple):
+class VerificationCheck(NamedTuple):
     """What a coordinator of transactions is asked."""
 
     producer: TransactionalProducer
@@ -213,7 +213,7 @@ class SilentEnlistment:
     """Collects questions, which a test answers when it likes."""
 
     def __init__(self) -> None:
-        self.questions: list[Question] = []
+        self.questions: list[VerificationCheck] = []
 
     def ask(
         self,
@@ -223,9 +223,9 @@ class SilentEnlistment:
         join: bool,
         done: Callable[[ErrorCode], None],
     ) -> None:
-        self.questions.append(Question(producer, partition, join, done))
+        self.questions.append(VerificationCheck(producer, partition, join, done))
 
-    def answer(self, code: ErrorCode = ErrorCode.NONE) -> Question:
+    def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationCheck:
         """Answer the oldest question."""
         question = self.questions.pop(0)
         question.done(code)
@@ -341,8 +341,8 @@ class Broker:
         self.clock = StillClock()
         self.spawner = LoopSpawner()
         self.unsent_bytes = 0
-        self.enlistment = SilentEnlistment()
-        self.allowances = Allowances()
+        self.txn_verifier = SilentEnlistment()
+        self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
         self.replicas = Replicas(folder, self.controller)
         properties = BrokerProperties.of(settings or {})
@@ -358,8 +358,8 @@ class Broker:
             spawner=self.spawner,
             unsent_bytes=lambda: self.unsent_bytes,
             more=(ProducerIdsApi(producer_ids=self.producer_ids(), transactions=Nobody()),),
-            enlistment=self.enlistment,
-            allowances=self.allowances,
+            txn_verifier=self.txn_verifier,
+            client_quotas=self.client_quotas,
             read_stores=read_stores,
         )
 

@@ -82,11 +82,11 @@ class Rig:
         self.context = GroupContext(config or GroupConfig(initial_rebalance_delay_ms=0), SimRng(0))
         self.groups = self._coordinator()
         self.created: list[str] = []
-        self.enlistment = SilentEnlistment()
+        self.txn_verifier = SilentEnlistment()
         self.handlers = (
             CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}),
             CommittedOffsetsApi(groups=self.groups),
-            TxnOffsetsApi(groups=self.groups, enlistment=self.enlistment),
+            TxnOffsetsApi(groups=self.groups, txn_verifier=self.txn_verifier),
             GroupsApi(groups=self.groups),
         )
         self.table = ApiTable(self.handlers)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.file_records import RecordsCut, UnreadRecords
+from broker.log.file_records import RecordsTruncated, UnreadRecords
 from cluster.seams import Buffer
 from tests.unit.broker.log.logs import NOW, Broker, plain
 
@@ -20,7 +20,7 @@ def test_records_that_were_cut_off_are_not_sent(tmp_path: Path) -> None:
     assert len(records.read(1000)) == 1000
     log.truncate_to(0)
     for take in (records.read, records.send):
-        with pytest.raises(RecordsCut, match="orders-0"):
+        with pytest.raises(RecordsTruncated, match="orders-0"):
             take(1000)
 
 

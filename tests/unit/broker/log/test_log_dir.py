@@ -245,6 +245,6 @@ def test_a_log_that_is_distrusted_is_read_as_a_whole_by_the_next_start(tmp_path:
     directory = load(tmp_path)
     with pytest.raises(LogCorrupt) as caught:
         directory.logs[PARTITION].read(0, 1 << 20)
-    directory.distrust(caught.value.path)
+    directory.force_full_recovery(caught.value.path)
     directory.abandon()
     assert PARTITION in load(tmp_path).corrupt

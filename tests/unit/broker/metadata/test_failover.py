@@ -7,8 +7,8 @@ from typing import cast
 import pytest
 
 from broker.api.discovery.metadata import MetadataApi
-from broker.metadata.failover import DECISION_MS, LISTED_MS, SHOWS_MS, WAITS_EVERY_MS, Departures
-from broker.quotas.client_quotas import Allowances
+from broker.metadata.failover import DECISION_MS, DETECTION_MS, LISTED_MS, WAITS_EVERY_MS, FailoverTracker
+from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.responses import Encoded, RequestContext
 from cluster.metadata.image import MetadataImage
@@ -31,14 +31,14 @@ def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -
 class Case:
     def __init__(self) -> None:
         self.metadata = Metadata(with_leader(2))
-        self.departures = Departures(LoopClock(), self.metadata, LoopClock().sleep_ms)
+        self.failover = FailoverTracker(LoopClock(), self.metadata, LoopClock().sleep_ms)
         self.api = MetadataApi(
             broker_id=1,
             images=self.metadata,
             creator=None,
-            quota=MutationQuota(Allowances(), LoopClock()),
+            quota=MutationQuota(ClientQuotas(), LoopClock()),
             default_partitions=1,
-            departures=self.departures,
+            failover=self.failover,
         )
 
     async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
@@ -57,7 +57,7 @@ def test_an_answer_waits_until_it_is_decided_who_leads_instead_of_a_dead_broker(
     async def main() -> None:
         case = Case()
         assert await case.ask() == ([1, 2, 3], 2)
-        case.departures.on_stream_broken(2)
+        case.failover.on_stream_broken(2)
         asking = asyncio.ensure_future(case.ask())
         await asyncio.sleep(0.1)
         assert not asking.done()
@@ -75,7 +75,7 @@ def test_a_client_that_knows_of_a_death_first_is_told_of_the_new_leader() -> Non
         assert await case.ask() == ([1, 2, 3], 2)
         asking = asyncio.ensure_future(case.ask())
         await asyncio.sleep(0.002)
-        case.departures.on_stream_broken(2)
+        case.failover.on_stream_broken(2)
         await asyncio.sleep(0.1)
         assert not asking.done()
         case.metadata.image = with_leader(3, fenced=(2,), offset=2)
@@ -89,7 +89,7 @@ def test_a_client_that_connects_because_its_leader_died_is_told_of_the_new_leade
         case = Case()
         asking = asyncio.ensure_future(case.ask())
         await asyncio.sleep(0.002)
-        case.departures.on_stream_broken(2)
+        case.failover.on_stream_broken(2)
         await asyncio.sleep(0.1)
         case.metadata.image = with_leader(3, fenced=(2,), offset=2)
         assert await asking == ([1, 2, 3], 3)
@@ -142,7 +142,7 @@ def test_a_client_that_asks_often_waits_for_signs_once_in_a_while() -> None:
             began = loop.time()
             for _ in range(10):
                 assert await case.ask() == ([1, 2, 3], 2)
-            assert loop.time() - began == pytest.approx(SHOWS_MS / 1000)
+            assert loop.time() - began == pytest.approx(DETECTION_MS / 1000)
             await asyncio.sleep(WAITS_EVERY_MS / 1000)
 
     run(main)
@@ -152,11 +152,11 @@ def test_a_client_that_asks_often_waits_for_signs_once_in_a_while() -> None:
 def test_a_broker_that_lives_holds_no_answer_up_for_long(returns: bool) -> None:
     async def main() -> None:
         case = Case()
-        case.departures.on_stream_broken(2)
+        case.failover.on_stream_broken(2)
         asking = asyncio.ensure_future(case.ask())
         await asyncio.sleep(0.001)
         if returns:
-            case.departures.on_stream_opened(2)
+            case.failover.on_stream_opened(2)
         await asyncio.sleep(0.1 if returns else (DECISION_MS + 100) / 1000)
         assert asking.done()
         assert await asking == ([1, 2, 3], 2)
@@ -168,11 +168,11 @@ def test_a_broker_that_was_fenced_before_is_neither_waited_for_nor_listed() -> N
     async def main() -> None:
         case = Case()
         case.metadata.image = with_leader(3, fenced=(2,))
-        case.departures = Departures(LoopClock(), case.metadata, LoopClock().sleep_ms)
-        case.departures.on_stream_broken(2)
-        case.departures.on_stream_broken(7)
-        assert not case.departures.is_undecided
-        assert case.departures.still_listed() == ()
+        case.failover = FailoverTracker(LoopClock(), case.metadata, LoopClock().sleep_ms)
+        case.failover.on_stream_broken(2)
+        case.failover.on_stream_broken(7)
+        assert not case.failover.is_undecided
+        assert case.failover.still_listed() == ()
 
     run(main)
 
@@ -182,10 +182,10 @@ def test_a_broker_that_comes_back_and_leaves_again_is_listed_for_as_long_again()
         case = Case()
         for offset in (2, 4):
             case.metadata.image = with_leader(3, fenced=(2,), offset=offset)
-            assert case.departures.still_listed() == (2,)
+            assert case.failover.still_listed() == (2,)
             await asyncio.sleep(LISTED_MS / 2000)
-            assert case.departures.still_listed() == (2,)
+            assert case.failover.still_listed() == (2,)
             case.metadata.image = with_leader(3, offset=offset + 1)
-            assert case.departures.still_listed() == ()
+            assert case.failover.still_listed() == ()
 
     run(main)

@@ -351,7 +351,7 @@ async def test_what_slow_clients_leave_lying_is_counted_until_they_take_it_or_go
 
 
 def _limit(client: Client, **limits: float) -> None:
-    client.allowances.follow({QuotaEntity(parts=(QuotaPart(kind="client-id", name="c"),)): limits})
+    client.client_quotas.follow({QuotaEntity(parts=(QuotaPart(kind="client-id", name="c"),)): limits})
 
 
 @on_loop

@@ -13,17 +13,17 @@ import uvloop
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.network.connection import ClientConnection, ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.connection_quotas import Admission
-from broker.quotas.request_throttle import Toll
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.connection_quotas import ConnectionQuotas
+from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable
-from cluster.complaints import COMPLAINT_SPAN_MS, COMPLAINTS_MAX
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
+from cluster.rate_limited_log import COMPLAINT_SPAN_MS, COMPLAINTS_MAX
 from cluster.seams import Clock
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.fetch import FetchResponse
@@ -37,9 +37,9 @@ LIMITS = ConnectionLimits(request_bytes=1 << 20, queued_bytes=1 << 20)
 
 def connections(clock: Clock, *, most: int = 100, idle_ms: int = 1000, **settings: int) -> Connections:
     given = {"max.connections": str(most)} | {key.replace("_", "."): str(value) for key, value in settings.items()}
-    admission = Admission(BrokerProperties.of(given), Allowances(), 1 << 20)
+    connection_quotas = ConnectionQuotas(BrokerProperties.of(given), ClientQuotas(), 1 << 20)
     limits = ListenerLimits(connection=LIMITS, max_idle_ms=idle_ms)
-    return Connections(limits=limits, admission=admission, clock=clock)
+    return Connections(limits=limits, connection_quotas=connection_quotas, clock=clock)
 
 
 class Opened:
@@ -55,7 +55,7 @@ class Opened:
             owner=owner,
             clock=clock,
             spawner=LoopSpawner(),
-            toll=Toll(Allowances()),
+            throttle=RequestThrottle(ClientQuotas()),
         )
         self.connection.connection_made(self.transport)  # type: ignore[arg-type]
 
@@ -187,7 +187,7 @@ async def listening(handlers: Handlers) -> AsyncIterator[tuple[int, Connections]
         limits=LIMITS,
         clock=clock,
         spawner=LoopSpawner(),
-        allowances=Allowances(),
+        client_quotas=ClientQuotas(),
     )
     bound = await listener.bind()
     await listener.start()

@@ -7,9 +7,9 @@ from typing import TypeVar
 import pytest
 
 from broker.network.connection import ClientConnection, ConnectionLimits
-from broker.network.sasl_session import LOGIN_MS_MAX, LoginDesk
+from broker.network.sasl_session import LOGIN_MS_MAX, SaslAuthenticator
 from broker.security.login import Mechanism
-from broker.security.login_backoff import FREE_FAILURES, WAIT_MAX, Patience
+from broker.security.login_backoff import FREE_FAILURES, WAIT_MAX, LoginBackoff
 from broker.security.plain import PlainExchange
 from cluster.errors import ErrorCode
 from cluster.wire.headers import decode_response
@@ -33,18 +33,18 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 class Guest(Client):
     """The client of a listener where alice may log in by PLAIN, unless it has other `mechanisms`."""
 
-    def __init__(self, patience: Patience | None = None, session_ms: int = 0, mechanisms=None) -> None:
-        self._patience = Patience(FAILURE_MS) if patience is None else patience
+    def __init__(self, backoff: LoginBackoff | None = None, session_ms: int = 0, mechanisms=None) -> None:
+        self._patience = LoginBackoff(FAILURE_MS) if backoff is None else backoff
         plain = Mechanism(begin=lambda: PlainExchange({"alice": "alice-secret"}), session_ms_max=session_ms)
         self._mechanisms = mechanisms or {"PLAIN": plain}
         super().__init__(receive=self._receive)
 
     def _receive(self, connection: ClientConnection, _transport: asyncio.Transport) -> None:
-        LoginDesk(
+        SaslAuthenticator(
             protocol="SASL_PLAINTEXT",
             mechanisms=self._mechanisms,
             limits=ConnectionLimits(request_bytes=1000, queued_bytes=1000, requests=1),
-            patience=self._patience,
+            backoff=self._patience,
             failure_ms=FAILURE_MS,
             clock=self.clock,
         ).receive(connection)
@@ -222,15 +222,15 @@ async def test_a_login_that_fails_the_second_time_ends_the_connection() -> None:
 
 @on_loop
 async def test_an_address_from_which_many_logins_fail_waits_and_is_let_in() -> None:
-    patience = Patience(FAILURE_MS)
+    backoff = LoginBackoff(FAILURE_MS)
     for _ in range(1000):
-        patience.on_failure("10.0.0.9", 1000)
-    guest = Guest(patience)
+        backoff.on_failure("10.0.0.9", 1000)
+    guest = Guest(backoff)
     guest.send(shake() + prove() + heartbeat(3))
     assert guest.answered == [1]
     await guest.after(WAIT_MAX * FAILURE_MS)
     assert guest.answered == [1, 2, 3]
-    wrong = Guest(patience)
+    wrong = Guest(backoff)
     wrong.send(shake() + prove(WRONG))
     await wrong.after(WAIT_MAX * FAILURE_MS)
     assert wrong.answered == [1, 2]
@@ -239,10 +239,10 @@ async def test_an_address_from_which_many_logins_fail_waits_and_is_let_in() -> N
 
 @on_loop
 async def test_wrong_passwords_count_whatever_the_connection() -> None:
-    patience = Patience(FAILURE_MS)
+    backoff = LoginBackoff(FAILURE_MS)
     for _ in range(FREE_FAILURES + 1):
-        Guest(patience).send(shake() + prove(WRONG))
-    assert patience.wait_ms("10.0.0.9", 1000) == FAILURE_MS
+        Guest(backoff).send(shake() + prove(WRONG))
+    assert backoff.wait_ms("10.0.0.9", 1000) == FAILURE_MS
 
 
 # Where nobody logs in.

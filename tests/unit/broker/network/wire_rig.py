@@ -8,8 +8,8 @@ from typing import Any, ParamSpec, cast
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.security.sasl import SaslApi
 from broker.network.connection import ClientConnection, ConnectionLimits, ConnectionOwner, Receive
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.request_throttle import Toll
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, serves
 from broker.requests.responses import Answer, CloseConnection, Later, RequestContext
 from cluster.seams import Buffer, Payload
@@ -209,7 +209,7 @@ class Client:
         self.owner.full = full
         self.clock = StillClock()
         self.spawner = LoopSpawner()
-        self.allowances = Allowances()
+        self.client_quotas = ClientQuotas()
         self.handlers = Handlers()
         handlers = [self.handlers, SaslApi()]
         table = table or ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
@@ -220,7 +220,7 @@ class Client:
             owner=cast(ConnectionOwner, self.owner),
             clock=self.clock,
             spawner=self.spawner,
-            toll=Toll(self.allowances),
+            throttle=RequestThrottle(self.client_quotas),
             receive=receive,
         )
         self.transport.protocol = self.connection

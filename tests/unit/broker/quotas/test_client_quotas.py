@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.quotas import client_quotas
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.token_bucket import BURST_MS, Share
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.token_bucket import BURST_MS, TokenBucket
 from cluster.security.quotas import QuotaEntity, QuotaPart
 
 KEY = "producer_byte_rate"
@@ -37,7 +37,7 @@ ORDER = [
 
 @given(st.sets(st.integers(0, len(ORDER) - 1), min_size=1))
 def test_of_all_quotas_that_fit_the_most_specific_one_holds(present):
-    of_all = Allowances()
+    of_all = ClientQuotas()
     of_all.follow({ORDER[index]: {KEY: index + 1.0} for index in present} | {_entity(user="bob"): {KEY: 99.0}})
     assert of_all.of("alice", "app", 0).produce.rate == min(present) + 1
 
@@ -52,7 +52,7 @@ def test_of_all_quotas_that_fit_the_most_specific_one_holds(present):
     ],
 )
 def test_who_shares_a_quota(entity, together, apart):
-    of_all = Allowances()
+    of_all = ClientQuotas()
     of_all.follow({entity: {KEY: 1.0}})
     shares = {id(of_all.of(*client, 0).produce) for client in together}
     assert len(shares) == 1
@@ -60,7 +60,7 @@ def test_who_shares_a_quota(entity, together, apart):
 
 
 def test_without_quotas_nobody_is_limited():
-    of_all = Allowances()
+    of_all = ClientQuotas()
     assert of_all.of("alice", "app", 0) is client_quotas.UNLIMITED
     of_all.follow({_entity(user="bob"): {KEY: 1.0}})
     assert of_all.of("alice", "app", 0).produce is None
@@ -69,7 +69,7 @@ def test_without_quotas_nobody_is_limited():
 @given(uses=st.lists(st.integers(1, 5000), min_size=1, max_size=50), rate=st.integers(1, 5000))
 def test_whoever_is_silent_when_told_gets_the_rate(uses, rate):
     """But for a moment at the beginning and the last use."""
-    share, now_ms = Share(rate), 0.0
+    share, now_ms = TokenBucket(rate), 0.0
     for amount in uses:
         now_ms += share.use(amount, now_ms)
     assert sum(uses) <= rate * (now_ms + BURST_MS) / 1000 + 0.001
@@ -77,7 +77,7 @@ def test_whoever_is_silent_when_told_gets_the_rate(uses, rate):
 
 
 def test_what_is_owed_stays_when_limits_change():
-    of_all = Allowances()
+    of_all = ClientQuotas()
     of_all.follow({_entity(user="alice"): {KEY: 100.0}})
     share = of_all.of("alice", "", 0).produce
     assert share.use(620, 0) == 6000
@@ -85,13 +85,13 @@ def test_what_is_owed_stays_when_limits_change():
     of_all.follow({_entity(user="alice"): {KEY: 200.0}})
     assert of_all.generation > generation
     assert of_all.of("alice", "", 0).produce is share
-    assert (share.rate, share.owes_ms(1000)) == (200.0, 5000)
+    assert (share.rate, share.deficit_ms(1000)) == (200.0, 5000)
     of_all.follow({})
     assert of_all.of("alice", "", 0).produce is None
 
 
 def test_shares_of_names_that_somebody_makes_up_are_forgotten_when_they_owe_nothing():
-    of_all = Allowances()
+    of_all = ClientQuotas()
     of_all.follow({_entity(client_id=None): {KEY: 10.0}})
     debtor = of_all.of("u", "debtor", 0).produce
     debtor.use(10**6, 0)
@@ -104,6 +104,6 @@ def test_shares_of_names_that_somebody_makes_up_are_forgotten_when_they_owe_noth
 
 
 def test_addresses_have_a_rate_of_connections():
-    of_all = Allowances()
+    of_all = ClientQuotas()
     of_all.follow({_entity(ip="10.0.0.1"): {"connection_creation_rate": 5.0}})
     assert (of_all.connections_a_second("10.0.0.1"), of_all.connections_a_second("10.0.0.2")) == (5.0, None)

@@ -2,24 +2,24 @@
 
 import pytest
 
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.connection_quotas import Admission, Visitor
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.connection_quotas import ConnectionQuotas, ConnectionSource
 from cluster.config.connection_overrides import connection_overrides
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.security.quotas import QuotaEntity, QuotaPart
 
-HERE, THERE = Visitor("PLAINTEXT", "10.0.0.1"), Visitor("PLAINTEXT", "10.0.0.2")
-ELSEWHERE = Visitor("SSL", "10.0.0.3")
+HERE, THERE = ConnectionSource("PLAINTEXT", "10.0.0.1"), ConnectionSource("PLAINTEXT", "10.0.0.2")
+ELSEWHERE = ConnectionSource("SSL", "10.0.0.3")
 
 
-def _admission(allowances: Allowances | None = None, **settings: str) -> Admission:
+def _connection_quotas(client_quotas: ClientQuotas | None = None, **settings: str) -> ConnectionQuotas:
     """Keys are written with underscores; two of them are a dot and a listener's name."""
     given = {key.replace("_", "."): value for key, value in settings.items()}
-    return Admission(BrokerProperties.of(given), allowances or Allowances(), sockets_max=100)
+    return ConnectionQuotas(BrokerProperties.of(given), client_quotas or ClientQuotas(), sockets_max=100)
 
 
-def _come(admission: Admission, visitor: Visitor, now_ms: int = 0) -> bool:
+def _come(admission: ConnectionQuotas, visitor: ConnectionSource, now_ms: int = 0) -> bool:
     may = not admission.refusal(visitor, now_ms)
     if may:
         admission.enter(visitor, now_ms)
@@ -27,7 +27,7 @@ def _come(admission: Admission, visitor: Visitor, now_ms: int = 0) -> bool:
 
 
 def test_an_address_may_have_so_many_connections_and_some_have_a_number_of_their_own():
-    admission = _admission(max_connections_per_ip="1", max_connections_per_ip_overrides="10.0.0.2:2")
+    admission = _connection_quotas(max_connections_per_ip="1", max_connections_per_ip_overrides="10.0.0.2:2")
     assert [_come(admission, HERE), _come(admission, HERE)] == [True, False]
     assert [_come(admission, THERE) for _ in range(3)] == [True, True, False]
     admission.leave(HERE)
@@ -35,32 +35,32 @@ def test_an_address_may_have_so_many_connections_and_some_have_a_number_of_their
 
 
 def test_a_listener_has_limits_beside_those_of_the_broker():
-    admission = _admission(max_connections="3", listener_name_ssl_max_connections="1")
+    admission = _connection_quotas(max_connections="3", listener_name_ssl_max_connections="1")
     assert [_come(admission, ELSEWHERE) for _ in range(2)] == [True, False]
     assert [_come(admission, HERE) for _ in range(3)] == [True, True, False]
     assert "3 connections are open" in admission.refusal(HERE, 0)
 
 
 def test_what_the_system_leaves_to_clients_is_a_limit_whatever_is_configured():
-    admission = _admission()
+    admission = _connection_quotas()
     assert sum(_come(admission, HERE) for _ in range(200)) == 100
 
 
 def test_connections_come_at_a_rate_after_the_first_second():
-    admission = _admission(max_connection_creation_rate="10")
+    admission = _connection_quotas(max_connection_creation_rate="10")
     assert sum(_come(admission, HERE, now_ms) for now_ms in range(0, 5000, 10)) == pytest.approx(60, abs=1)
 
 
 def test_an_address_has_a_rate_and_may_have_none_at_all():
-    allowances = Allowances()
+    client_quotas = ClientQuotas()
     rates = {HERE.host: 2.0, THERE.host: 0.0}
-    allowances.follow(
+    client_quotas.follow(
         {
             QuotaEntity(parts=(QuotaPart(kind="ip", name=host),)): {"connection_creation_rate": rate}
             for host, rate in rates.items()
         }
     )
-    admission = _admission(allowances)
+    admission = _connection_quotas(client_quotas)
     assert [_come(admission, HERE) for _ in range(4)] == [True, True, True, False]
     assert not _come(admission, THERE)
     assert _come(admission, ELSEWHERE)

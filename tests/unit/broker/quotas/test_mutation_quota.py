@@ -31,7 +31,7 @@ CLIENT = QuotaEntity(parts=(QuotaPart(kind="client-id", name="test"),))
 def _limited(folder) -> Broker:
     """One partition a second, and ten at once after a pause. The topic `a` has 15."""
     broker = Broker(folder, cluster_image({"a": [partition_image()] * 15}))
-    broker.allowances.follow({CLIENT: {"controller_mutation_rate": 1.0}})
+    broker.client_quotas.follow({CLIENT: {"controller_mutation_rate": 1.0}})
     return broker
 
 
@@ -61,10 +61,10 @@ async def test_topics_are_made_until_the_quota_is_used_up(tmp_path):
 @on_loop
 async def test_older_clients_are_served_and_then_silent(tmp_path):
     broker = _limited(tmp_path)
-    for name, silent_ms in (("t0", 10_000), ("t0", 30_000)):
+    for name, throttle_time_ms in (("t0", 10_000), ("t0", 30_000)):
         broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name=name),))]
         response = await broker.await_answer(_new(20), 5)
-        assert ([topic.error_code for topic in response.topics], response.throttle_time_ms) == ([0], silent_ms)
+        assert ([topic.error_code for topic in response.topics], response.throttle_time_ms) == ([0], throttle_time_ms)
 
 
 @on_loop

@@ -2,8 +2,8 @@
 
 import pytest
 
-from broker.quotas.client_quotas import Allowances
-from broker.quotas.request_throttle import WRITE_WAIT_MS_MAX, Toll
+from broker.quotas.client_quotas import ClientQuotas
+from broker.quotas.request_throttle import WRITE_WAIT_MS_MAX, RequestThrottle
 from broker.requests.responses import RequestContext
 from cluster.security.principals import user
 from cluster.security.quotas import QuotaEntity, QuotaPart
@@ -15,8 +15,8 @@ RATE = 1_000_000
 ALICE = QuotaEntity(parts=(QuotaPart(kind="user", name="alice"),))
 
 
-def _limited(**limits: float) -> Allowances:
-    of_all = Allowances()
+def _limited(**limits: float) -> ClientQuotas:
+    of_all = ClientQuotas()
     of_all.follow({ALICE: limits})
     return of_all
 
@@ -35,15 +35,15 @@ class Writer:
 
     size = 100_000
 
-    def __init__(self, of_all: Allowances) -> None:
-        self.toll, self.context, self.done = Toll(of_all), _context(), 0
+    def __init__(self, of_all: ClientQuotas) -> None:
+        self.throttle, self.context, self.done = RequestThrottle(of_all), _context(), 0
 
     def step(self, now_ms: int) -> None:
-        allowance = self.toll.of(self.context, now_ms)
-        if self.toll.silent_ms(now_ms) or self.toll.has_to_wait(PRODUCE.key, now_ms):
+        allowance = self.throttle.of(self.context, now_ms)
+        if self.throttle.throttle_time_ms(now_ms) or self.throttle.has_to_wait(PRODUCE.key, now_ms):
             return
-        assert self.toll.on_request(ProduceRequest(), self.size, allowance, now_ms) is None
-        self.toll.on_response(ProduceResponse(), allowance, now_ms)
+        assert self.throttle.on_request(ProduceRequest(), self.size, allowance, now_ms) is None
+        self.throttle.on_response(ProduceResponse(), allowance, now_ms)
         self.done += self.size
 
 
@@ -51,12 +51,12 @@ class Reader(Writer):
     """There is always as much to read as it asks for."""
 
     def step(self, now_ms: int) -> None:
-        allowance = self.toll.of(self.context, now_ms)
-        if self.toll.silent_ms(now_ms) or self.toll.has_to_wait(FETCH.key, now_ms):
+        allowance = self.throttle.of(self.context, now_ms)
+        if self.throttle.throttle_time_ms(now_ms) or self.throttle.has_to_wait(FETCH.key, now_ms):
             return
         request = FetchRequest(max_bytes=self.size)
-        answer = self.toll.on_request(request, 100, allowance, now_ms) or _records(request.max_bytes)
-        self.toll.on_response(answer, allowance, now_ms)
+        answer = self.throttle.on_request(request, 100, allowance, now_ms) or _records(request.max_bytes)
+        self.throttle.on_response(answer, allowance, now_ms)
         self.done += sum(len(part.records) for topic in answer.responses for part in topic.partitions)
 
 
@@ -72,17 +72,17 @@ def test_ten_seconds_bring_ten_times_the_rate_with_any_number_of_connections(kin
 
 
 def test_an_answer_says_how_long_its_client_is_to_be_silent():
-    toll = Toll(_limited(producer_byte_rate=RATE))
-    allowance = toll.of(_context(), 0)
-    toll.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
+    throttle = RequestThrottle(_limited(producer_byte_rate=RATE))
+    allowance = throttle.of(_context(), 0)
+    throttle.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
     answer = ProduceResponse()
-    toll.on_response(answer, allowance, 500)
-    assert (answer.throttle_time_ms, toll.silent_ms(500)) == (2300, 2300)
+    throttle.on_response(answer, allowance, 500)
+    assert (answer.throttle_time_ms, throttle.throttle_time_ms(500)) == (2300, 2300)
 
 
 def test_nobody_else_waits_for_a_clients_quota():
     of_all = _limited(producer_byte_rate=1)
-    greedy, other = Toll(of_all), Toll(of_all)
+    greedy, other = RequestThrottle(of_all), RequestThrottle(of_all)
     greedy.on_request(ProduceRequest(), 10**6, greedy.of(_context(), 0), 0)
     allowance = other.of(_context("bob"), 0)
     assert not other.has_to_wait(PRODUCE.key, 0)
@@ -94,30 +94,30 @@ def test_nobody_else_waits_for_a_clients_quota():
 
 def test_a_write_waits_for_its_quota_but_not_until_its_client_gives_up():
     of_all = _limited(producer_byte_rate=1)
-    first, second = Toll(of_all), Toll(of_all)
+    first, second = RequestThrottle(of_all), RequestThrottle(of_all)
     first.on_request(ProduceRequest(), 10**6, first.of(_context(), 0), 0)
     second.of(_context(), 0)
     now_ms, waits = 0, 0
     while second.has_to_wait(PRODUCE.key, now_ms):
-        assert second.silent_ms(now_ms) > 0
-        now_ms += second.silent_ms(now_ms)
+        assert second.throttle_time_ms(now_ms) > 0
+        now_ms += second.throttle_time_ms(now_ms)
         waits += 1
     assert (now_ms, waits) == (WRITE_WAIT_MS_MAX, 1)
 
 
 def test_records_that_came_too_late_for_a_reader_stay_where_they_are():
     """It asked while it could afford them; another connection read meanwhile."""
-    toll = Toll(_limited(consumer_byte_rate=RATE))
-    allowance = toll.of(_context(), 0)
-    assert toll.on_request(FetchRequest(), 100, allowance, 0) is None
+    throttle = RequestThrottle(_limited(consumer_byte_rate=RATE))
+    allowance = throttle.of(_context(), 0)
+    assert throttle.on_request(FetchRequest(), 100, allowance, 0) is None
     allowance.fetch.use(5 * RATE, 0)
     answer = _records(1000)
-    toll.on_response(answer, allowance, 0)
+    throttle.on_response(answer, allowance, 0)
     assert (answer.responses, answer.throttle_time_ms) == ([], 4800)
 
 
 def test_time_of_the_event_loop_is_a_quota_as_well():
     """10 % of one second are 100 ms."""
-    toll = Toll(_limited(request_percentage=10))
-    toll.on_work(300, toll.of(_context(), 0), 0)
-    assert toll.silent_ms(0) == 2800
+    throttle = RequestThrottle(_limited(request_percentage=10))
+    throttle.on_work(300, throttle.of(_context(), 0), 0)
+    assert throttle.throttle_time_ms(0) == 2800

@@ -5,7 +5,7 @@ from pathlib import Path
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.recovery import create_log
-from broker.quotas.token_bucket import Share
+from broker.quotas.token_bucket import TokenBucket
 from broker.replication.follower_session import FollowerSession
 from broker.replication.leader_session import LeaderSession, SessionLimits
 from broker.replication.partition import Partition, ReplicationConfig
@@ -94,7 +94,7 @@ class Stream:
         #: How the leader's session asked to be woken.
         self.wakes: list[str] = []
         #: What holds the follower back while it is behind, and for how long the leader was told to wait.
-        self.shares: tuple[Share, ...] = ()
+        self.shares: tuple[TokenBucket, ...] = ()
         self.pauses_ms: list[float] = []
         self.failures: list[OSError] = []
         self.retries: list[TopicIdPartition] = []

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from broker.replication import isr_updater
-from broker.replication.isr_updater import IsrKeeper
+from broker.replication.isr_updater import IsrUpdater
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import IsrMember, PartitionAlteration
 from cluster.metadata.image import MetadataImage
@@ -54,16 +54,16 @@ class Controller:
 def test_all_changes_are_answered_and_a_hundred_of_them_told(caplog):
     async def scene():
         caplog.set_level("INFO", isr_updater.log.name)
-        partitions = dict.fromkeys(map(Asking, range(isr_updater.CHANGES_TOLD + 50)))
+        partitions = dict.fromkeys(map(Asking, range(isr_updater.CHANGES_LOGGED_MAX + 50)))
         replicas = SimpleNamespace(
-            image=MetadataImage(), attention=SimpleNamespace(partitions=partitions), broker_epoch=101
+            image=MetadataImage(), active_partitions=SimpleNamespace(partitions=partitions), broker_epoch=101
         )
-        keeper = IsrKeeper(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
+        keeper = IsrUpdater(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
         task = asyncio.ensure_future(keeper.run())
         await asyncio.sleep(1)
         task.cancel()
         assert [each.answers for each in partitions] == [[ErrorCode.NONE]] * len(partitions)
-        assert len(caplog.messages) == isr_updater.CHANGES_TOLD + 1
+        assert len(caplog.messages) == isr_updater.CHANGES_LOGGED_MAX + 1
         assert caplog.messages[0] == "t-0: ISR [1] proposed, NONE"
         assert caplog.messages[-1] == "50 more changes of the ISR are decided"
 
@@ -93,8 +93,10 @@ def test_partitions_that_take_long_to_look_after_are_looked_after_less_often():
             self.now += ms
 
     clock = HandClock()
-    attention = SlowToTick()
-    keeper = IsrKeeper(broker_id=1, replicas=SimpleNamespace(attention=attention), controller=None, clock=clock)
+    active_partitions = SlowToTick()
+    keeper = IsrUpdater(
+        broker_id=1, replicas=SimpleNamespace(active_partitions=active_partitions), controller=None, clock=clock
+    )
     with pytest.raises(TimeoutError):
         run(keeper.watch_time)
-    assert attention.ticks == [50, 1050, 2050, 3050]
+    assert active_partitions.ticks == [50, 1050, 2050, 3050]

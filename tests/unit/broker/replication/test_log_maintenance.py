@@ -13,7 +13,7 @@ from broker.replication import log_maintenance
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.log_maintenance import LogKeeper
+from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
@@ -106,7 +106,7 @@ class House:
             fail_stop=self.ends.append,
             on_disk_full=self.errors.append,
         )
-        self.keeper = LogKeeper(
+        self.keeper = LogMaintenance(
             logs=self.logs, replicas=self.replicas, flusher=flusher, clock=clock, properties=properties
         )
         partition = PartitionRecord(topic_id=TOPIC_ID, partition=0, replicas=(1,), isr=(1,), leader=1, leader_epoch=0)
@@ -202,7 +202,7 @@ def test_before_the_end_all_logs_are_brought_to_the_disk(tmp_path: Path, monkeyp
             log.append_as_leader(keyed((b"k", b"v")), 0, NOW)
         await house.keeper.write_out()
         assert [log.recovery_point for log in logs] == [log.log_end_offset for log in logs] != [0] * 20
-        assert all(log.is_resting for log in logs)
+        assert all(log.has_no_open_file for log in logs)
         assert sorted(house.disk.synced_folders[-23:]) == [""] * 3 + sorted(log.folder for log in logs)
         house.disk.synced_folders.clear()
         house.logs.close({}, None)

@@ -319,13 +319,13 @@ def test_idle_logs_keep_no_file_open(tmp_path):
         replicas, logs, _ = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
         partition = replicas.partition("t", 0)
-        assert partition.log.is_resting
+        assert partition.log.has_no_open_file
         replicas.append(partition, records("a"), 1, WALL_MS)
-        partition.log.rest()
-        assert not partition.log.is_resting, "what is not on disk must still be synced by the file that wrote it"
+        partition.log.close_idle_file()
+        assert not partition.log.has_no_open_file, "what is not on disk must still be synced by the file that wrote it"
         logs.flush(partition.log, partition.log.flush_plan())
-        partition.log.rest()
-        assert partition.log.is_resting
+        partition.log.close_idle_file()
+        assert partition.log.has_no_open_file
         replicas.append(partition, records("b"), 1, WALL_MS)
         assert partition.log.read(0, 1000).next_offset == 2
         logs.close({}, None)
@@ -335,7 +335,7 @@ def test_idle_logs_keep_no_file_open(tmp_path):
 
 def test_thousands_of_new_roles_are_told_in_one_line(tmp_path, caplog):
     async def scene():
-        count = manager_module.ROLES_TOLD + 200
+        count = manager_module.ROLES_LOGGED_MAX + 200
         caplog.set_level("INFO", manager_module.log.name)
         replicas, logs, _ = manager(tmp_path)
 
@@ -346,12 +346,12 @@ def test_thousands_of_new_roles_are_told_in_one_line(tmp_path, caplog):
         partitions = [replace(partition, partition=number) for number in range(count)]
         first = MetadataImage().apply((topic, *partitions), 1, 1)
         replicas.on_image(first)
-        while replicas.make_some():
+        while replicas.create_deferred_logs():
             pass
-        assert len(caplog.messages) == manager_module.ROLES_TOLD + 1
+        assert len(caplog.messages) == manager_module.ROLES_LOGGED_MAX + 1
         caplog.clear()
         replicas.on_image(second := first.apply(led_again(count), 2, 1))
-        assert len(caplog.messages) == manager_module.ROLES_TOLD + 1
+        assert len(caplog.messages) == manager_module.ROLES_LOGGED_MAX + 1
         assert caplog.messages[-1] == "200 more partitions have a new role"
         caplog.clear()
         replicas.on_image(second.apply(led_again(3), 3, 1))

@@ -47,7 +47,7 @@ def test_of_many_new_partitions_most_are_made_later_or_when_somebody_asks(tmp_pa
         assert replicas.find(TopicIdPartition(TOPIC, MANY - 3)) is not None
         assert len(folders(tmp_path)) == at_first + 3
         rounds = 1
-        while replicas.make_some():
+        while replicas.create_deferred_logs():
             rounds += 1
         assert rounds > 1
         assert len(list(replicas.partitions())) == len(folders(tmp_path)) == MANY
@@ -65,7 +65,7 @@ def test_logs_that_are_still_to_be_made_are_not_made_at_once_when_their_leaders_
         changes = [PartitionChangeRecord(topic_id=TOPIC, partition=number, leader=2) for number in range(MANY)]
         replicas.on_image(image.apply(changes, 2, 1))
         assert len(folders(tmp_path)) < MANY
-        while replicas.make_some():
+        while replicas.create_deferred_logs():
             pass
         assert [partition.role for partition in replicas.partitions()] == [FollowerRole(1, 2)] * MANY
         assert ends == []
@@ -80,7 +80,7 @@ def test_a_topic_can_go_before_all_of_its_logs_were_made(tmp_path: Path) -> None
         image = MetadataImage().apply(topic(MANY), 1, 1)
         replicas.on_image(image)
         replicas.on_image(image.apply((RemoveTopicRecord(topic_id=TOPIC),), 2, 1))
-        assert not replicas.make_some()
+        assert not replicas.create_deferred_logs()
         assert not list(replicas.partitions())
         assert [name for name in folders(tmp_path) if not name.endswith("-delete")] == []
         assert ends == []
@@ -124,33 +124,33 @@ def test_time_is_told_to_those_partitions_only_for_which_it_matters(tmp_path: Pa
     async def scene() -> None:
         replicas, logs, _ = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(topic(40), 1, 1))
-        attention = replicas.attention
-        attention.tick(1000)
-        assert len(attention.partitions) == 40  # nobody follows yet
+        active_partitions = replicas.active_partitions
+        active_partitions.tick(1000)
+        assert len(active_partitions.partitions) == 40  # nobody follows yet
         for partition in replicas.partitions():
             partition.on_follower_end_offset(2, 102, 0, 1000)
-        attention.tick(1050)
-        assert not attention.partitions
+        active_partitions.tick(1050)
+        assert not active_partitions.partitions
 
         busy = replicas.partition("t", 3)
-        attention.tick(100_000)
+        active_partitions.tick(100_000)
         replicas.append(busy, records("a"), ACKS_ALL, WALL_MS)
         codes: list[ErrorCode] = []
         busy.wait_for(1, 100_500, codes.append)
-        assert list(attention.partitions) == [busy]
+        assert list(active_partitions.partitions) == [busy]
         # The follower had everything until now, though nobody looked for a long time: it stays in the ISR.
         assert busy.decide_isr(100_010, lambda broker, epoch: True, {}) is None
-        attention.tick(100_600)
+        active_partitions.tick(100_600)
         assert codes == [ErrorCode.REQUEST_TIMED_OUT]
-        assert list(attention.partitions) == [busy]
+        assert list(active_partitions.partitions) == [busy]
         busy.on_follower_end_offset(2, 102, 1, 100_700)
-        attention.tick(100_750)
-        assert not attention.partitions
+        active_partitions.tick(100_750)
+        assert not active_partitions.partitions
 
         # One whose follower is gone is looked at until that has had its consequences.
         busy.on_follower_gone(2, 102, 100_800)
-        attention.tick(100_800 + GONE_MS + 1)
-        assert list(attention.partitions) == [busy]
+        active_partitions.tick(100_800 + GONE_MS + 1)
+        assert list(active_partitions.partitions) == [busy]
         role = busy.role
         assert isinstance(role, LeaderRole)
         assert role.gone == 1

@@ -9,7 +9,14 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.validator import AppendOrigin
 from broker.replication.isr import CommittedIsr, PendingExpand, PendingShrink
-from broker.replication.partition import ACKS_ALL, ACKS_LEADER, BEGINNINGS_MS, LeaderRole, Partition, ReplicationConfig
+from broker.replication.partition import (
+    ACKS_ALL,
+    ACKS_LEADER,
+    NEW_LEADER_GRACE_MS,
+    LeaderRole,
+    Partition,
+    ReplicationConfig,
+)
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.results import AlteredPartition
@@ -224,9 +231,9 @@ def test_a_refusal_in_an_earlier_leadership_does_not_count_as_the_first_attempt(
 
 def test_a_leader_takes_any_first_sequence_once_requests_to_the_previous_one_have_timed_out(tmp_path: Path) -> None:
     partition = new_leader(tmp_path)
-    partition.on_tick(1000 + BEGINNINGS_MS - 1)
+    partition.on_tick(1000 + NEW_LEADER_GRACE_MS - 1)
     assert not accepts(partition, 7, 5)
-    partition.on_tick(1000 + BEGINNINGS_MS)
+    partition.on_tick(1000 + NEW_LEADER_GRACE_MS)
     assert accepts(partition, 8, 5)
 
 

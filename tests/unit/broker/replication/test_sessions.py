@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from broker.log.file_records import RecordsCut
-from broker.quotas.token_bucket import Share
+from broker.log.file_records import RecordsTruncated
+from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
 from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
 from broker.replication.partition import ACKS_ALL, GONE_MS, Partition
@@ -105,7 +105,7 @@ def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    stream.shares = (Share(100, burst_ms=0),)
+    stream.shares = (TokenBucket(100, burst_ms=0),)
     leader.append(records("x" * 1000), ACKS_ALL, WALL_MS)
     stream.pump()
     assert follower.log.log_end_offset == 1
@@ -127,7 +127,7 @@ def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_
 def test_who_is_in_sync_is_never_held_back(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    stream.shares = (Share(0.001),)
+    stream.shares = (TokenBucket(0.001),)
     for value in "abc":
         leader.append(records(value), ACKS_ALL, WALL_MS)
         stream.pump()
@@ -290,8 +290,8 @@ def test_who_gives_a_partition_up_before_it_stops_is_gone(tmp_path: Path) -> Non
     stream.pump()
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
-    assert not leader.is_calm(1 + GONE_MS)
-    assert leader.is_calm(2 + GONE_MS)
+    assert not leader.is_idle(1 + GONE_MS)
+    assert leader.is_idle(2 + GONE_MS)
 
 
 @pytest.mark.parametrize(
@@ -338,7 +338,7 @@ def test_many_records_go_from_the_disk_to_the_follower(tmp_path: Path) -> None:
     assert content(leader) == content(follower)
     # What was sent to nobody yet is not sent once it was cut off.
     leader.log.truncate_to(0)
-    with pytest.raises(RecordsCut):
+    with pytest.raises(RecordsTruncated):
         unread.send(1)
 
 

@@ -48,4 +48,4 @@ def test_what_is_owed_outlives_other_settings_and_ends_with_the_lists():
     throttles.on_image(cluster_image({}, broker_configs=RATES))
     assert throttles.of("t", 0, 3) == ()
     throttles.on_image(_image("0:1", ""))
-    assert throttles.of("t", 0, 3)[0].owes_ms(0) == 0
+    assert throttles.of("t", 0, 3)[0].deficit_ms(0) == 0

@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from broker.security.audit_log import CLIENT_LINES_MAX, LINES_MAX, SPAN_MS, Refusals
+from broker.security.audit_log import CLIENT_LINES_MAX, LINES_MAX, SPAN_MS, AuditLog
 from cluster.security.acls import AclOperation, AclResourceType
 from tests.unit.broker.api.rig import StillClock
 
@@ -22,13 +22,13 @@ def told(caplog: Log) -> Log:
 
 
 def test_a_line_has_who_from_where_what_and_on_what(told: Log) -> None:
-    Refusals(StillClock()).tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
+    AuditLog(StillClock()).tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert told.messages == ["refused: principal='User:alice' host='10.0.0.9' operation=READ resource=TOPIC:'orders'"]
 
 
 def test_names_cannot_make_a_line_say_something_else(told: Log) -> None:
     name = "x\nrefused: principal='User:bob' \x1b[2J\u202e" + "y" * 10_000
-    Refusals(StillClock()).tell("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
+    AuditLog(StillClock()).tell("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
     (line,) = told.messages
     assert line.isprintable()
     assert len(line) < 1000
@@ -37,7 +37,7 @@ def test_names_cannot_make_a_line_say_something_else(told: Log) -> None:
 
 def test_a_client_that_asks_again_and_again_is_named_once_in_a_while(told: Log) -> None:
     clock = StillClock()
-    refusals = Refusals(clock)
+    refusals = AuditLog(clock)
     for _ in range(1000):
         refusals.tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert len(told.messages) == 1
@@ -48,7 +48,7 @@ def test_a_client_that_asks_again_and_again_is_named_once_in_a_while(told: Log) 
 
 def test_one_client_does_not_hide_what_others_are_refused(told: Log) -> None:
     clock = StillClock()
-    refusals = Refusals(clock)
+    refusals = AuditLog(clock)
     for number in range(1000):
         refusals.tell("User:alice", "10.0.0.9", READ, TOPIC, f"topic-{number}")
     assert len(told.messages) == CLIENT_LINES_MAX

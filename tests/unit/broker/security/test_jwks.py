@@ -145,8 +145,8 @@ async def test_a_token_of_an_unknown_key_is_judged_only_by_keys_that_were_read_a
     task = asyncio.ensure_future(keys.run())
     await keys.wait_for_keys()
     issuer.names = published
-    judge = SignedTokens(replace(TOKEN_SETTINGS, audiences=(), issuer=None), keys)
-    guest = Guest(mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(judge, keys.watch()))})
+    validate = SignedTokens(replace(TOKEN_SETTINGS, audiences=(), issuer=None), keys)
+    guest = Guest(mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(validate, keys.watch()))})
     token = jwt.encode({"sub": "alice", "iat": 0, "exp": 10**11}, PRIVATE_KEY, "ES256", headers={"kid": "new"})
     guest.send(shake(mechanism="OAUTHBEARER") + prove(f"n,,\x01auth=Bearer {token}\x01\x01".encode()))
     await guest.after(UNKNOWN_KEY_INTERVAL_MS)

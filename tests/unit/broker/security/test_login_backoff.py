@@ -1,15 +1,15 @@
 """Many failed logins from one address make it wait; nobody else, and not for ever."""
 
-from broker.security.login_backoff import ADDRESSES_MAX, FREE_FAILURES, WAIT_MAX, Patience
+from broker.security.login_backoff import ADDRESSES_MAX, FREE_FAILURES, WAIT_MAX, LoginBackoff
 
 INTERVAL_MS = 100
 
 
-def failing(times: int, host: str = "10.0.0.1") -> Patience:
-    patience = Patience(INTERVAL_MS)
+def failing(times: int, host: str = "10.0.0.1") -> LoginBackoff:
+    backoff = LoginBackoff(INTERVAL_MS)
     for _ in range(times):
-        patience.on_failure(host, 0)
-    return patience
+        backoff.on_failure(host, 0)
+    return backoff
 
 
 def test_a_few_failures_have_no_consequence() -> None:
@@ -26,26 +26,26 @@ def test_other_addresses_do_not_notice() -> None:
 
 
 def test_a_thousand_failures_are_forgotten_within_seconds() -> None:
-    patience = failing(1000)
-    assert patience.wait_ms("10.0.0.1", 6000) == 0
+    backoff = failing(1000)
+    assert backoff.wait_ms("10.0.0.1", 6000) == 0
 
 
 def test_one_network_of_ipv6_counts_as_one_address() -> None:
-    patience = failing(1000, "2001:db8::1")
-    assert patience.wait_ms("2001:db8::ffff:2", 0) > 0
-    assert patience.wait_ms("2001:db8:0:1::1", 0) == 0
+    backoff = failing(1000, "2001:db8::1")
+    assert backoff.wait_ms("2001:db8::ffff:2", 0) > 0
+    assert backoff.wait_ms("2001:db8:0:1::1", 0) == 0
     assert failing(1000, "fe80::1%eth0").wait_ms("fe80::2", 0) > 0
 
 
 def test_without_an_interval_nobody_waits() -> None:
-    patience = Patience(0)
+    backoff = LoginBackoff(0)
     for _ in range(1000):
-        patience.on_failure("10.0.0.1", 0)
-    assert patience.wait_ms("10.0.0.1", 0) == 0
+        backoff.on_failure("10.0.0.1", 0)
+    assert backoff.wait_ms("10.0.0.1", 0) == 0
 
 
 def test_addresses_are_forgotten_when_there_are_too_many() -> None:
-    patience = Patience(INTERVAL_MS)
+    backoff = LoginBackoff(INTERVAL_MS)
     for number in range(ADDRESSES_MAX + 10):
-        patience.on_failure(str(number), 0)
-    assert len(patience) == ADDRESSES_MAX
+        backoff.on_failure(str(number), 0)
+    assert len(backoff) == ADDRESSES_MAX

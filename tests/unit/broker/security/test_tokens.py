@@ -54,7 +54,7 @@ KEYS = Published(published())
 
 
 def judged(token: str, settings: TokenSettings = SETTINGS, keys: Published = KEYS) -> Proven:
-    return SignedTokens(settings, keys).judge(token, NOW_MS)
+    return SignedTokens(settings, keys).validate(token, NOW_MS)
 
 
 def signed(key: Any = RSA_KEY, algorithm: str = "RS256", key_id: str | None = "rsa", **claims: Any) -> str:
@@ -168,8 +168,8 @@ UNSECURED = replace(SETTINGS, keys=None, audiences=(), issuer=None, clock_skew_m
 
 
 def test_a_token_without_a_signature_is_believed_only_where_that_is_asked_for() -> None:
-    judge = UnsignedTokens(UNSECURED)
-    assert judge.judge(unsigned(), NOW_MS) == Proven("alice", expires_ms=NOW_MS + 600_000)
+    validate = UnsignedTokens(UNSECURED)
+    assert validate.validate(unsigned(), NOW_MS) == Proven("alice", expires_ms=NOW_MS + 600_000)
     for token in (
         signed(),
         unsigned(signature="AAAA"),
@@ -179,15 +179,15 @@ def test_a_token_without_a_signature_is_believed_only_where_that_is_asked_for() 
         "x",
     ):
         with pytest.raises(TokenRefused):
-            judge.judge(token, NOW_MS)
+            validate.validate(token, NOW_MS)
 
 
 def test_a_scope_may_be_required() -> None:
-    judge = UnsignedTokens(replace(UNSECURED, required_scope=frozenset({"read", "write"})))
-    assert judge.judge(unsigned(scope="write read more"), NOW_MS).name == "alice"
-    assert judge.judge(unsigned(scope=["write", "read"]), NOW_MS).name == "alice"
+    validate = UnsignedTokens(replace(UNSECURED, required_scope=frozenset({"read", "write"})))
+    assert validate.validate(unsigned(scope="write read more"), NOW_MS).name == "alice"
+    assert validate.validate(unsigned(scope=["write", "read"]), NOW_MS).name == "alice"
     with pytest.raises(TokenRefused) as caught:
-        judge.judge(unsigned(scope="write"), NOW_MS)
+        validate.validate(unsigned(scope="write"), NOW_MS)
     assert caught.value.scope == "read write"
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.config.container import SHIPPED, WantedTopic, additions, config_file, wanted_topics
+from cluster.config.container import SHIPPED, TopicToCreate, additions, config_file, wanted_topics
 from cluster.config.environment import read_environment
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.node import NodeConfig, node_config
@@ -128,10 +128,10 @@ def test_one_file_is_read() -> None:
 
 def test_topics_with_all_that_can_be_said_of_them() -> None:
     assert wanted_topics("a:3:2, b:1:1:compact,c:1:1:retention.ms=5:cleanup.policy=delete,\nd,") == (
-        WantedTopic("a", 3, 2),
-        WantedTopic("b", 1, 1, {"cleanup.policy": "compact"}),
-        WantedTopic("c", 1, 1, {"retention.ms": "5", "cleanup.policy": "delete"}),
-        WantedTopic("d"),
+        TopicToCreate("a", 3, 2),
+        TopicToCreate("b", 1, 1, {"cleanup.policy": "compact"}),
+        TopicToCreate("c", 1, 1, {"retention.ms": "5", "cleanup.policy": "delete"}),
+        TopicToCreate("d"),
     )
 
 
@@ -190,4 +190,4 @@ def test_what_is_added_takes_nothing_away(environment: dict[str, str]) -> None:
                 unique_by=lambda each: each[0]))  # fmt: skip
 def test_topics_are_read_as_they_are_written(wanted: list[tuple[str, int, int]]) -> None:
     text = ",".join(f"{name}:{partitions}:{replicas}" for name, partitions, replicas in wanted)
-    assert wanted_topics(text) == tuple(WantedTopic(*each) for each in wanted)
+    assert wanted_topics(text) == tuple(TopicToCreate(*each) for each in wanted)

@@ -13,7 +13,7 @@ from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.tls import ClientAuth
 from cluster.config.values import ConfigError
-from cluster.security.first_users import first_users
+from cluster.security.initial_users import first_users
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0",

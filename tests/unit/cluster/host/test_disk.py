@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.host.disk import HostDisk, HostUnread
+from cluster.host.disk import HostDisk, HostFileRange
 from cluster.seams import Buffer, Disk, Payload, Unreadable
 from cluster.storage import TEMPORARY_SUFFIX, read_file, replace_file
 from tests.sim.disk import Health, Medium, SimDisk
@@ -336,7 +336,7 @@ def test_a_socket_takes_unread_bytes_as_it_has_room(tmp_path: Path) -> None:
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([content], 0)
     unread = file.unread(len(content) - 7, 7)
-    assert isinstance(unread, HostUnread)
+    assert isinstance(unread, HostFileRange)
     here, there = socket.socketpair()
     with here, there:
         here.setblocking(False)
@@ -356,11 +356,11 @@ def test_a_socket_takes_unread_bytes_as_it_has_room(tmp_path: Path) -> None:
 def test_files_that_wait_for_slow_sockets_are_bounded_in_number(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cluster.host.disk.UNREAD_MAX", HostUnread.count + 2)
+    monkeypatch.setattr("cluster.host.disk.UNREAD_MAX", HostFileRange.count + 2)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([b"0123456789"], 0)
     waiting = [file.unread(3, 0) for _ in range(3)]
-    assert [type(each) for each in waiting] == [HostUnread, HostUnread, bytes]
+    assert [type(each) for each in waiting] == [HostFileRange, HostFileRange, bytes]
     assert [read_all(each, 3) for each in waiting] == [b"012"] * 3
     del waiting
-    assert isinstance(file.unread(3, 0), HostUnread)
+    assert isinstance(file.unread(3, 0), HostFileRange)

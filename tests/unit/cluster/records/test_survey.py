@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.record import NewRecord, build_batch, iterate_shapes
-from cluster.records.survey import HAS_C_WALK, Survey, survey_records, walk_in_python
+from cluster.records.survey import HAS_C_WALK, RecordsSummary, survey_records, walk_in_python
 from cluster.records.varint import encode_varint
 from cluster.seams import Buffer
 
@@ -37,23 +37,25 @@ def payload_of(runs: list[tuple[NewRecord, int, int]]) -> tuple[bytes, int]:
     return bytes(build_batch(records)[batch.HEADER_SIZE :]), len(records)
 
 
-def look_at_each(payload: bytes, record_count: int) -> Survey:
+def look_at_each(payload: bytes, record_count: int) -> RecordsSummary:
     """What is to be found, slowly."""
     found = list(iterate_shapes(payload, record_count))
     if [shape.offset_delta for shape in found] != list(range(record_count)) or not found:
         raise KafkaError(ErrorCode.INVALID_RECORD)
     deltas = [shape.timestamp_delta for shape in found]
-    return Survey(min(deltas), max(deltas), all(shape.has_key for shape in found))
+    return RecordsSummary(min(deltas), max(deltas), all(shape.has_key for shape in found))
 
 
-def outcome_of(look: Callable[[Buffer, int], Survey], payload: Buffer, record_count: int) -> Survey | ErrorCode:
+def outcome_of(
+    look: Callable[[Buffer, int], RecordsSummary], payload: Buffer, record_count: int
+) -> RecordsSummary | ErrorCode:
     try:
         return look(payload, record_count)
     except KafkaError as error:
         return error.code
 
 
-def check(payload: bytes, record_count: int) -> Survey | ErrorCode:
+def check(payload: bytes, record_count: int) -> RecordsSummary | ErrorCode:
     expected = outcome_of(look_at_each, payload, record_count)
     for buffer in (payload, memoryview(bytearray(payload))):
         assert outcome_of(walk_in_python, buffer, record_count) == expected
@@ -69,7 +71,7 @@ def check(payload: bytes, record_count: int) -> Survey | ErrorCode:
 @example(runs=[(NewRecord(b"k", b"x", 0), 9_000, 1)])
 def test_good_records(runs: list[tuple[NewRecord, int, int]]) -> None:
     payload, record_count = payload_of(runs)
-    assert isinstance(check(payload, record_count), Survey)
+    assert isinstance(check(payload, record_count), RecordsSummary)
 
 
 @given(runs=runs, at=st.integers(0), byte=st.integers(0, 255), more=st.sampled_from([-1, 0, 0, 0, 1]))

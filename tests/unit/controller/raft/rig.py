@@ -12,11 +12,11 @@ from dataclasses import replace
 from cluster.rpc.raft_pb2 import Frame, Message
 from cluster.seams import NotLeader, Timer
 from controller.raft.barrier import Barrier
-from controller.raft.journal import Standing
+from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import pack_frames
-from controller.raft.voter import Connected, Disconnected, Received, Silenced, Voter
+from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received, Voter
 from tests.sim.host import SimRng
 from tests.unit.controller.raft.disk import MemoryDisk
 
@@ -214,7 +214,7 @@ class Rig:
                 link.is_up, link.is_held, link.held = False, False, []
                 link.epoch += 1
                 self._event(source, Disconnected(target))
-                self._event(target, Silenced(source))
+                self._event(target, IncomingStreamClosed(source))
 
     def reset_link(self, a: int, b: int) -> None:
         self.disconnect(a, b)
@@ -289,7 +289,7 @@ class Rig:
         journal = self.voter(node_id)._journal
         return [(entry.index, entry.term) for entry in journal.entries(0, len(journal))]
 
-    def standing(self, node_id: int) -> Standing:
+    def standing(self, node_id: int) -> VoterMembership:
         return self.voter(node_id)._journal.standing
 
     def is_converged(self) -> bool:
@@ -339,7 +339,7 @@ class Rig:
         self._number += 1
         heapq.heappush(self._agenda, (at_ms, self._number, action))
 
-    def _event(self, node_id: int, event: Connected | Disconnected | Silenced | Received) -> None:
+    def _event(self, node_id: int, event: Connected | Disconnected | IncomingStreamClosed | Received) -> None:
         node = self.nodes.get(node_id)
         if node is not None:
             node.voter.on_event(event)

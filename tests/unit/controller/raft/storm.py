@@ -3,7 +3,7 @@
 import random
 from collections.abc import Callable
 
-from controller.raft.journal import Standing
+from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from tests.unit.controller.raft.rig import Rig, Violation
 
@@ -91,7 +91,7 @@ def _propose(rig: Rig, rng: random.Random, number: int) -> int:
 
 def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
     """One disk at a time: the next is lost only after everybody was a full member again."""
-    whole |= {node_id for node_id in rig.nodes if rig.standing(node_id) is Standing.VOTER}
+    whole |= {node_id for node_id in rig.nodes if rig.standing(node_id) is VoterMembership.VOTER}
     if rig.nodes and len(whole) == len(rig.ids):
         node_id = rng.choice(sorted(rig.nodes))
         whole.discard(node_id)

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.rpc.raft_pb2 import Message, NextNodeIdx, PreVote, PreVoteResponse, RequestVote, ResponseVote, TimeoutNow
-from controller.raft.journal import Standing
+from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import HandOver
 from tests.unit.controller.raft.rig import Rig
@@ -265,7 +265,11 @@ def test_two_empty_disks_do_not_begin_anew_beside_a_voter_that_has_the_log(seed:
     for node_id in rig.ids:
         rig.start(node_id)
     assert not rig.run(3000, lambda: rig.leader() is not None)
-    assert [rig.standing(node_id) for node_id in rig.ids] == [Standing.VOTER, Standing.OBSERVER, Standing.OBSERVER]
+    assert [rig.standing(node_id) for node_id in rig.ids] == [
+        VoterMembership.VOTER,
+        VoterMembership.OBSERVER,
+        VoterMembership.OBSERVER,
+    ]
 
 
 def test_a_quorum_is_founded_although_a_voter_that_is_reached_never_answers() -> None:

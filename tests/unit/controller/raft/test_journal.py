@@ -5,7 +5,7 @@ import random
 import pytest
 
 from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
-from controller.raft.journal import NO_OP, Entry, Identity, Journal, Standing
+from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMembership
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
@@ -16,7 +16,7 @@ IDENTITY = Identity(1, (1, 2, 3))
 
 def new_journal(disk: MemoryDisk) -> Journal:
     journal = Journal(disk, PATH, IDENTITY)
-    journal.create(Standing.VOTER)
+    journal.create(VoterMembership.VOTER)
     return journal
 
 
@@ -31,7 +31,7 @@ def fill(journal: Journal, last: int, term: int = 1) -> None:
         journal.add(b"\x00command %d" % index, index, term)
 
 
-State = tuple[list[Entry], int, int | None, Standing]
+State = tuple[list[Entry], int, int | None, VoterMembership]
 
 
 def state(journal: Journal) -> State:
@@ -178,7 +178,7 @@ def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(los
     """The system says once that a sync failed; the next one succeeds, and reads show what no disk holds, or fail."""
     disk = SimDisk(Medium(seed=1))
     journal = Journal(disk, PATH, IDENTITY)
-    journal.create(Standing.VOTER)
+    journal.create(VoterMembership.VOTER)
     fill(journal, 3)
     sync_each(journal.barrier())
     fill(journal, 30)
@@ -264,12 +264,12 @@ def test_a_trimmed_journal_keeps_term_vote_and_standing() -> None:
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 10)
-    journal.set_meta(4, 2, Standing.OBSERVER)
+    journal.set_meta(4, 2, VoterMembership.OBSERVER)
     sync_each(journal.trim(8))
     assert state(reopened(disk)) == state(journal)
     assert (journal.first.index, journal.term, journal.voted_for) == (8, 4, 2)
     sync_each(journal.reset(30, 3))
-    assert state(reopened(disk)) == ([Entry(NO_OP, 30, 3)], 4, 2, Standing.OBSERVER)
+    assert state(reopened(disk)) == ([Entry(NO_OP, 30, 3)], 4, 2, VoterMembership.OBSERVER)
 
 
 def test_one_sync_covers_entries_and_vote() -> None:

@@ -13,7 +13,7 @@ from controller.raft.barrier import StorageCorrupt
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import METHOD, StreamTransport, pack_frames, voter_name
-from controller.raft.voter import Connected, Disconnected, Received, Silenced
+from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received
 from tests.sim.host import SimRng
 from tests.unit.controller.raft.disk import MemoryDisk
 from tests.unit.controller.raft.rig import Checker, ListMachine
@@ -399,7 +399,7 @@ def test_what_was_said_before_a_connection_was_known_does_not_leave_on_it() -> N
         await asyncio.sleep(0.1)
         events = transports[1].take_events()
         assert Disconnected(2) in events
-        assert Silenced(2) in events
+        assert IncomingStreamClosed(2) in events
         transports[1].stop()
         await spawner.cancel_all()
 

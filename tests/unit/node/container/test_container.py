@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.config.container import SHIPPED, WantedTopic
+from cluster.config.container import SHIPPED, TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties, render_properties
 from cluster.config.values import ConfigError
@@ -49,7 +49,7 @@ def test_a_mounted_file_is_read_and_variables_count_more(tmp_path: Path, folder:
 
 def test_topics_are_no_setting_of_the_node(tmp_path: Path) -> None:
     found = read_container({"KAFKA_CREATE_TOPICS": "orders:3:1"}, tmp_path)
-    assert found.topics == (WantedTopic("orders", 3, 1),)
+    assert found.topics == (TopicToCreate("orders", 3, 1),)
     assert not found.node.warnings
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from cluster.ids import Endpoint
 from cluster.outage import describe_outage
-from node.local.readiness import trouble_in
+from node.local.readiness import latest_problem_in_log
 
 VOTERS = {number: Endpoint("127.0.0.1", 19191 + number) for number in (1, 2, 3)}
 
@@ -21,7 +21,7 @@ def test_a_missing_majority_explains_more_than_what_came_later(tmp_path: Path) -
     log.write_text(
         line("WARNING", f"raft: {outage}") + line("WARNING", "not registered yet") + line("INFO", "election") + "junk\n"
     )
-    found = trouble_in(log, 30)
+    found = latest_problem_in_log(log, 30)
     assert found == outage
     assert "2 of 3 must run" in outage
     assert "2@127.0.0.1:19193 (refused)" in outage
@@ -30,8 +30,8 @@ def test_a_missing_majority_explains_more_than_what_came_later(tmp_path: Path) -
 def test_otherwise_the_latest_trouble_counts_and_none_of_earlier_days(tmp_path: Path) -> None:
     log = tmp_path / "node.log"
     log.write_text(line("ERROR", "long ago", ago_s=3600) + line("INFO", "all is well"))
-    assert trouble_in(log, 30) is None
+    assert latest_problem_in_log(log, 30) is None
     with log.open("a") as file:
         file.write(line("ERROR", "the disk is slow") + line("WARNING", "the disk is full"))
-    assert trouble_in(log, 30) == "the disk is full"
-    assert trouble_in(tmp_path / "absent.log", 30) is None
+    assert latest_problem_in_log(log, 30) == "the disk is full"
+    assert latest_problem_in_log(tmp_path / "absent.log", 30) is None

@@ -15,9 +15,9 @@ from client.security.login import credentials_of
 from client.security.tls import ClientTls
 from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock
-from cluster.security.first_users import first_users
+from cluster.security.initial_users import first_users
 from node.local.cluster import ClusterError, create, load
-from node.local.secure_clients import check_possible, on_founded, renew_client_files, secure_clients
+from node.local.secure_clients import check_possible, on_bootstrapped, renew_client_files, secure_clients
 from node.runtime import node_lock
 
 CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"
@@ -56,7 +56,7 @@ def test_the_password_is_for_its_owner_and_leaves_the_nodes_when_the_cluster_kno
     for path in lab.folder.rglob("*"):
         if path.is_file() and password in path.read_text():
             assert stat.S_IMODE(path.stat().st_mode) == 0o600, path
-    on_founded(lab)
+    on_bootstrapped(lab)
     assert files_with(lab, password) == own
     assert load(lab.folder).node(1).config().listeners
 

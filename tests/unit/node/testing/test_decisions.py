@@ -5,13 +5,13 @@ from datetime import datetime
 from cluster.ids import ZERO_UUID
 from cluster.metadata.messages import HistoryItem
 from cluster.metadata.records import Cause, CausedRecord, PartitionChangeRecord, Rejected, TopicRecord
-from node.testing.decisions import tell
+from node.testing.decisions import format_change
 
 
 def told(record, cause):
     timestamp_ms = int(datetime(2026, 1, 2, 12, 0, 1, 500_000).timestamp() * 1000)
     change = CausedRecord(record=record, cause=cause)
-    return tell("orders", HistoryItem(offset=1, controller_epoch=1, timestamp_ms=timestamp_ms, change=change))
+    return format_change("orders", HistoryItem(offset=1, controller_epoch=1, timestamp_ms=timestamp_ms, change=change))
 
 
 def test_an_election_says_who_was_passed_over():

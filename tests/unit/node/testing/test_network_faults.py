@@ -6,7 +6,7 @@ import pytest
 
 from cluster.ids import Endpoint
 from cluster.seams import StreamBroken, Unavailable
-from node.testing.network_faults import CutNet
+from node.testing.network_faults import PartitionableNet
 from tests.unit.controller.fakes import FakeNet, Hub, run
 
 OWN_CONTROLLER, OWN_BROKER, OTHER = (Endpoint("127.0.0.1", port) for port in (1, 2, 3))
@@ -23,7 +23,7 @@ class Nodes:
 
     def own(self, hub, name):
         roles = frozenset({"controller-1", "broker-1"})
-        return CutNet(FakeNet(hub, name), lambda: self.cut, OWN_CONTROLLER, roles)
+        return PartitionableNet(FakeNet(hub, name), lambda: self.cut, OWN_CONTROLLER, roles)
 
     async def start(self):
         async def echo(peer, request):

@@ -8,7 +8,7 @@ from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.operations import GROUP_OPERATIONS
 from broker.coordinator.effects import Effects, Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuestion
+from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.requests.registry import ApiTable
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -56,10 +56,10 @@ class OneShard:
         for reply in effects.replies:
             reply.waiter.answer(reply.response)
 
-    def ask(self, key: str, question: GroupQuestion, waiter: Waiter) -> None:
+    def ask(self, key: str, question: GroupQuery, waiter: Waiter) -> None:
         self.submit(key, lambda shard, now: question(shard), waiter)
 
-    def ask_partition(self, partition: int, question: GroupQuestion, waiter: Waiter) -> None:
+    def ask_partition(self, partition: int, question: GroupQuery, waiter: Waiter) -> None:
         self.ask("", question, waiter)
 
 

@@ -13,7 +13,7 @@ from broker.api.guards.gate import gate_of
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.metadata.producer_ids import ProducerIds
-from broker.quotas.client_quotas import Allowances
+from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.responses import RequestContext, settled
 from cluster.config.properties import BrokerProperties
@@ -84,8 +84,8 @@ class GuardedBroker(Rig):
             clock=self.clock,
             spawner=self.spawner,
             unsent_bytes=lambda: 0,
-            enlistment=self.enlistment,
-            allowances=Allowances(),
+            txn_verifier=self.txn_verifier,
+            client_quotas=ClientQuotas(),
             gate=gate,
             more=(
                 *self.handlers,
@@ -122,5 +122,5 @@ class GuardedBroker(Rig):
         return await settled(changed(answer, lambda response: None, request, version))
 
     def _refuse_transactions(self) -> None:
-        while self.enlistment.questions:
-            self.enlistment.answer(ErrorCode.INVALID_TXN_STATE)
+        while self.txn_verifier.questions:
+            self.txn_verifier.answer(ErrorCode.INVALID_TXN_STATE)

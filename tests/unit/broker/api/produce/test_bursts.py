@@ -70,7 +70,7 @@ class Leader:
     def on_role_change(self): ...
 
     def set_quotas(self, **limits):
-        self.client.allowances.follow({QuotaEntity(parts=(QuotaPart(kind="client-id", name="c"),)): limits})
+        self.client.client_quotas.follow({QuotaEntity(parts=(QuotaPart(kind="client-id", name="c"),)): limits})
 
     async def commit(self, behind=0):
         for partition in self.partitions:
@@ -115,8 +115,8 @@ async def test_a_retried_burst_is_not_written_again(tmp_path):
 @on_loop
 async def test_a_refused_burst_does_not_count_as_the_first_try_of_an_unknown_producer(tmp_path):
     leader = Leader(tmp_path)
-    leader.partitions[0].log.producers.await_beginnings(on=True)
-    leader.partitions[0].role.beginnings_until_ms = 10_000
+    leader.partitions[0].log.producers.set_new_leader_grace(on=True)
+    leader.partitions[0].role.grace_until_ms = 10_000
     leader.client.send(b"".join(numbered(3, 4)))
     assert results(leader.client) == [(ErrorCode.NOT_ENOUGH_REPLICAS, -1)] * 4
 
@@ -271,8 +271,8 @@ async def outcome(pieces, config=None, others=None):
         minimum = others["min_insync_replicas"]
         partition.on_config(replace(partition.config, min_insync_replicas=minimum, group_commit=group_commit))
         partition.role.gone = others["gone_followers"]
-        partition.role.beginnings_until_ms = 10_000
-        partition.log.producers.await_beginnings(on=others["is_new_leader"])
+        partition.role.grace_until_ms = 10_000
+        partition.log.producers.set_new_leader_grace(on=others["is_new_leader"])
         if others["quotas"]:
             leader.set_quotas(**others["quotas"])
         unread = b""

@@ -2,12 +2,12 @@
 
 import pytest
 
-from broker.api.produce.refused_batches import REFUSED_MAX, RefusedBatches, Way
+from broker.api.produce.refused_batches import REFUSED_MAX, ProducerPartition, RefusedBatches
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import BatchHeader, parse_header
 from tests.unit.broker.api.rig import batch
 
-WAY = Way("t", 0, 5)
+WAY = ProducerPartition("t", 0, 5)
 REFUSED = ErrorCode.NOT_ENOUGH_REPLICAS
 
 
@@ -69,6 +69,6 @@ def test_nobody_waits_for_a_batch_that_will_not_come_again() -> None:
 def test_the_memory_is_bounded() -> None:
     refused = RefusedBatches()
     for partition in range(REFUSED_MAX + 1):
-        refused.on_refused(Way("t", partition, 5), header(0), REFUSED)
+        refused.on_refused(ProducerPartition("t", partition, 5), header(0), REFUSED)
     assert len(refused) == REFUSED_MAX
-    refused.check(Way("t", 0, 5), header(1), None)
+    refused.check(ProducerPartition("t", 0, 5), header(1), None)

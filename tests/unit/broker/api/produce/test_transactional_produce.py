@@ -63,12 +63,12 @@ def broker(tmp_path: Path) -> Broker:
 def test_the_coordinator_is_asked_once_in_a_transaction_and_partition(broker: Broker, version: int, join: bool) -> None:
     first = broker.ask_later(request(0), version)
     assert not first.responses
-    question = broker.enlistment.answer()
+    question = broker.txn_verifier.answer()
     assert (question.producer, question.partition, question.join) == (PRODUCER, TopicPartition("t", 0), join)
     assert codes(first) == [ErrorCode.NONE]
     answer = only(broker.ask(request(1), version))
     assert (answer.error_code, answer.base_offset) == (0, 1)
-    assert not broker.enlistment.questions
+    assert not broker.txn_verifier.questions
 
 
 def test_what_follows_waits_in_order_and_nobody_else_does(broker: Broker) -> None:
@@ -84,12 +84,12 @@ def test_what_follows_waits_in_order_and_nobody_else_does(broker: Broker) -> Non
     )
     assert only(broker.ask(other, 12)).base_offset == 0
     elsewhere = broker.ask_later(request(0, partition=1), 12)
-    assert len(broker.enlistment.questions) == 2
-    broker.enlistment.questions.reverse()
-    broker.enlistment.answer()
+    assert len(broker.txn_verifier.questions) == 2
+    broker.txn_verifier.questions.reverse()
+    broker.txn_verifier.answer()
     assert codes(elsewhere) == [ErrorCode.NONE]
     assert not any(each.responses for each in waiting)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert [only(each.response).base_offset for each in waiting] == [1, 2, 3]
     assert read_values(broker.replicas.partition("t", 0).log) == [b"other", b"0.0", b"0.1", b"0.2"]
 
@@ -99,7 +99,7 @@ def test_a_batch_outlives_the_buffer_that_it_came_in(broker: Broker) -> None:
     waiting = broker.ask_later(asked, 12)
     records = asked.topic_data[0].partition_data[0].records
     records[:] = bytes(len(records))
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
 
 
@@ -117,19 +117,19 @@ def test_a_batch_outlives_the_buffer_that_it_came_in(broker: Broker) -> None:
 )
 def test_producers_hear_errors_that_they_know(broker: Broker, said: ErrorCode, version: int, told: ErrorCode) -> None:
     waiting = [broker.ask_later(request(sequence), version) for sequence in (0, 1)]
-    broker.enlistment.answer(said)
+    broker.txn_verifier.answer(said)
     assert codes(*waiting) == [told, told]
-    assert not broker.enlistment.questions
+    assert not broker.txn_verifier.questions
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
 
 def test_nothing_takes_the_place_of_a_batch_that_came_while_the_transaction_before_ended(broker: Broker) -> None:
     waiting = broker.ask_later(request(0), 12)
-    broker.enlistment.answer(ErrorCode.CONCURRENT_TRANSACTIONS)
+    broker.txn_verifier.answer(ErrorCode.CONCURRENT_TRANSACTIONS)
     assert codes(waiting) == [ErrorCode.CONCURRENT_TRANSACTIONS]
     assert only(broker.ask(request(1), 12)).error_code == ErrorCode.CONCURRENT_TRANSACTIONS
     again = [broker.ask_later(request(sequence), 12) for sequence in (0, 1)]
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(*again) == [ErrorCode.NONE] * 2
 
 
@@ -137,19 +137,19 @@ def test_an_answer_that_a_marker_has_overtaken_does_not_count(broker: Broker) ->
     """Or the batch would begin a transaction that nobody ends."""
     waiting = broker.ask_later(request(0), 11)
     mark(broker)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert not waiting.responses
-    broker.enlistment.answer(ErrorCode.TRANSACTION_ABORTABLE)
+    broker.txn_verifier.answer(ErrorCode.TRANSACTION_ABORTABLE)
     assert codes(waiting) == [ErrorCode.TRANSACTION_ABORTABLE]
     assert not broker.replicas.partition("t", 0).log.producers.is_in_transaction(5, 0)
 
 
 def test_each_epoch_in_the_line_has_its_own_question(broker: Broker) -> None:
     old, new = broker.ask_later(request(0), 12), broker.ask_later(request(0, epoch=1), 12)
-    broker.enlistment.answer(ErrorCode.PRODUCER_FENCED)
+    broker.txn_verifier.answer(ErrorCode.PRODUCER_FENCED)
     assert codes(old) == [ErrorCode.INVALID_PRODUCER_EPOCH]
     assert not new.responses
-    assert broker.enlistment.answer().producer.producer_epoch == 1
+    assert broker.txn_verifier.answer().producer.producer_epoch == 1
     assert codes(new) == [ErrorCode.NONE]
 
 
@@ -161,17 +161,17 @@ def test_a_fenced_producer_is_told_without_asking(broker: Broker) -> None:
 def test_a_transaction_of_version_2_begins_with_sequence_0(broker: Broker) -> None:
     """What comes before is under way to here, or lost with another leader."""
     waiting = broker.ask_later(request(1), 12)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
     waiting = broker.ask_later(request(1), 11)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
 
 
 def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> None:
     waiting = broker.ask_later(request(0), 12)
     broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     answer = only(waiting.response)
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
@@ -190,13 +190,13 @@ def test_what_cannot_be_is_refused_without_asking(broker: Broker, asked: Produce
 def test_records_of_a_transaction_must_be_acknowledged(broker: Broker) -> None:
     with pytest.raises(CloseConnection, match="INVALID_REQUIRED_ACKS"):
         broker.call(request(0, acks=0), 12)
-    assert not broker.enlistment.questions
+    assert not broker.txn_verifier.questions
 
 
 def test_a_batch_larger_than_the_bound_may_wait_alone(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification_queue, "WAITING_BYTES_MAX", 10)
     waiting = broker.ask_later(request(0), 12)
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
 
 
@@ -205,6 +205,6 @@ def test_memory_is_bounded(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> N
     waiting = broker.ask_later(request(0), 12)
     for _ in range(2):
         assert only(broker.ask(request(1), 12)).error_code == ErrorCode.NOT_ENOUGH_REPLICAS
-    broker.enlistment.answer()
+    broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
     assert only(broker.ask(request(1), 12)).error_code == ErrorCode.NONE

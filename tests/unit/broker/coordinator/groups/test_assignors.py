@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.coordinator.groups.consumer.assignments import Assignment, size
-from broker.coordinator.groups.consumer.assignors import ASSIGNORS, Assignor, Wish, assign_range, assign_uniform
+from broker.coordinator.groups.consumer.assignors import ASSIGNORS, Assignor, MemberSpec, assign_range, assign_uniform
 from cluster.ids import Uuid
 from tests.unit.broker.coordinator.groups.consumer_rig import holding, topic_id
 
@@ -20,11 +20,11 @@ different = st.dictionaries(members, subscriptions, max_size=7)
 assignors = st.sampled_from(sorted(ASSIGNORS))
 
 
-def alike(count: int, *topics: str) -> dict[str, Wish]:
-    return {f"m{number}": Wish(frozenset(map(topic_id, topics)), {}) for number in range(count)}
+def alike(count: int, *topics: str) -> dict[str, MemberSpec]:
+    return {f"m{number}": MemberSpec(frozenset(map(topic_id, topics)), {}) for number in range(count)}
 
 
-def again(wishes: Mapping[str, Wish], assigned: Mapping[str, Assignment]) -> dict[str, Wish]:
+def again(wishes: Mapping[str, MemberSpec], assigned: Mapping[str, Assignment]) -> dict[str, MemberSpec]:
     return {member_id: wish._replace(current=assigned.get(member_id, {})) for member_id, wish in wishes.items()}
 
 
@@ -41,7 +41,7 @@ def moved(before: Mapping[str, Assignment], after: Mapping[str, Assignment]) -> 
 def test_every_partition_of_a_subscribed_topic_goes_to_exactly_one_subscriber(
     name: str, topics: Mapping[str, frozenset[Uuid]], counts: Mapping[Uuid, int]
 ) -> None:
-    result = ASSIGNORS[name]({member_id: Wish(wanted, {}) for member_id, wanted in topics.items()}, counts)
+    result = ASSIGNORS[name]({member_id: MemberSpec(wanted, {}) for member_id, wanted in topics.items()}, counts)
     assert result.keys() == topics.keys()
     given_out = [
         (topic, number)
@@ -60,7 +60,7 @@ def test_every_partition_of_a_subscribed_topic_goes_to_exactly_one_subscriber(
 def test_an_unchanged_group_moves_nothing(
     name: str, topics: Mapping[str, frozenset[Uuid]], counts: Mapping[Uuid, int]
 ) -> None:
-    wishes = {member_id: Wish(wanted, {}) for member_id, wanted in topics.items()}
+    wishes = {member_id: MemberSpec(wanted, {}) for member_id, wanted in topics.items()}
     first = ASSIGNORS[name](wishes, counts)
     assert ASSIGNORS[name](again(wishes, first), counts) == first
 
@@ -73,8 +73,8 @@ def test_uniform_is_balanced_whatever_was_before(
     counts: Mapping[Uuid, int],
 ) -> None:
     """No partition could go to a subscriber that has two less than its holder."""
-    past = assign_uniform({member_id: Wish(wanted, {}) for member_id, wanted in before.items()}, old_counts)
-    wishes = {member_id: Wish(wanted, past.get(member_id, {})) for member_id, wanted in topics.items()}
+    past = assign_uniform({member_id: MemberSpec(wanted, {}) for member_id, wanted in before.items()}, old_counts)
+    wishes = {member_id: MemberSpec(wanted, past.get(member_id, {})) for member_id, wanted in topics.items()}
     result = assign_uniform(wishes, counts)
     loads = {member_id: size(held) for member_id, held in result.items()}
     for holder, held in result.items():
@@ -110,7 +110,7 @@ def test_range_gives_runs_and_puts_equal_partitions_of_equal_topics_together() -
 def test_range_lets_a_newcomer_in_behind_the_others() -> None:
     counts = {topic_id("a"): 6}
     first = assign_range(alike(2, "a"), counts)
-    wishes = {"a-newcomer": Wish(frozenset({topic_id("a")}), {}), **again(alike(2, "a"), first)}
+    wishes = {"a-newcomer": MemberSpec(frozenset({topic_id("a")}), {}), **again(alike(2, "a"), first)}
     assert assign_range(wishes, counts) == {
         "m0": holding(a=[0, 1]),
         "m1": holding(a=[2, 3]),
@@ -120,14 +120,14 @@ def test_range_lets_a_newcomer_in_behind_the_others() -> None:
 
 def test_range_orders_static_members_by_their_instance_ids() -> None:
     topics = frozenset({topic_id("a")})
-    wishes = {"x": Wish(topics, {}, "second"), "y": Wish(topics, {}, "first")}
+    wishes = {"x": MemberSpec(topics, {}, "second"), "y": MemberSpec(topics, {}, "first")}
     assert assign_range(wishes, {topic_id("a"): 2}) == {"y": holding(a=[0]), "x": holding(a=[1])}
 
 
 @pytest.mark.parametrize("assignor", ASSIGNORS.values())
 def test_partitions_of_topics_that_went_or_shrank_are_nobodys(assignor: Assignor) -> None:
     """A topic made again under its name has another id and may have less partitions."""
-    wishes = {"m0": Wish(frozenset({topic_id("a"), topic_id("gone")}), holding(a=[0, 7], gone=[1]))}
+    wishes = {"m0": MemberSpec(frozenset({topic_id("a"), topic_id("gone")}), holding(a=[0, 7], gone=[1]))}
     assert assignor(wishes, {topic_id("a"): 2}) == {"m0": holding(a=[0, 1])}
 
 

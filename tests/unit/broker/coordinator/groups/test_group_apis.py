@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from broker.api.operations import GROUP_OPERATIONS
-from broker.coordinator.internal_topics import GATHERING_MS, InternalTopic, missing_replicas, offsets_topic
+from broker.coordinator.internal_topics import STARTUP_WAIT_MS, InternalTopic, missing_replicas, offsets_topic
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AlterPartitionReassignments, CreateTopics
@@ -126,7 +126,7 @@ async def test_the_topic_waits_for_brokers_that_are_on_their_way_up(tmp_path: Pa
     topic = topic_of_groups(rig)
     await topic.create()
     assert rig.controller.commands == []
-    rig.clock.advance(GATHERING_MS)
+    rig.clock.advance(STARTUP_WAIT_MS)
     rig.controller.refuse(ErrorCode.REQUEST_TIMED_OUT)
     await topic.create()
     assert len(rig.controller.commands) == 1

@@ -1,7 +1,7 @@
 """Claims about how causes are told: bounded, and readable when the same happens to many."""
 
 from broker.coordinator.effects import Now
-from broker.coordinator.groups.rebalance_history import HAPPENINGS_MAX, Cause, Happening, Happenings, news
+from broker.coordinator.groups.rebalance_history import HISTORY_LINES_MAX, Cause, HistoryEntry, RebalanceHistory, news
 
 NOW = Now(monotonic_ms=0, wall_ms=1_000_000)
 
@@ -11,47 +11,47 @@ def at(ms: int) -> Now:
 
 
 def test_fifty_members_that_come_one_by_one_are_one_line() -> None:
-    happenings = Happenings()
+    happenings = RebalanceHistory()
     for number in range(50):
-        happenings.tell(at(number * 1000), number, Cause("joined", f"m{number}"))
+        happenings.record_cause(at(number * 1000), number, Cause("joined", f"m{number}"))
     text = "members m0, m1, m2, m3 and 46 others joined within 49 s"
-    assert list(happenings) == [Happening(at(49_000).wall_ms, 49, text)]
+    assert list(happenings) == [HistoryEntry(at(49_000).wall_ms, 49, text)]
 
 
 def test_what_happens_to_members_far_apart_in_time_is_told_apart() -> None:
-    happenings = Happenings()
-    happenings.tell(NOW, 1, Cause("left", "one"))
-    happenings.tell(at(600_000), 2, Cause("left", "two"))
+    happenings = RebalanceHistory()
+    happenings.record_cause(NOW, 1, Cause("left", "one"))
+    happenings.record_cause(at(600_000), 2, Cause("left", "two"))
     assert [each.text for each in happenings] == ["member one left", "member two left"]
 
 
 def test_what_happens_to_the_group_again_and_again_is_told_once() -> None:
-    happenings = Happenings()
+    happenings = RebalanceHistory()
     for number in range(3):
-        happenings.tell(at(number * 600_000), number, Cause("topics changed"))
-    assert list(happenings) == [Happening(at(1_200_000).wall_ms, 2, "topics changed")]
+        happenings.record_cause(at(number * 600_000), number, Cause("topics changed"))
+    assert list(happenings) == [HistoryEntry(at(1_200_000).wall_ms, 2, "topics changed")]
 
 
 def test_a_member_is_counted_once_in_a_line() -> None:
-    happenings = Happenings()
+    happenings = RebalanceHistory()
     for member_id in ("one", "one", "two"):
-        happenings.tell(NOW, 1, Cause("joined again", member_id))
+        happenings.record_cause(NOW, 1, Cause("joined again", member_id))
     assert [each.text for each in happenings] == ["members one and two joined again"]
 
 
 def test_only_the_latest_lines_are_kept() -> None:
-    happenings = Happenings()
-    for number in range(3 * HAPPENINGS_MAX):
-        happenings.tell(NOW, number, Cause("joined" if number % 2 else "left", "one"))
-    assert [each.generation for each in happenings] == list(range(2 * HAPPENINGS_MAX, 3 * HAPPENINGS_MAX))
+    happenings = RebalanceHistory()
+    for number in range(3 * HISTORY_LINES_MAX):
+        happenings.record_cause(NOW, number, Cause("joined" if number % 2 else "left", "one"))
+    assert [each.generation for each in happenings] == list(range(2 * HISTORY_LINES_MAX, 3 * HISTORY_LINES_MAX))
 
 
 def test_a_group_that_changes_its_kind_remembers_what_happened_before() -> None:
-    before, after = Happenings(), Happenings()
-    before.tell(NOW, 1, Cause("joined", "one"))
-    before.tell(NOW, 2, Cause("left", "two"))
+    before, after = RebalanceHistory(), RebalanceHistory()
+    before.record_cause(NOW, 1, Cause("joined", "one"))
+    before.record_cause(NOW, 2, Cause("left", "two"))
     after.follow(before)
-    after.tell(NOW, 2, Cause("upgraded"))
+    after.record_cause(NOW, 2, Cause("upgraded"))
     assert [each.text for each in after] == ["member one joined", "member two left", "upgraded"]
 
 
@@ -66,8 +66,8 @@ def test_many_causes_of_one_step_are_a_line() -> None:
 def test_what_clients_say_cannot_leave_its_line() -> None:
     """Names and reasons come from outside: they end in logs and on terminals."""
     cause = Cause("left: \x1b[31mbye\n", "one\r\ntwo" + "x" * 10_000)
-    happenings = Happenings()
-    happenings.tell(NOW, 1, cause)
+    happenings = RebalanceHistory()
+    happenings.record_cause(NOW, 1, cause)
     (told,) = happenings
     for text in (told.text, news("g\n", "1 -> 2", [cause])):
         assert text.isprintable()

@@ -56,7 +56,7 @@ async def test_offsets_join_the_transaction_once_and_count_when_it_is_committed(
     rig = await alone(tmp_path)
     first = rig.ask_later(commit_of(5), 5)
     assert stable(rig) == -1
-    question = rig.enlistment.answer()
+    question = rig.txn_verifier.answer()
     assert question[:3] == (TransactionalProducer("t", 7, 0), TopicPartition(OFFSETS, 0), True)
     assert code_of(first.response) is NONE
     assert code_of(rig.ask(commit_of(6), 5)) is NONE
@@ -66,7 +66,7 @@ async def test_offsets_join_the_transaction_once_and_count_when_it_is_committed(
     end(rig)
     assert stable(rig) == 6
     rig.call(commit_of(7, epoch=1), 5)
-    assert len(rig.enlistment.questions) == 1, "the next transaction is another one"
+    assert len(rig.txn_verifier.questions) == 1, "the next transaction is another one"
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ async def test_what_the_producer_did_not_announce_is_refused(
     """Before version 5 the coordinator of the transaction confirms only what it knows."""
     rig = await alone(tmp_path)
     asked = rig.ask_later(commit_of(5), version)
-    assert not rig.enlistment.answer(code).join
+    assert not rig.txn_verifier.answer(code).join
     assert code_of(asked.response) is told
     assert rig.partition.log.log_end_offset == 0
 
@@ -96,11 +96,11 @@ async def test_a_fenced_producer_commits_nothing_also_when_it_is_fenced_while_it
     rig = await alone(tmp_path)
     late = rig.ask_later(commit_of(5, epoch=0), 5)
     end(rig, epoch=2, kind=ControlType.ABORT)
-    rig.enlistment.answer()
-    rig.enlistment.answer()
+    rig.txn_verifier.answer()
+    rig.txn_verifier.answer()
     assert code_of(late.response) is ErrorCode.INVALID_PRODUCER_EPOCH
     assert code_of(rig.ask(commit_of(5, epoch=1), 5)) is ErrorCode.INVALID_PRODUCER_EPOCH
-    assert rig.enlistment.questions == []
+    assert rig.txn_verifier.questions == []
     assert stable(rig) == -1
 
 
@@ -111,7 +111,7 @@ async def test_an_open_transaction_survives_its_coordinator_of_groups(
 ) -> None:
     rig = await alone(tmp_path)
     rig.ask_later(commit_of(5), 5)
-    rig.enlistment.answer()
+    rig.txn_verifier.answer()
     rig.lead(epoch=6)
     assert code_of(rig.ask(commit_of(6), 5)) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     await rig.loaded()
@@ -127,7 +127,7 @@ async def test_a_coordinator_that_lost_its_partition_while_it_asked_writes_nothi
     rig = await alone(tmp_path)
     asked = rig.ask_later(commit_of(5), 5)
     rig.lead(leader=2, epoch=6)
-    rig.enlistment.answer()
+    rig.txn_verifier.answer()
     assert code_of(asked.response) is ErrorCode.NOT_COORDINATOR
     assert code_of(rig.ask(commit_of(5), 5)) is ErrorCode.NOT_COORDINATOR
 

@@ -8,7 +8,7 @@ import pytest
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.transactions.markers import Markers
 from broker.coordinator.transactions.shard import Decided
-from broker.coordinator.transactions.txn_verifier import AskingCoordinators, TransactionalProducer
+from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier, TransactionalProducer
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.seams import Unavailable
@@ -51,7 +51,7 @@ class Brokers:
         self.image, self.clock = image(), StillClock()
         self.in_flight, self.completed = [], []
         parts = {"peers": self, "images": self, "clock": self.clock, "spawner": LoopSpawner()}
-        self.markers, self.verifier = Markers(broker_id=1, **parts), AskingCoordinators(**parts)
+        self.markers, self.verifier = Markers(broker_id=1, **parts), CoordinatorTxnVerifier(**parts)
         self.markers.coordinator = self
 
     async def ask(self, broker_id, request, version, timeout_ms):

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.values import ConfigError
-from cluster.security.first_users import first_users
+from cluster.security.initial_users import first_users
 from cluster.security.scram import ScramMechanism, credential, salted_password
 
 SALT = b"0123456789abcdef"

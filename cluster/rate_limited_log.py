@@ -13,7 +13,7 @@ COMPLAINT_SPAN_MS: Final = 10_000
 COMPLAINT_CHARS_MAX: Final = 400
 
 
-class Complaints:
+class RateLimitedLog:
     """Writes rate-limited warnings to `log`."""
 
     def __init__(self, log: logging.Logger, clock: Clock) -> None:
