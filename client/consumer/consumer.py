@@ -215,6 +215,10 @@ class Consumer:
         """Stop returning records from these partitions until `resume`. They stay assigned."""
         for partition in partitions:
             self._fetcher.pause(partition)
+            ahead = self._next_iterated(partition)
+            if ahead is not None:
+                # Give the iterator's buffered records back, so that they are fetched again after `resume`.
+                self.seek(partition, ahead.offset)
 
     def resume(self, *partitions: TopicPartition) -> None:
         for partition in partitions:
@@ -228,7 +232,7 @@ class Consumer:
     async def position(self, partition: TopicPartition, *, timeout_ms: int | None = None) -> int:
         """Return the offset of the next record to be returned, looking it up if necessary. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
-        ahead = next((record for record in self._iterated if (record.topic, record.partition) == partition), None)
+        ahead = self._next_iterated(partition)
         if ahead is not None:
             return ahead.offset
         while (offset := self._fetcher.position(partition)) is None:
@@ -551,6 +555,10 @@ class Consumer:
         for partition in moved:
             self._fetcher.reset(partition, target)
         self._on_positions_changed(*moved)
+
+    def _next_iterated(self, partition: TopicPartition) -> ConsumerRecord | None:
+        """Return the first record of `partition` that the iterator has buffered, if any."""
+        return next((record for record in self._iterated if (record.topic, record.partition) == partition), None)
 
     def _on_positions_changed(self, *partitions: TopicPartition) -> None:
         """Wake up the fetch loop and `poll`, and discard the iterator's buffered records of `partitions`."""

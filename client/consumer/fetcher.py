@@ -56,7 +56,7 @@ class FetcherSettings:
 
 
 class _RequestedPartition(NamedTuple):
-    generation: int
+    generation: object
     fetch_offset: int
 
 
@@ -98,7 +98,8 @@ class _Partition:
     )
 
     def __init__(self) -> None:
-        self.generation = 0
+        #: Identifies the current position. A new object is unique, also if the partition is revoked and reassigned.
+        self.generation = object()
         #: Offset of the next record to return, or None while it is being looked up.
         self.position: int | None = None
         #: The pending ListOffsets target: LATEST, EARLIEST, BY_DURATION or a timestamp.
@@ -121,7 +122,7 @@ class _Partition:
 
     def move(self, position: int | None, reset: int | None = None) -> None:
         """Change the position, and discard prefetched data and pending responses."""
-        self.generation += 1
+        self.generation = object()
         self.position, self.reset = position, reset
         self.resolving = self.is_new = False
         self.buffer.clear()
@@ -418,7 +419,7 @@ class Fetcher:
         """Clear the in-flight flag and return the partition's state, or None if a seek or unassignment intervened."""
         state = self._partitions.get(partition)
         asked = fetch.asked.get(partition)
-        if state is None or asked is None or state.generation != asked.generation:
+        if state is None or asked is None or state.generation is not asked.generation:
             return None
         state.in_flight = False
         return state

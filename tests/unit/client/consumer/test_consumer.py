@@ -106,6 +106,20 @@ def test_iteration_goes_on_for_ever_and_in_order() -> None:
     run(scenario)
 
 
+def test_pausing_holds_back_records_that_the_iterator_has_buffered() -> None:
+    async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
+        fill(fake.add_topic("orders").logs[0], *"abc")
+        consumer.assign([A])
+        assert (await anext(consumer)).value == b"a"
+        consumer.pause(A)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(anext(consumer), 0.05)
+        consumer.resume(A)
+        assert [(await anext(consumer)).value for _ in range(2)] == [b"b", b"c"]
+
+    run(scenario)
+
+
 def test_seeking_takes_effect_at_once_also_in_the_middle_of_an_iteration() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fill(fake.add_topic("orders").logs[0], *"abcdef")

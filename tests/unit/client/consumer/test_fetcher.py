@@ -9,7 +9,7 @@ from client.consumer.fetcher import Fetch, Fetcher, FetcherSettings
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, failure
 from client.network.metadata import Leader
-from client.offsets import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED
+from client.offsets import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.records.batch import seal, stamp
@@ -421,3 +421,20 @@ def test_a_partition_that_the_answer_leaves_out_is_asked_for_again() -> None:
     made.on_response(ask(made), FetchResponse(), 0)
     assert made.fetchable(0) == []
     assert made.fetchable(100) != []
+
+
+def test_a_response_from_before_a_revocation_is_dropped_after_the_partition_is_reassigned() -> None:
+    made = fetcher()
+    requests = []
+    for committed in (10, 3):
+        made.assign([])
+        made.assign([A], from_committed=True)
+        made.starts_due(0)
+        made.on_start(A, OffsetAndMetadata(committed))
+        requests.append(ask(made))
+    late = PartitionData(partition_index=0, high_watermark=11, records=batch(10, "x"))
+    made.on_response(
+        requests[0], FetchResponse(responses=[FetchableTopicResponse(topic_id=ORDERS_ID, partitions=[late])]), 0
+    )
+    assert made.take(9) == []
+    assert made.position(A) == 3
