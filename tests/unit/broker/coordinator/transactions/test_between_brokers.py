@@ -183,3 +183,44 @@ async def test_a_verification_carries_the_producer_and_gets_the_code_of_its_own_
     await brokers.settle()
     assert told == [ErrorCode.NONE, ErrorCode.INVALID_TXN_STATE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
     assert brokers.in_flight[1][1].transactions[0].producer_epoch == 4
+
+
+@on_loop
+async def test_a_repeated_decision_does_not_restart_its_markers():
+    brokers = Brokers()
+    brokers.markers.answer(DECIDED)
+    await brokers.respond_to_markers({B0: ErrorCode.NOT_LEADER_OR_FOLLOWER})
+    brokers.markers.answer(DECIDED)
+    await brokers.settle(1000)
+    assert await brokers.respond_to_markers() == {3: [B0]}
+
+
+@pytest.mark.parametrize("later", [image(coordinator=2), image(coordinator_epoch=6)])
+@on_loop
+async def test_markers_of_an_earlier_coordinator_epoch_are_not_retried(later):
+    brokers = Brokers()
+    brokers.markers.answer(DECIDED)
+    await brokers.respond_to_markers(Unavailable)
+    brokers.image = later
+    await brokers.settle(1000)
+    assert await brokers.respond_to_markers() == {}
+    assert not brokers.completed
+
+
+@on_loop
+async def test_a_verification_goes_to_the_coordinator_or_fails_later_without_one():
+    brokers, codes = Brokers(), []
+    producer = TransactionalProducer("copier", 7, 3)
+    brokers.image = image(coordinator=-1)
+    brokers.verifier.ask(producer, A0, join=True, done=codes.append)
+    assert not codes
+    await brokers.settle(1)
+    assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE]
+    brokers.image = image(coordinator=3)
+    brokers.verifier.ask(producer, A0, join=True, done=codes.append)
+    await brokers.settle()
+    ((broker_id, _, response),) = brokers.in_flight
+    assert broker_id == 3
+    response.set_exception(Unavailable("gone"))
+    await brokers.settle()
+    assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * 2

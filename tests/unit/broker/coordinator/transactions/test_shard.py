@@ -390,3 +390,25 @@ def test_what_is_known_is_what_a_successor_reads_and_no_decision_is_taken_back(l
         writers = {each for each in producers if each == known.producer}
         assert len(writers) <= 1
         assert (known.state is State.ONGOING) == bool(known.partitions and not known.state.is_prepared)
+
+
+def test_an_idle_id_is_kept_until_its_expiration_time():
+    log = Log(expiration_ms=10_000, expiration_check_interval_ms=1000)
+    log.begin()
+    log.advance(9999)
+    assert log.state == "Empty"
+    log.advance(1)
+    assert log.ask(lambda asker: log.shard.describe(ID, asker)).code is ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
+
+
+def test_a_description_has_every_field_of_the_open_transaction():
+    log = Log()
+    log.begin()
+    producer = log.begin()
+    assert log.ask(lambda asker: log.shard.describe(ID, asker)).response.transaction_start_time_ms == -1
+    log.advance(5)
+    log.join(producer, *PARTITIONS[:2])
+    found = log.ask(lambda asker: log.shard.describe(ID, asker)).response
+    assert (found.transactional_id, found.producer_id, found.producer_epoch) == (ID, 1000, 1)
+    assert (found.transaction_timeout_ms, found.transaction_start_time_ms) == (TIMEOUT_MS, WALL_MS + 5)
+    assert [(topic.topic, list(topic.partitions)) for topic in found.topics] == [("t", [0, 1])]
