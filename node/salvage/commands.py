@@ -36,7 +36,7 @@ def _salvaging() -> Iterator[None]:
 def salvage() -> None:
     """Inspect and recover a node's data after disks were lost.
 
-    DATA is the log.dir of a stopped node, such as lab/node-1/data. Nothing is ever deleted.
+    DATA is the log.dir of a stopped node, such as lab/node-1/data. No log and no metadata is ever deleted.
 
     \b
     Most controllers lost their disks, but one still has the metadata: stop all nodes and copy
@@ -84,10 +84,10 @@ def metadata(source: Path, target: Path, node_id: int) -> None:
 @click.argument("data", type=DIRECTORY)
 def aside(data: Path) -> None:
     """Reset a node so that it starts as new. Its logs and metadata are renamed and kept."""
-    from node.salvage.recovery import begin_anew, stopped_node
+    from node.salvage.recovery import reset_node, stopped_node
 
     with _salvaging(), stopped_node(data) as disk:
-        for name in begin_anew(disk):
+        for name in reset_node(disk):
             click.echo(f"set aside  {name}")
     click.echo("this node starts as a new one now")
 
