@@ -34,7 +34,7 @@ from tests.unit.broker.network.wire_rig import on_loop
 # DescribeCluster.
 
 
-def test_the_cluster_is_described_as_metadata_does(tmp_path: Path) -> None:
+def test_describe_cluster_matches_the_metadata_response(tmp_path: Path) -> None:
     """KIP-700."""
     brokers = [broker_image(1, listeners=("PLAINTEXT", "EXTERNAL")), broker_image(2), broker_image(3, fenced=True)]
     response = Broker(tmp_path, cluster_image(brokers=brokers)).ask(DescribeClusterRequest(), 1)
@@ -65,7 +65,7 @@ def test_only_brokers_are_described(tmp_path: Path, kind: int, code: ErrorCode) 
 
 
 @on_loop
-async def test_elections_are_the_controllers(tmp_path: Path) -> None:
+async def test_elections_are_forwarded_to_the_controller(tmp_path: Path) -> None:
     """KIP-460."""
     broker = Broker(tmp_path)
     broker.controller.script = [
@@ -95,7 +95,7 @@ async def test_elections_are_the_controllers(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_no_partitions_mean_all_of_them(tmp_path: Path) -> None:
+async def test_null_partitions_mean_all_partitions(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [LeadersElected(partitions=())]
     response = await broker.await_answer(ElectLeadersRequest(topic_partitions=None, timeout_ms=5000), 0)
@@ -116,7 +116,7 @@ async def test_an_election_that_fails_as_a_whole_fails_for_every_partition(tmp_p
 
 
 @on_loop
-async def test_an_election_of_no_kind_is_an_invalid_request(tmp_path: Path) -> None:
+async def test_an_unknown_election_type_is_an_invalid_request(tmp_path: Path) -> None:
     response = await Broker(tmp_path).await_answer(ElectLeadersRequest(election_type=7, timeout_ms=5000), 2)
     assert response.error_code == ErrorCode.INVALID_REQUEST
 
@@ -124,8 +124,8 @@ async def test_an_election_of_no_kind_is_an_invalid_request(tmp_path: Path) -> N
 # DescribeLogDirs.
 
 
-def test_the_sizes_of_replicas_are_told(tmp_path: Path) -> None:
-    """KIP-827: and how large the disk is, and how much room is left."""
+def test_replica_sizes_are_reported(tmp_path: Path) -> None:
+    """KIP-827: the response also has the total and usable bytes of the disk."""
     image = cluster_image({"a": [partition_image()] * 2, "b": [partition_image()]})
     broker = Broker(tmp_path, image)
     for topic, number in (("b", 0), ("a", 1), ("a", 0)):
@@ -158,7 +158,7 @@ def test_no_directory_is_cordoned_off(tmp_path: Path) -> None:
 # AlterReplicaLogDirs.
 
 
-def test_a_replica_may_lie_where_it_lies_and_nowhere_else(tmp_path: Path) -> None:
+def test_a_replica_cannot_move_to_another_log_dir(tmp_path: Path) -> None:
     """KIP-113: there is one log directory."""
     broker = Broker(tmp_path, cluster_image({"a": [partition_image()] * 2}))
     broker.replicas.add("a", 0)
@@ -188,7 +188,7 @@ def api_versions(broker: Broker, version: int, name: str = "lib", software_versi
 
 
 @pytest.mark.parametrize("version", range(5))
-def test_what_is_advertised_is_the_table(tmp_path: Path, version: int) -> None:
+def test_advertised_versions_match_the_api_table(tmp_path: Path, version: int) -> None:
     broker = Broker(tmp_path)
     response = api_versions(broker, version)
     told = [(key.api_key, key.min_version, key.max_version) for key in response.api_keys]
@@ -197,8 +197,8 @@ def test_what_is_advertised_is_the_table(tmp_path: Path, version: int) -> None:
     assert (18, 0, 4) in told
 
 
-def test_what_clients_judge_a_broker_by_is_in_its_ranges(tmp_path: Path) -> None:
-    """librdkafka before 2.11 takes a feature for absent unless these exact versions are in the range."""
+def test_advertised_ranges_include_the_versions_that_clients_probe_for(tmp_path: Path) -> None:
+    """librdkafka before 2.11 treats a feature as unsupported unless these exact versions are in the range."""
     ranges = {key: range(low, high + 1) for key, low, high in Broker(tmp_path).table.advertised}
     for key, version in ((0, 3), (1, 4), (0, 7), (1, 10), (0, 0), (2, 1), (22, 0)):
         assert version in ranges[key], (APIS[key].name, version)
@@ -211,7 +211,7 @@ def test_no_version_is_served_that_the_codec_does_not_know(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("name", ["", "-x", "x-", "a b", "ü"])
-def test_software_that_breaks_the_rules_of_names_is_refused(tmp_path: Path, name: str) -> None:
+def test_an_invalid_client_software_name_is_rejected(tmp_path: Path, name: str) -> None:
     """KIP-511."""
     broker = Broker(tmp_path)
     assert api_versions(broker, 3, name=name).error_code == ErrorCode.INVALID_REQUEST
@@ -219,8 +219,8 @@ def test_software_that_breaks_the_rules_of_names_is_refused(tmp_path: Path, name
     assert api_versions(broker, 2, name=name).error_code == ErrorCode.NONE
 
 
-def test_clients_are_told_of_the_features_that_hold(tmp_path: Path) -> None:
-    """KIP-584, KIP-890: by transaction.version clients choose their kind of transactions; level 0 is none to tell."""
+def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
+    """KIP-584, KIP-890: clients choose the transaction protocol by transaction.version. Level 0 is omitted."""
     broker = Broker(tmp_path)
     supported = [("metadata.version", 21, 21), ("transaction.version", 0, 2)]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
@@ -234,14 +234,14 @@ def test_clients_are_told_of_the_features_that_hold(tmp_path: Path) -> None:
         assert response.finalized_features_epoch == offset
 
 
-def test_a_lowest_level_of_0_is_not_told_to_older_clients(tmp_path: Path) -> None:
-    """They cannot read it (KAFKA-17011)."""
+def test_features_with_min_level_0_are_hidden_from_older_clients(tmp_path: Path) -> None:
+    """Older clients cannot parse a minimum level of 0 (KAFKA-17011)."""
     response = api_versions(Broker(tmp_path), 3)
     assert [each.name for each in response.supported_features] == ["metadata.version"]
 
 
 @on_loop
-async def test_a_broker_that_will_not_come_back_is_forgotten(tmp_path: Path) -> None:
+async def test_a_broker_can_be_unregistered(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script.append(Done())
     broker.controller.refuse(ErrorCode.BROKER_ID_NOT_REGISTERED)
@@ -251,7 +251,7 @@ async def test_a_broker_that_will_not_come_back_is_forgotten(tmp_path: Path) -> 
     assert unknown.error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
-def test_two_handlers_of_one_api_are_a_programmers_error() -> None:
+def test_two_handlers_for_one_api_are_a_programming_error() -> None:
     class One:
         @serves(HEARTBEAT, "0-4")
         def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> HeartbeatResponse:

@@ -92,19 +92,19 @@ def broker_with(
 
 
 @pytest.mark.parametrize("keys", [None, []])
-def test_no_keys_and_an_empty_list_both_mean_all(tmp_path: Path, keys: list[str] | None) -> None:
+def test_null_and_empty_key_lists_both_mean_all_keys(tmp_path: Path, keys: list[str] | None) -> None:
     result = described(broker_with(tmp_path), TOPIC, "t", keys)
     assert [config.name for config in result.configs] == sorted(TOPIC_KEYS)
 
 
-def test_connect_finds_its_topics_compacted(tmp_path: Path) -> None:
-    """Kafka Connect refuses to start when its three topics do not say so."""
+def test_cleanup_policy_is_described_as_kafka_connect_expects(tmp_path: Path) -> None:
+    """Kafka Connect does not start unless its three topics are described as compacted."""
     broker = broker_with(tmp_path, {"cleanup.policy": "compact"})
     (config,) = described(broker, TOPIC, "t", ["cleanup.policy", "unknown.key"]).configs
     assert (config.value, config.config_source, config.read_only, config.is_sensitive) == ("compact", 1, False, False)
 
 
-def test_every_layer_shows_in_its_order_under_the_name_it_has_there(tmp_path: Path) -> None:
+def test_synonyms_list_every_layer_in_order_of_precedence(tmp_path: Path) -> None:
     """KIP-226."""
     broker = broker_with(
         tmp_path,
@@ -133,24 +133,26 @@ def test_every_layer_shows_in_its_order_under_the_name_it_has_there(tmp_path: Pa
         ({}, "1048588", 5),
     ],
 )
-def test_the_highest_layer_counts(tmp_path: Path, layers: dict[str, dict[str, str]], value: str, source: int) -> None:
+def test_the_highest_layer_takes_precedence(
+    tmp_path: Path, layers: dict[str, dict[str, str]], value: str, source: int
+) -> None:
     result = entry(broker_with(tmp_path, **layers), TOPIC, "t", "max.message.bytes")
     assert (result.value, result.config_source) == (value, source)
 
 
-def test_a_time_in_coarser_units_is_told_in_ms_with_its_own_name_beside_it(tmp_path: Path) -> None:
+def test_a_time_in_hours_is_reported_in_ms_with_the_original_key_as_synonym(tmp_path: Path) -> None:
     result = entry(broker_with(tmp_path, settings={"log.retention.hours": "2"}), TOPIC, "t", "retention.ms")
     assert (result.value, result.config_source) == ("7200000", 4)
     assert synonyms(result) == [("log.retention.hours", "2", 4), ("log.retention.hours", "168", 5)]
 
 
-def test_a_broker_key_shows_its_own_value_alone(tmp_path: Path) -> None:
+def test_a_broker_key_does_not_inherit_from_its_synonyms(tmp_path: Path) -> None:
     result = entry(broker_with(tmp_path, settings={"log.retention.hours": "2"}), BROKER, "1", "log.retention.ms")
     assert (result.value, result.config_source, synonyms(result)) == (None, 5, [])
 
 
 def test_the_oldest_version_says_whether_a_value_is_the_default(tmp_path: Path) -> None:
-    """KIP-133: sources came with version 1; sarama up to 1.40 asks in version 0."""
+    """KIP-133: config sources were added in version 1. sarama up to 1.40 uses version 0."""
     resource = DescribeConfigsResource(
         resource_type=TOPIC, resource_name="t", configuration_keys=["retention.ms", "segment.ms"]
     )
@@ -162,7 +164,7 @@ def test_the_oldest_version_says_whether_a_value_is_the_default(tmp_path: Path) 
     ]
 
 
-def test_what_describing_shows_is_what_the_log_gets(tmp_path: Path) -> None:
+def test_described_values_match_the_log_config(tmp_path: Path) -> None:
     properties = BrokerProperties.of({"log.retention.hours": "3", "log.segment.bytes": "5000"})
     image = cluster_image({"t": [partition_image()]}, broker_configs={"": {"log.retention.ms": "77"}})
     configs = TopicConfigs(properties, BROKER_ID)
@@ -174,7 +176,7 @@ def test_what_describing_shows_is_what_the_log_gets(tmp_path: Path) -> None:
     assert all(each.synonyms[0].source is each.source for each in shown.values())
 
 
-def test_types_and_documentation_are_told_to_those_who_ask(tmp_path: Path) -> None:
+def test_types_and_documentation_are_returned_on_request(tmp_path: Path) -> None:
     """KIP-569."""
     broker = broker_with(tmp_path)
     types = {
@@ -185,7 +187,7 @@ def test_types_and_documentation_are_told_to_those_who_ask(tmp_path: Path) -> No
     assert entry(broker, TOPIC, "t", "retention.ms", documentation=True).documentation
 
 
-def test_synonyms_are_told_to_those_who_ask(tmp_path: Path) -> None:
+def test_synonyms_are_omitted_unless_requested(tmp_path: Path) -> None:
     result = described(broker_with(tmp_path), TOPIC, "t", ["retention.ms"])
     assert result.configs[0].synonyms == ()
 
@@ -201,7 +203,7 @@ def test_topics_that_do_not_exist_have_no_configuration(tmp_path: Path, name: st
 # Describing brokers.
 
 
-def test_a_broker_tells_its_own_configuration(tmp_path: Path) -> None:
+def test_a_broker_describes_its_own_config(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, own={"message.max.bytes": "2"}, settings={"num.partitions": "4"})
     result = described(broker, BROKER, "1")
     told = {config.name: (config.value, config.config_source, config.read_only) for config in result.configs}
@@ -213,7 +215,7 @@ def test_a_broker_tells_its_own_configuration(tmp_path: Path) -> None:
     assert told["inter.broker.protocol.version"] == ("3.9", 5, True)
 
 
-def test_the_default_of_all_brokers_shows_what_is_set_and_nothing_else(tmp_path: Path) -> None:
+def test_the_cluster_default_lists_only_keys_that_are_set(tmp_path: Path) -> None:
     result = described(broker_with(tmp_path, everybody={"message.max.bytes": "3"}), BROKER, "")
     assert [(c.name, c.value, c.config_source) for c in result.configs] == [("message.max.bytes", "3", 3)]
 
@@ -222,7 +224,7 @@ def test_the_default_of_all_brokers_shows_what_is_set_and_nothing_else(tmp_path:
     ("kind", "name"),
     [(BROKER, "2"), (BROKER, "x"), (BROKER_LOGGER, "2"), (BROKER_LOGGER, ""), (GROUP, ""), (METRICS, ""), (99, "")],
 )
-def test_what_has_no_configuration_here_is_an_invalid_request(tmp_path: Path, kind: int, name: str) -> None:
+def test_describing_an_unsupported_resource_is_an_invalid_request(tmp_path: Path, kind: int, name: str) -> None:
     result = described(broker_with(tmp_path), kind, name)
     assert result.error_code == ErrorCode.INVALID_REQUEST
     assert result.error_message
@@ -293,7 +295,7 @@ async def test_single_keys_are_altered_by_the_controller(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_resources_and_operations_that_do_not_exist_are_refused_beside_good_ones(tmp_path: Path) -> None:
+async def test_unknown_resource_types_and_operations_are_rejected_individually(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     broker.controller.script = [ConfigsAltered(resources=(AlteredConfigs(resource_type=TOPIC, resource_name="t"),))]
     request = IncrementalAlterConfigsRequest(
@@ -389,8 +391,8 @@ def changed(kind: int, name: str, *changes: tuple[str, str]) -> IncrementalAlter
 @pytest.mark.parametrize(
     "key", ["ssl.key.password", "sasl.jaas.config", "listener.name.sec.plain.sasl.jaas.config", "LISTENER.NAME.A.b"]
 )
-async def test_no_controller_hears_a_secret_that_belongs_into_a_file(tmp_path: Path, key: str) -> None:
-    """Whatever a controller is asked for stays in its log, also what it refuses."""
+async def test_file_only_secrets_are_not_sent_to_the_controller(tmp_path: Path, key: str) -> None:
+    """Every command stays in the controller's log, even a rejected command."""
     broker = broker_with(tmp_path)
     (answer,) = (await broker.await_answer(changed(BROKER, "1", (key, "s3cret")), 1)).responses
     assert (answer.error_code, broker.controller.commands) == (ErrorCode.INVALID_REQUEST, [])
@@ -400,7 +402,7 @@ async def test_no_controller_hears_a_secret_that_belongs_into_a_file(tmp_path: P
 
 @on_loop
 @pytest.mark.parametrize("is_incremental", [True, False])
-async def test_the_unchanged_path_of_a_store_announces_a_renewal(tmp_path, is_incremental):
+async def test_setting_an_unchanged_store_path_announces_a_certificate_renewal(tmp_path, is_incremental):
     store = tmp_path / "node.pem"
     store.write_bytes(Authority().issue("broker").pem("s3cret"))
     broker = broker_with(tmp_path, settings={"ssl.keystore.location": str(store), "ssl.key.password": "s3cret"})
@@ -434,7 +436,7 @@ def with_group(folder: Path, **settings: str) -> Broker:
     return broker
 
 
-def test_a_group_shows_its_own_values_above_those_of_the_broker(tmp_path: Path) -> None:
+def test_group_configs_override_broker_configs(tmp_path: Path) -> None:
     """KIP-848."""
     result = entry(with_group(tmp_path), GROUP, "readers", "consumer.session.timeout.ms")
     assert (result.value, result.config_source) == ("50000", 8)
@@ -469,7 +471,7 @@ def test_client_metrics_are_described_and_listed(tmp_path: Path) -> None:
     ],
 )
 @on_loop
-async def test_values_that_this_broker_does_not_allow_are_refused_before_anybody_is_asked(
+async def test_disallowed_values_are_rejected_without_calling_the_controller(
     tmp_path: Path, kind: int, name: str, changes: list[tuple[str, str]]
 ) -> None:
     broker = with_group(tmp_path, group_consumer_max_heartbeat_interval_ms="55000")
@@ -479,7 +481,7 @@ async def test_values_that_this_broker_does_not_allow_are_refused_before_anybody
 
 
 @on_loop
-async def test_levels_of_loggers_change_while_the_broker_runs(tmp_path: Path) -> None:
+async def test_logger_levels_can_be_changed_at_runtime(tmp_path: Path) -> None:
     """KIP-412."""
     broker, name = broker_with(tmp_path), "tests.levels"
     logger = logging.getLogger(name)
@@ -500,7 +502,7 @@ async def test_levels_of_loggers_change_while_the_broker_runs(tmp_path: Path) ->
         logging.getLogger("tests").setLevel(logging.NOTSET)
 
 
-def test_tools_find_the_id_and_the_folder_of_a_broker_under_the_names_that_they_know(tmp_path: Path) -> None:
+def test_broker_id_and_log_dirs_are_described_under_kafkas_names(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, settings={"log.dir": "/data"})
     assert entry(broker, BROKER, "1", "broker.id").value == "1"
     assert entry(broker, BROKER, "1", "log.dirs").value == "/data"
@@ -518,8 +520,8 @@ def test_tools_find_the_id_and_the_folder_of_a_broker_under_the_names_that_they_
         ([BROKER_LOGGER], [(BROKER_LOGGER, "1"), (BROKER_LOGGER, "3")]),
     ],
 )
-def test_what_can_be_described_is_listed(tmp_path: Path, types: list[int], expected: list[tuple[int, str]]) -> None:
-    """KIP-1142; brokers are those that Metadata names."""
+def test_describable_resources_are_listed(tmp_path: Path, types: list[int], expected: list[tuple[int, str]]) -> None:
+    """KIP-1142. The listed brokers are the same as in a Metadata response."""
     brokers = [broker_image(1), broker_image(2, fenced=True), broker_image(3)]
     topics = {"t": [partition_image()], "s": [partition_image()]}
     broker = Broker(tmp_path, cluster_image(topics, brokers=brokers))
@@ -528,12 +530,12 @@ def test_what_can_be_described_is_listed(tmp_path: Path, types: list[int], expec
     assert [(item.resource_type, item.resource_name) for item in response.config_resources] == expected
 
 
-def test_the_first_version_lists_client_metrics_which_nobody_has(tmp_path: Path) -> None:
+def test_version_0_lists_only_client_metrics(tmp_path: Path) -> None:
     """KIP-1000."""
     response = broker_with(tmp_path).ask(ListConfigResourcesRequest(), 0)
     assert (response.error_code, list(response.config_resources)) == (ErrorCode.NONE, [])
 
 
-def test_resources_of_no_type_are_not_listed(tmp_path: Path) -> None:
+def test_listing_an_unknown_resource_type_is_rejected(tmp_path: Path) -> None:
     response = broker_with(tmp_path).ask(ListConfigResourcesRequest(resource_types=[TOPIC, 99]), 1)
     assert (response.error_code, list(response.config_resources)) == (ErrorCode.UNSUPPORTED_VERSION, [])

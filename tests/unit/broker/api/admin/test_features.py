@@ -30,7 +30,9 @@ def wish(feature: str, level: int, *, kind: int = 1, validate_only: bool = False
 
 @pytest.mark.parametrize(("kind", "downgrade"), [(1, False), (2, True), (3, True)])
 @on_loop
-async def test_the_controller_decides_about_transaction_versions(tmp_path: Path, kind: int, downgrade: bool) -> None:
+async def test_transaction_version_updates_are_forwarded_to_the_controller(
+    tmp_path: Path, kind: int, downgrade: bool
+) -> None:
     broker = broker_of(tmp_path)
     broker.controller.script.append(Done())
     response = await broker.await_answer(wish(TRANSACTIONS, 1, kind=kind, validate_only=True), 1)
@@ -42,7 +44,7 @@ async def test_the_controller_decides_about_transaction_versions(tmp_path: Path,
 
 @on_loop
 async def test_version_0_raises_levels_only(tmp_path: Path) -> None:
-    """Apache Kafka does not heed the flag either."""
+    """Apache Kafka also ignores the downgrade flag."""
     broker = broker_of(tmp_path)
     broker.controller.script += [Done(), Done()]
     for allowed in (True, False):
@@ -52,7 +54,7 @@ async def test_version_0_raises_levels_only(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_what_the_controller_refuses_is_told_with_its_reason(tmp_path: Path) -> None:
+async def test_a_controller_rejection_is_returned_with_its_reason(tmp_path: Path) -> None:
     broker = broker_of(tmp_path)
     broker.controller.refuse(ErrorCode.INVALID_UPDATE_VERSION, "because")
     response = await broker.await_answer(wish(TRANSACTIONS, 1), 2)
@@ -71,7 +73,7 @@ async def test_what_the_controller_refuses_is_told_with_its_reason(tmp_path: Pat
     ],
 )
 @on_loop
-async def test_what_cannot_be_is_refused_without_the_controller(
+async def test_invalid_updates_are_rejected_without_calling_the_controller(
     tmp_path: Path, request_: UpdateFeaturesRequest, reason: str
 ) -> None:
     broker = broker_of(tmp_path)
@@ -82,15 +84,15 @@ async def test_what_cannot_be_is_refused_without_the_controller(
 
 
 @on_loop
-async def test_the_levels_that_hold_may_be_asked_for(tmp_path: Path) -> None:
-    """As tools do that bring all features to those of a release."""
+async def test_requesting_the_current_level_succeeds(tmp_path: Path) -> None:
+    """Tools do this when they set all features to the levels of a release."""
     broker = broker_of(tmp_path)
     for name, level in (("metadata.version", 21), ("group.version", 1)):
         assert (await broker.await_answer(wish(name, level), 2)).error_code == 0
 
 
 @on_loop
-async def test_a_broker_that_does_not_know_transaction_versions_is_named(tmp_path: Path) -> None:
+async def test_the_error_names_a_broker_without_transaction_version_support(tmp_path: Path) -> None:
     response = await broker_of(tmp_path, feature_level_max=2).await_answer(wish(TRANSACTIONS, 2), 2)
     assert response.error_code == ErrorCode.INVALID_UPDATE_VERSION
     assert "Broker 3 does not support this feature." in response.error_message
@@ -98,6 +100,6 @@ async def test_a_broker_that_does_not_know_transaction_versions_is_named(tmp_pat
 
 
 @on_loop
-async def test_a_stale_broker_that_blocks_an_update_comes_with_the_way_to_remove_it(tmp_path: Path) -> None:
+async def test_the_error_explains_how_to_unregister_a_stale_broker_that_blocks_an_update(tmp_path: Path) -> None:
     response = await broker_of(tmp_path, feature_level_max=2, fenced=True).await_answer(wish(TRANSACTIONS, 2), 2)
     assert "blumfeld cluster unregister 3" in response.error_message

@@ -56,7 +56,9 @@ async def test_the_quorum_is_described_as_its_leader_sees_it(tmp_path: Path) -> 
 
 @pytest.mark.parametrize(("topic", "partitions"), [("orders", (0,)), ("__cluster_metadata", (0, 1))])
 @on_loop
-async def test_there_is_one_log_to_ask_about(tmp_path: Path, topic: str, partitions: tuple[int, ...]) -> None:
+async def test_only_the_metadata_partition_can_be_described(
+    tmp_path: Path, topic: str, partitions: tuple[int, ...]
+) -> None:
     response = await Broker(tmp_path).await_answer(question(topic, *partitions), 2)
     assert response.error_code == ErrorCode.NONE
     assert [part.error_code for part in response.topics[0].partitions] == [
@@ -65,7 +67,7 @@ async def test_there_is_one_log_to_ask_about(tmp_path: Path, topic: str, partiti
 
 
 @on_loop
-async def test_without_an_active_controller_the_whole_answer_is_an_error(tmp_path: Path) -> None:
+async def test_no_active_controller_is_a_top_level_error(tmp_path: Path) -> None:
     response = await Broker(tmp_path).await_answer(question(), 2)
     assert (response.error_code, list(response.topics)) == (ErrorCode.REQUEST_TIMED_OUT, [])
     assert "active" in response.error_message

@@ -29,7 +29,7 @@ def listed(folder: Path, wanted: dict[str, list[int]] | None) -> dict[str, list[
     return {topic.name: [partition.partition_index for partition in topic.partitions] for topic in response.topics}
 
 
-def test_only_what_moves_is_listed(tmp_path: Path) -> None:
+def test_only_ongoing_reassignments_are_listed(tmp_path: Path) -> None:
     assert listed(tmp_path, None) == {"a": [1], "c": [0]}
 
 
@@ -47,8 +47,8 @@ def test_a_reassignment_names_its_replicas(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_what_is_to_move_is_the_controllers_to_decide(tmp_path: Path) -> None:
-    """KIP-860: whether the number of replicas may change is told back."""
+async def test_reassignments_are_forwarded_to_the_controller(tmp_path: Path) -> None:
+    """KIP-860: the response echoes whether the replication factor may change."""
     broker = Broker(tmp_path, cluster_image(TOPICS))
     broker.controller.script = [
         PartitionsReassigned(
@@ -86,7 +86,7 @@ async def test_what_is_to_move_is_the_controllers_to_decide(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_a_reassignment_that_fails_as_a_whole_says_so_once(tmp_path: Path) -> None:
+async def test_a_failed_reassignment_request_has_only_a_top_level_error(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.refuse(ErrorCode.REQUEST_TIMED_OUT)
     response = await broker.await_answer(AlterPartitionReassignmentsRequest(timeout_ms=5000), 1)

@@ -59,7 +59,7 @@ def new(*names: str, timeout_ms: int = 5000, validate_only: bool = False) -> Cre
 
 
 @on_loop
-async def test_a_topic_is_created_by_the_controller_as_it_was_asked_for(tmp_path: Path) -> None:
+async def test_create_topics_is_forwarded_to_the_controller(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(created("a"), created("b")))]
     request = CreateTopicsRequest(
@@ -101,7 +101,7 @@ async def test_a_topic_is_created_by_the_controller_as_it_was_asked_for(tmp_path
 
 
 @on_loop
-async def test_the_configuration_that_came_of_it_is_told_from_version_5_on(tmp_path: Path) -> None:
+async def test_the_resulting_config_is_returned_from_version_5(tmp_path: Path) -> None:
     """KIP-525."""
     image = cluster_image({"a": [partition_image()]}, topic_configs={"a": {"retention.ms": "5"}})
     broker = Broker(tmp_path, image)
@@ -115,7 +115,7 @@ async def test_the_configuration_that_came_of_it_is_told_from_version_5_on(tmp_p
 
 
 @on_loop
-async def test_validation_alone_tells_the_configuration_that_would_come_of_it(tmp_path: Path) -> None:
+async def test_validate_only_returns_the_config_that_would_result(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name="a", partitions=1, replication_factor=1),))]
     request = new("a", validate_only=True)
@@ -142,7 +142,7 @@ async def test_every_topic_has_its_own_error(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_topic_may_ask_for_larger_batches_than_there_can_be(tmp_path: Path) -> None:
+async def test_a_topic_limit_above_the_largest_batch_is_accepted(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(created("a"),))]
     request = new("a")
@@ -161,7 +161,7 @@ async def test_a_topic_named_twice_is_answered_once(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_controller_that_cannot_be_asked_in_time_is_a_timeout_for_every_topic(tmp_path: Path) -> None:
+async def test_a_controller_timeout_is_reported_for_every_topic(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.refuse(ErrorCode.REQUEST_TIMED_OUT, "nobody answered")
     response = await broker.await_answer(new("a", "b"), 7)
@@ -170,7 +170,7 @@ async def test_a_controller_that_cannot_be_asked_in_time_is_a_timeout_for_every_
 
 @pytest.mark.parametrize(("asked", "given"), [(0, TIMEOUT_MS_MIN), (-5, TIMEOUT_MS_MIN), (1 << 31, TIMEOUT_MS_MAX)])
 @on_loop
-async def test_timeouts_of_clients_have_bounds(tmp_path: Path, asked: int, given: int) -> None:
+async def test_client_timeouts_are_clamped(tmp_path: Path, asked: int, given: int) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(created("a"),))]
     await broker.await_answer(new("a", timeout_ms=asked), 7)
@@ -178,7 +178,7 @@ async def test_timeouts_of_clients_have_bounds(tmp_path: Path, asked: int, given
 
 
 @on_loop
-async def test_clients_do_not_create_the_topics_of_coordinators(tmp_path: Path) -> None:
+async def test_clients_cannot_create_internal_topics(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"__consumer_offsets": [partition_image()]}))
     broker.controller.script = [TopicsCreated(topics=(created("a"),))]
     response = await broker.await_answer(new("__consumer_offsets", "a", "__transaction_state"), 7)
@@ -230,7 +230,7 @@ async def test_older_versions_name_topics_in_another_field(tmp_path: Path) -> No
 
 @pytest.mark.parametrize("state", [DeleteTopicState(name=None), DeleteTopicState(name="a", topic_id=topic_id("a"))])
 @on_loop
-async def test_a_topic_is_deleted_by_one_of_both(tmp_path: Path, state: DeleteTopicState) -> None:
+async def test_deletion_requires_exactly_one_of_name_and_id(tmp_path: Path, state: DeleteTopicState) -> None:
     broker = Broker(tmp_path)
     response = await broker.await_answer(DeleteTopicsRequest(topics=[state], timeout_ms=5000), 6)
     assert response.responses[0].error_code == ErrorCode.INVALID_REQUEST
@@ -311,7 +311,7 @@ async def test_adding_partitions_without_controller_is_a_timeout(tmp_path: Path)
 
 
 def deleting(broker: Broker, offset: int, topic: str = "t") -> tuple[int, int]:
-    """(error code, low watermark)."""
+    """Send DeleteRecords and return (error code, low watermark)."""
     item = DeleteRecordsPartition(partition_index=0, offset=offset)
     request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=[item])], timeout_ms=1000)
     (answer,) = broker.ask(request, 2).topics[0].partitions
@@ -336,18 +336,18 @@ def test_records_are_deleted_up_to_an_offset(tmp_path: Path) -> None:
     assert broker.replicas.partition("t", 0).log.log_start_offset == 3
 
 
-def test_what_is_not_committed_cannot_be_deleted(tmp_path: Path) -> None:
+def test_uncommitted_records_cannot_be_deleted(tmp_path: Path) -> None:
     assert deleting(with_records(tmp_path), 4) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)
 
 
-def test_compacted_topics_and_those_of_coordinators_are_not_cut(tmp_path: Path) -> None:
+def test_records_of_compacted_and_internal_topics_cannot_be_deleted(tmp_path: Path) -> None:
     compacted = with_records(tmp_path / "1", config=LogConfig(cleanup_policy=frozenset((CleanupPolicy.COMPACT,))))
     assert deleting(compacted, 1) == (ErrorCode.POLICY_VIOLATION, -1)
     internal = with_records(tmp_path / "2", "__consumer_offsets")
     assert deleting(internal, 1, "__consumer_offsets") == (ErrorCode.INVALID_TOPIC_EXCEPTION, -1)
 
 
-def test_records_are_deleted_by_the_leader_alone(tmp_path: Path) -> None:
+def test_only_the_leader_deletes_records(tmp_path: Path) -> None:
     broker = with_records(tmp_path)
     broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
     assert deleting(broker, 1) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)

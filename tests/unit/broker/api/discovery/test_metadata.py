@@ -1,4 +1,4 @@
-"""Metadata: which topics, whose addresses, and what a question may create."""
+"""Metadata: topic selection, broker addresses and automatic topic creation."""
 
 import asyncio
 from pathlib import Path
@@ -34,7 +34,7 @@ def asked(*names: str | None, ids: tuple[Any, ...] = (), **fields: Any) -> Metad
 
 
 def answer(broker: Broker, request: MetadataRequest, version: int, listener: str = "PLAINTEXT") -> MetadataResponse:
-    """The response, read as a client reads it."""
+    """Send the request and return the decoded response."""
     encoded = broker.call(request, version, listener=listener)
     assert isinstance(encoded, Encoded)
     return decode_response(MetadataResponse, version, bytes(4) + encoded.body)
@@ -48,7 +48,7 @@ def two_topics() -> MetadataImage:
     return cluster_image({"a": [partition_image()], "b": [partition_image(leader=2), partition_image(leader=3)]})
 
 
-# Which topics.
+# Topic selection.
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_all_topics_are_an_empty_list_in_version_0_and_null_later(
 
 
 @pytest.mark.parametrize("version", range(14))
-def test_every_version_tells_brokers_and_leaders(tmp_path: Path, version: int) -> None:
+def test_every_version_returns_brokers_and_leaders(tmp_path: Path, version: int) -> None:
     response = answer(broker_with(tmp_path, two_topics()), asked("b"), version)
     assert [(b.node_id, b.host, b.port) for b in response.brokers] == [
         (1, "host-1", 9092),
@@ -97,7 +97,7 @@ def test_a_topic_asked_for_twice_is_answered_once(tmp_path: Path) -> None:
 
 
 def test_topics_are_found_by_id(tmp_path: Path) -> None:
-    """KIP-516: the answer to an unknown id has no name."""
+    """KIP-516: the entry for an unknown id has no name."""
     response = answer(broker_with(tmp_path, two_topics()), asked(ids=(topic_id("a"), topic_id("gone"))), 12)
     assert [(topic.name, topic.error_code) for topic in response.topics] == [
         ("a", ErrorCode.NONE),
@@ -105,7 +105,7 @@ def test_topics_are_found_by_id(tmp_path: Path) -> None:
     ]
 
 
-def test_topics_of_coordinators_are_marked(tmp_path: Path) -> None:
+def test_coordinator_topics_are_marked_internal(tmp_path: Path) -> None:
     image = cluster_image({"__consumer_offsets": [partition_image()]})
     (topic,) = answer(broker_with(tmp_path, image), MetadataRequest(topics=None), 9).topics
     assert topic.is_internal
@@ -115,7 +115,7 @@ def test_topics_of_coordinators_are_marked(tmp_path: Path) -> None:
 
 
 def test_a_partition_without_leader_stays_in_the_list(tmp_path: Path) -> None:
-    """A consumer takes a missing partition for a topic that shrank."""
+    """If a partition were missing, a consumer would conclude that the topic shrank."""
     image = cluster_image({"t": [partition_image(leader=-1), partition_image()]})
     (topic,) = answer(broker_with(tmp_path, image), asked("t"), 9).topics
     assert topic.error_code == ErrorCode.NONE
@@ -126,7 +126,7 @@ def test_a_partition_without_leader_stays_in_the_list(tmp_path: Path) -> None:
 
 
 def listeners_apart() -> MetadataImage:
-    """Broker 2 has no EXTERNAL listener, and leads."""
+    """Return an image in which the leader, broker 2, has no EXTERNAL listener."""
     brokers = [
         broker_image(1, listeners=("PLAINTEXT", "EXTERNAL")),
         broker_image(2),
@@ -135,7 +135,7 @@ def listeners_apart() -> MetadataImage:
     return cluster_image({"t": [partition_image(leader=2)]}, brokers=brokers)
 
 
-def test_addresses_are_those_of_the_clients_listener(tmp_path: Path) -> None:
+def test_addresses_match_the_clients_listener(tmp_path: Path) -> None:
     """KIP-103: a broker that has no such listener is left out, because the client could not reach it."""
     broker = broker_with(tmp_path, listeners_apart())
     response = answer(broker, asked("t"), 9, "EXTERNAL")
@@ -148,7 +148,7 @@ def test_addresses_are_those_of_the_clients_listener(tmp_path: Path) -> None:
     assert (inside.leader_id, inside.error_code) == (2, ErrorCode.NONE)
 
 
-def test_older_clients_do_not_know_of_listeners(tmp_path: Path) -> None:
+def test_older_versions_report_a_missing_listener_as_leader_not_available(tmp_path: Path) -> None:
     (partition,) = answer(broker_with(tmp_path, listeners_apart()), asked("t"), 5, "EXTERNAL").topics[0].partitions
     assert partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE
 
@@ -170,20 +170,20 @@ def test_the_oldest_version_lists_only_replicas_that_can_be_reached(tmp_path: Pa
     assert (partition.leader_id, partition.error_code) == (1, ErrorCode.REPLICA_NOT_AVAILABLE)
 
 
-def test_racks_are_null_where_there_are_none(tmp_path: Path) -> None:
+def test_a_missing_rack_is_null(tmp_path: Path) -> None:
     image = cluster_image(brokers=[broker_image(1), broker_image(2, rack="r")])
     assert [b.rack for b in answer(broker_with(tmp_path, image), asked(), 9).brokers] == [None, "r"]
 
 
 def test_the_controller_is_a_broker_that_the_client_can_reach(tmp_path: Path) -> None:
-    """KIP-590: any broker forwards, so this one will do."""
+    """KIP-590: every broker forwards admin requests, so a broker can name itself as the controller."""
     assert answer(broker_with(tmp_path, two_topics()), asked(), 9).controller_id == 1
     image = cluster_image(brokers=[broker_image(1, fenced=True), broker_image(2)])
     assert answer(broker_with(tmp_path, image), asked(), 9).controller_id == 2
     assert answer(broker_with(tmp_path, cluster_image(brokers=[])), asked(), 9).controller_id == -1
 
 
-def test_authorized_operations_are_told_to_those_who_ask(tmp_path: Path) -> None:
+def test_authorized_operations_are_returned_on_request(tmp_path: Path) -> None:
     """KIP-430."""
     broker = broker_with(tmp_path, two_topics())
     asking = asked("a", include_cluster_authorized_operations=True, include_topic_authorized_operations=True)
@@ -193,10 +193,10 @@ def test_authorized_operations_are_told_to_those_who_ask(tmp_path: Path) -> None
     assert quiet.cluster_authorized_operations == quiet.topics[0].topic_authorized_operations == -(1 << 31)
 
 
-# Kept answers.
+# Response cache.
 
 
-def test_an_answer_is_kept_until_the_metadata_changes(tmp_path: Path) -> None:
+def test_a_response_is_cached_until_the_metadata_changes(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, two_topics())
     first = broker.call(asked("a"), 9)
     assert broker.call(asked("a"), 9) is first
@@ -221,7 +221,7 @@ def creates(broker: Broker, *names: str) -> None:
 
 
 @on_loop
-async def test_a_missing_topic_is_created_and_told_with_its_leader(tmp_path: Path) -> None:
+async def test_a_missing_topic_is_created_and_returned_with_its_leader(tmp_path: Path) -> None:
     broker = Broker(tmp_path, two_topics())
     creates(broker, "new")
     response = await broker.await_answer(asked("a", "new"), 9)
@@ -232,7 +232,7 @@ async def test_a_missing_topic_is_created_and_told_with_its_leader(tmp_path: Pat
 
 @pytest.mark.parametrize("version", [0, 3, 4])
 @on_loop
-async def test_up_to_version_3_every_question_allows_creation(tmp_path: Path, version: int) -> None:
+async def test_up_to_version_3_every_request_allows_creation(tmp_path: Path, version: int) -> None:
     broker = Broker(tmp_path, two_topics())
     creates(broker, "new")
     response = await broker.await_answer(asked("new"), version)
@@ -250,14 +250,16 @@ async def test_up_to_version_3_every_question_allows_creation(tmp_path: Path, ve
         (MetadataRequest(topics=None), {}),
     ],
 )
-def test_nothing_is_created_without_leave(tmp_path: Path, request_: MetadataRequest, settings: dict[str, str]) -> None:
+def test_no_topic_is_created_unless_request_and_config_allow_it(
+    tmp_path: Path, request_: MetadataRequest, settings: dict[str, str]
+) -> None:
     broker = Broker(tmp_path, two_topics(), settings)
     answer(broker, request_, 12)
     assert broker.controller.commands == []
 
 
 @on_loop
-async def test_clients_that_ask_for_the_same_topic_at_once_cost_one_command(tmp_path: Path) -> None:
+async def test_concurrent_requests_for_a_missing_topic_share_one_command(tmp_path: Path) -> None:
     broker = Broker(tmp_path, two_topics())
     creates(broker, "new")
     responses = await asyncio.gather(*(broker.await_answer(asked("new"), 9) for _ in range(5)))
@@ -266,7 +268,7 @@ async def test_clients_that_ask_for_the_same_topic_at_once_cost_one_command(tmp_
 
 
 @on_loop
-async def test_a_client_that_leaves_does_not_end_a_creation_for_others(tmp_path: Path) -> None:
+async def test_a_client_disconnect_does_not_cancel_a_shared_creation(tmp_path: Path) -> None:
     broker = Broker(tmp_path, two_topics())
     creates(broker, "new")
     leaving = asyncio.ensure_future(broker.await_answer(asked("new"), 9))
@@ -286,7 +288,7 @@ async def test_a_client_that_leaves_does_not_end_a_creation_for_others(tmp_path:
     ],
 )
 @on_loop
-async def test_why_a_topic_was_not_created_is_told_unless_asking_again_helps(
+async def test_a_creation_error_is_returned_unless_it_is_retriable(
     tmp_path: Path, code: ErrorCode, told: ErrorCode
 ) -> None:
     broker = Broker(tmp_path, two_topics())
@@ -296,7 +298,7 @@ async def test_why_a_topic_was_not_created_is_told_unless_asking_again_helps(
 
 
 @on_loop
-async def test_a_topic_that_somebody_else_made_meanwhile_is_no_error(tmp_path: Path) -> None:
+async def test_a_topic_created_concurrently_is_not_an_error(tmp_path: Path) -> None:
     broker = Broker(tmp_path, two_topics())
     creates(broker, "new")
     broker.controller.script = [

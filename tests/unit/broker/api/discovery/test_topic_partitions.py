@@ -34,7 +34,7 @@ def describe(
 def page(
     response: DescribeTopicPartitionsResponse,
 ) -> tuple[list[tuple[str | None, list[int]]], tuple[str, int] | None]:
-    """The partitions of each topic, and where the next page begins."""
+    """Return the partitions of each topic and the next cursor."""
     cursor = response.next_cursor
     return (
         [(topic.name, [partition.partition_index for partition in topic.partitions]) for topic in response.topics],
@@ -42,7 +42,7 @@ def page(
     )
 
 
-def test_topics_come_by_name_each_once(tmp_path: Path) -> None:
+def test_topics_are_sorted_by_name_and_deduplicated(tmp_path: Path) -> None:
     response = describe(tmp_path, "b", "a", "b")
     assert page(response) == ([("a", [0, 1]), ("b", [0, 1, 2])], None)
     assert [topic.topic_id for topic in response.topics] == [topic_id("a"), topic_id("b")]
@@ -77,12 +77,12 @@ def test_the_broker_has_a_limit_of_its_own(tmp_path: Path) -> None:
     assert page(describe(tmp_path, "a", limit_of_broker=1)) == ([("a", [0])], ("a", 1))
 
 
-def test_a_listing_of_all_topics_goes_on_behind_one_that_was_deleted(tmp_path: Path) -> None:
+def test_listing_all_topics_continues_after_a_deleted_cursor_topic(tmp_path: Path) -> None:
     assert page(describe(tmp_path, cursor=("aa", 5))) == ([("b", [0, 1, 2])], None)
 
 
 @pytest.mark.parametrize("cursor", [("aa", 0), ("a", -1)])
-def test_a_cursor_to_nowhere_is_an_invalid_request(tmp_path: Path, cursor: tuple[str, int]) -> None:
+def test_an_invalid_cursor_is_an_invalid_request(tmp_path: Path, cursor: tuple[str, int]) -> None:
     response = describe(tmp_path, "a", "b", cursor=cursor)
     assert [(topic.name, topic.error_code) for topic in response.topics] == [
         ("a", ErrorCode.INVALID_REQUEST),
@@ -90,7 +90,7 @@ def test_a_cursor_to_nowhere_is_an_invalid_request(tmp_path: Path, cursor: tuple
     ]
 
 
-def test_missing_topics_are_errors_of_their_own(tmp_path: Path) -> None:
+def test_missing_topics_get_per_topic_errors(tmp_path: Path) -> None:
     response = describe(tmp_path, "nope", "a", "no topic")
     assert [(topic.name, topic.error_code) for topic in response.topics] == [
         ("a", ErrorCode.NONE),
@@ -99,7 +99,7 @@ def test_missing_topics_are_errors_of_their_own(tmp_path: Path) -> None:
     ]
 
 
-def test_eligible_leaders_and_lost_leaders_are_told(tmp_path: Path) -> None:
+def test_eligible_leader_replicas_and_unavailable_leaders_are_reported(tmp_path: Path) -> None:
     waiting = PartitionImage(
         replicas=(2, 3), isr=(), leader=-1, leader_epoch=6, partition_epoch=9, elr=(3,), last_known_elr=(2,)
     )

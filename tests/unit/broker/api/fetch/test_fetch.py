@@ -1,4 +1,4 @@
-"""Fetch: what a consumer sees, when it waits and what wakes it."""
+"""Fetch: which records are visible, when a fetch waits, and which events complete it."""
 
 import gc
 from pathlib import Path
@@ -38,7 +38,7 @@ from tests.unit.broker.network.wire_rig import on_loop
 
 
 def broker_with(folder: Path, *, partitions: int = 1, config: LogConfig | None = None) -> Broker:
-    """A broker that leads every partition of t, with followers 2 and 3."""
+    """Return a broker that leads every partition of t, with followers 2 and 3."""
     broker = Broker(folder, cluster_image({"t": [partition_image() for _ in range(partitions)]}))
     for number in range(partitions):
         broker.replicas.add("t", number, config)
@@ -66,7 +66,7 @@ def wanted(
     session_epoch: int = -1,
     rack: str = "",
 ) -> FetchRequest:
-    """Partition n of t from the n-th offset."""
+    """Return a request that fetches partition n of t from `offsets[n]`."""
     return FetchRequest(
         max_wait_ms=max_wait_ms,
         min_bytes=min_bytes,
@@ -99,7 +99,7 @@ def parts(response: FetchResponse) -> list[PartitionData]:
 
 
 def offsets(data: PartitionData) -> list[int]:
-    """Base offsets of the batches, all of which are whole."""
+    """Return the base offsets of the batches, which must all be complete."""
     found = b"".join(piece if isinstance(piece, Buffer) else piece.read(len(piece)) for piece in data.records or ())
     return [header.base_offset for _, header in iterate_batches(memoryview(found))]
 
@@ -107,10 +107,10 @@ def offsets(data: PartitionData) -> list[int]:
 SIZE = len(batch("a"))
 
 
-# What is seen.
+# Visibility.
 
 
-def test_consumers_see_what_is_committed(tmp_path: Path) -> None:
+def test_consumers_see_only_committed_records(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
     put(broker, "c", committed=False)
@@ -120,7 +120,7 @@ def test_consumers_see_what_is_committed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("offset", [2, 3])
-def test_between_high_watermark_and_log_end_there_is_nothing_and_no_error(tmp_path: Path, offset: int) -> None:
+def test_a_fetch_between_high_watermark_and_log_end_is_empty_without_error(tmp_path: Path, offset: int) -> None:
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
     put(broker, "c", committed=False)
@@ -137,7 +137,7 @@ def test_an_offset_outside_of_the_log_is_out_of_range(tmp_path: Path, offset: in
 
 
 def test_records_are_never_null(tmp_path: Path) -> None:
-    """librdkafka takes null records for a malformed answer, also beside an error."""
+    """librdkafka treats null records as a malformed response, even if the partition has an error."""
     broker = broker_with(tmp_path)
     for response in (broker.ask(wanted(0), 4), broker.ask(wanted(99), 4)):
         (data,) = parts(response)
@@ -165,7 +165,7 @@ def test_the_first_batch_is_whole_however_small_the_limits(tmp_path: Path) -> No
     assert second.records == b""
 
 
-def test_limits_cut_between_batches(tmp_path: Path) -> None:
+def test_size_limits_apply_at_batch_boundaries(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, partitions=2)
     put(broker, "a", "b", "c")
     put(broker, "d", "e", partition=1)
@@ -183,7 +183,7 @@ def test_the_broker_limits_a_response_whatever_the_client_asks_for(tmp_path: Pat
     assert offsets(data) == [0, 1]
 
 
-def test_responses_are_small_while_slow_clients_leave_much_lying(tmp_path: Path) -> None:
+def test_responses_are_small_while_much_output_is_buffered_for_slow_clients(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     put(broker, *["x" * 400_000] * 5)
     request = wanted(0, max_bytes=1 << 24, partition_max_bytes=1 << 24)
@@ -194,8 +194,8 @@ def test_responses_are_small_while_slow_clients_leave_much_lying(tmp_path: Path)
 
 
 @on_loop
-async def test_the_records_of_an_answered_fetch_do_not_wait_for_the_collector(tmp_path: Path) -> None:
-    """Garbage that holds them would be megabytes for each request."""
+async def test_fetched_records_are_freed_without_the_garbage_collector(tmp_path: Path) -> None:
+    """A reference cycle would retain megabytes of records per request."""
     broker = broker_with(tmp_path)
     put(broker, "a")
     gc.collect()
@@ -207,7 +207,7 @@ async def test_the_records_of_an_answered_fetch_do_not_wait_for_the_collector(tm
         await turn()
         assert offsets(parts(waiting.response)[0]) == [0, 1]
         del waiting
-        broker.clock.advance(500)  # it keeps cancelled timers until their time
+        broker.clock.advance(500)  # the clock keeps cancelled timers until they are due
         assert not any(isinstance(each, PartitionData) for each in gc.get_objects())
     finally:
         gc.enable()
@@ -232,7 +232,7 @@ async def test_an_empty_fetch_waits_for_the_high_watermark_not_for_the_append(tm
 
 
 @on_loop
-async def test_a_fetch_is_answered_empty_when_its_time_is_up(tmp_path: Path) -> None:
+async def test_a_fetch_returns_empty_after_max_wait(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
     broker.clock.advance(499)
@@ -257,7 +257,7 @@ async def test_a_fetch_waits_for_min_bytes_over_all_its_partitions(tmp_path: Pat
 
 
 @on_loop
-async def test_what_is_there_when_time_is_up_is_returned(tmp_path: Path) -> None:
+async def test_available_records_are_returned_after_max_wait(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500, min_bytes=1000), 12)
     put(broker, "a")
@@ -268,7 +268,7 @@ async def test_what_is_there_when_time_is_up_is_returned(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_many_commits_of_one_turn_cost_one_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_commits_in_one_loop_iteration_cause_one_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
     reads, read = [], PartitionLog.read_to_send
@@ -284,23 +284,25 @@ async def test_many_commits_of_one_turn_cost_one_look(tmp_path: Path, monkeypatc
 
 
 @pytest.mark.parametrize(("max_wait_ms", "min_bytes"), [(0, 1), (500, 0), (-1, 1)])
-def test_who_does_not_want_to_wait_is_answered_at_once(tmp_path: Path, max_wait_ms: int, min_bytes: int) -> None:
+def test_a_fetch_without_max_wait_or_min_bytes_returns_immediately(
+    tmp_path: Path, max_wait_ms: int, min_bytes: int
+) -> None:
     (data,) = parts(broker_with(tmp_path).ask(wanted(0, max_wait_ms=max_wait_ms, min_bytes=min_bytes), 12))
     assert data.records == b""
 
 
-def test_an_error_in_one_partition_is_told_at_once(tmp_path: Path) -> None:
+def test_an_error_in_one_partition_completes_the_fetch_immediately(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     codes = [data.error_code for data in parts(broker.ask(wanted(0, 0, max_wait_ms=500), 12))]
     assert codes == [0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
-def test_a_fetch_of_nothing_is_answered_at_once(tmp_path: Path) -> None:
+def test_a_fetch_without_partitions_returns_immediately(tmp_path: Path) -> None:
     assert broker_with(tmp_path).ask(FetchRequest(max_wait_ms=500, min_bytes=1), 12).responses == []
 
 
 @on_loop
-async def test_a_new_leader_wakes_those_who_wait_on_the_old_one(tmp_path: Path) -> None:
+async def test_a_leader_change_completes_waiting_fetches(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
     broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
@@ -310,7 +312,7 @@ async def test_a_new_leader_wakes_those_who_wait_on_the_old_one(tmp_path: Path) 
 
 
 @on_loop
-async def test_a_log_that_fails_wakes_those_who_wait(tmp_path: Path) -> None:
+async def test_a_log_failure_completes_waiting_fetches(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
     broker.replicas.partition("t", 0).go_offline("the disk is gone")
@@ -320,7 +322,7 @@ async def test_a_log_that_fails_wakes_those_who_wait(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_client_that_is_gone_is_not_waited_for(tmp_path: Path) -> None:
+async def test_a_client_disconnect_cancels_its_waiting_fetch(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
     put(broker, "a")
@@ -337,14 +339,14 @@ async def test_a_client_that_is_gone_is_not_waited_for(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("epoch", "code"), [(-1, 0), (5, 0), (4, ErrorCode.FENCED_LEADER_EPOCH), (6, ErrorCode.UNKNOWN_LEADER_EPOCH)]
 )
-def test_a_client_with_another_leader_epoch_is_told(tmp_path: Path, epoch: int, code: int) -> None:
+def test_a_mismatched_leader_epoch_is_rejected(tmp_path: Path, epoch: int, code: int) -> None:
     """KIP-320."""
     (data,) = parts(broker_with(tmp_path).ask(wanted(0, current_leader_epoch=epoch), 12))
     assert data.error_code == code
 
 
-def test_a_client_that_read_what_was_cut_off_is_told_where_logs_part(tmp_path: Path) -> None:
-    """KIP-595: the answer has the diverging epoch and no records."""
+def test_a_client_that_read_truncated_records_gets_the_diverging_epoch(tmp_path: Path) -> None:
+    """KIP-595: the response has the diverging epoch and no records."""
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
     partition = broker.replicas.partition("t", 0)
@@ -372,7 +374,7 @@ def test_topics_are_found_by_id(tmp_path: Path) -> None:
 
 
 def test_sessions_are_declined(tmp_path: Path) -> None:
-    """KIP-227: session id 0 makes a client send whole requests; an id from elsewhere is not known."""
+    """KIP-227: session id 0 makes a client send full requests. A session from another broker is not found."""
     broker = broker_with(tmp_path)
     assert broker.ask(wanted(0, session_epoch=0), 12).session_id == 0
     assert broker.ask(wanted(0, session_epoch=1), 12).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
@@ -405,7 +407,9 @@ def test_the_new_leader_is_named_from_version_16_on(tmp_path: Path) -> None:
 
 
 def with_transactions(folder: Path) -> Broker:
-    """Offset 0 plain, 1 and 2 of an aborted transaction and its marker, 3 of an open one, 4 plain."""
+    """Return a broker with this log: plain records at 0 and 4, an aborted transaction at 1 with its marker at 2, and an
+    open transaction at 3.
+    """
     broker = broker_with(folder)
     log = broker.replicas.partition("t", 0).log
     put(broker, "plain")
@@ -421,13 +425,13 @@ def with_transactions(folder: Path) -> Broker:
     return broker
 
 
-def test_read_uncommitted_sees_everything_and_hears_of_no_transaction(tmp_path: Path) -> None:
+def test_read_uncommitted_returns_all_records_and_no_aborted_transactions(tmp_path: Path) -> None:
     (data,) = parts(with_transactions(tmp_path).ask(wanted(0), 12))
     assert offsets(data) == [0, 1, 2, 3, 4]
     assert data.aborted_transactions is None
 
 
-def test_read_committed_ends_at_the_last_stable_offset_and_lists_what_was_aborted(tmp_path: Path) -> None:
+def test_read_committed_stops_at_the_last_stable_offset_and_lists_aborted_transactions(tmp_path: Path) -> None:
     """KIP-98."""
     (data,) = parts(with_transactions(tmp_path).ask(wanted(0, isolation_level=1), 12))
     assert offsets(data) == [0, 1, 2]
@@ -443,7 +447,7 @@ def test_read_committed_without_records_lists_nothing(tmp_path: Path) -> None:
 
 @on_loop
 async def test_read_committed_waits_for_the_end_of_a_transaction(tmp_path: Path) -> None:
-    """More that is replicated does not help, nor a marker that is not."""
+    """Neither more replicated records nor an unreplicated marker complete the fetch."""
     broker = with_transactions(tmp_path)
     partition = broker.replicas.partition("t", 0)
     waiting = broker.ask_later(wanted(3, isolation_level=1, max_wait_ms=1000), 18)
@@ -474,7 +478,7 @@ def test_a_damaged_log_is_not_served_any_more(tmp_path: Path) -> None:
     assert parts(broker.ask(wanted(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-# From the nearest replica (KIP-392).
+# Fetching from the nearest replica (KIP-392).
 
 RACKS = cluster_image(
     {"t": [partition_image(isr=(1, 2))]},
@@ -484,7 +488,7 @@ SELECTOR = {"replica.selector.class": "org.apache.kafka.common.replica.RackAware
 
 
 def leader_in_racks(folder: Path, settings: dict[str, str] | None = None) -> Broker:
-    """Broker n is in rack-n; broker 3 follows and has nothing yet."""
+    """Return the leader. Broker n is in rack-n, and follower 3 has no records yet."""
     broker = Broker(folder, RACKS, SELECTOR if settings is None else settings)
     partition = broker.replicas.add("t", 0)
     partition.append(batch("a"), 1, WALL_MS)
@@ -497,9 +501,9 @@ def leader_in_racks(folder: Path, settings: dict[str, str] | None = None) -> Bro
     ("rack", "offset", "expected"),
     [
         ("rack-2", 0, 2),
-        ("rack-2", 1, 2),  # it holds all below, and the consumer waits there
+        ("rack-2", 1, 2),  # broker 2 has all earlier records, so the consumer waits there
         ("rack-3", 0, 3),
-        ("rack-3", 1, -1),  # it does not hold that yet
+        ("rack-3", 1, -1),  # broker 3 has not reached this offset yet
         ("rack-1", 0, -1),
         ("elsewhere", 0, -1),
         ("", 0, -1),
@@ -513,20 +517,20 @@ def test_a_leader_sends_consumers_to_the_replica_in_their_rack(
     assert offsets(data) == ([0] if expected < 0 and offset == 0 else [])
 
 
-def test_consumers_that_are_sent_away_are_told_at_once(tmp_path: Path) -> None:
+def test_a_redirect_to_a_replica_is_returned_immediately(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path)
     (data,) = parts(broker.ask(wanted(1, rack="rack-2", max_wait_ms=1000), 11))
     assert data.preferred_read_replica == 2
 
 
-def test_an_offset_out_of_range_is_the_leaders_to_refuse(tmp_path: Path) -> None:
+def test_the_leader_rejects_an_out_of_range_offset_without_redirecting(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path)
     for offset in (-1, 2):
         (data,) = parts(broker.ask(wanted(offset, rack="rack-2"), 11))
         assert (data.error_code, data.preferred_read_replica) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)
 
 
-def test_nobody_is_sent_to_a_follower_that_is_gone_or_fenced_nor_without_being_told_to(tmp_path: Path) -> None:
+def test_no_redirect_to_a_disconnected_or_fenced_follower_or_without_a_selector(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path / "1")
     broker.replicas.partition("t", 0).on_follower_gone(2, 20, 0)
     fenced = leader_in_racks(tmp_path / "2")
@@ -540,7 +544,7 @@ def test_nobody_is_sent_to_a_follower_that_is_gone_or_fenced_nor_without_being_t
 
 
 def follower(folder: Path) -> Broker:
-    """Holds offsets 0 to 2 and knows two of them to be committed; broker 2 leads epoch 5."""
+    """Return a follower with offsets 0 to 2 and high watermark 2. Broker 2 leads in epoch 5."""
     broker = Broker(folder, cluster_image({"t": [partition_image(leader=2)]}))
     partition = broker.replicas.add("t", 0)
     for offset in range(3):
@@ -550,15 +554,15 @@ def follower(folder: Path) -> Broker:
     return broker
 
 
-def test_a_follower_serves_what_it_knows_to_be_committed(tmp_path: Path) -> None:
+def test_a_follower_serves_records_below_its_high_watermark(tmp_path: Path) -> None:
     broker = follower(tmp_path)
     (data,) = parts(broker.ask(wanted(0), 11))
     assert (data.error_code, data.high_watermark, offsets(data)) == (0, 2, [0, 1])
 
 
 @pytest.mark.parametrize(("offset", "code"), [(-1, 1), (2, 0), (3, 0), (4, 1)])
-def test_what_a_follower_does_not_hold_is_out_of_its_range(tmp_path: Path, offset: int, code: int) -> None:
-    """As with Kafka, where the client then asks the leader."""
+def test_offsets_outside_a_followers_log_are_out_of_range(tmp_path: Path, offset: int, code: int) -> None:
+    """Apache Kafka does the same. The client then fetches from the leader."""
     (data,) = parts(follower(tmp_path).ask(wanted(offset), 12))
     assert (data.error_code, offsets(data)) == (code, [])
 
@@ -576,7 +580,7 @@ def test_a_follower_checks_epochs_and_refuses_old_clients(tmp_path: Path) -> Non
 
 
 @on_loop
-async def test_a_consumer_at_a_follower_is_woken_when_that_hears_of_more(tmp_path: Path) -> None:
+async def test_a_fetch_at_a_follower_completes_when_its_high_watermark_advances(tmp_path: Path) -> None:
     broker = follower(tmp_path)
     answer = broker.ask_later(wanted(2, max_wait_ms=1000), 11)
     broker.replicas.partition("t", 0).append_from_leader(memoryview(b""), 3, 0)
@@ -584,7 +588,7 @@ async def test_a_consumer_at_a_follower_is_woken_when_that_hears_of_more(tmp_pat
     assert offsets(parts(answer.response)[0]) == [2]
 
 
-def test_a_follower_tells_what_was_aborted_and_stops_where_a_transaction_is_open(tmp_path: Path) -> None:
+def test_a_follower_lists_aborted_transactions_and_stops_at_an_open_one(tmp_path: Path) -> None:
     (tmp_path / "leader").mkdir()
     source = with_transactions(tmp_path / "leader").replicas.partition("t", 0).log
     (tmp_path / "follower").mkdir()

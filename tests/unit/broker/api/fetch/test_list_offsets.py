@@ -28,7 +28,9 @@ from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, com
 
 
 def broker_with(folder: Path) -> Broker:
-    """t-0: two records a batch at 0, 2 and 4, of timestamps 10 apart; committed."""
+    """Return a broker whose t-0 has committed batches of two records at offsets 0, 2 and 4, with timestamps 10 ms
+    apart.
+    """
     broker = Broker(folder, cluster_image({"t": [partition_image()], "elsewhere": [partition_image(leader=2)]}))
     partition = broker.replicas.add("t", 0)
     for at in (0, 20, 40):
@@ -59,7 +61,7 @@ def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
     assert (answer.error_code, answer.offset, answer.timestamp, answer.leader_epoch) == (0, 6, -1, 5)
 
 
-def test_read_committed_hears_of_what_is_decided(tmp_path: Path) -> None:
+def test_read_committed_sees_offsets_up_to_the_last_stable_offset(tmp_path: Path) -> None:
     """KIP-98."""
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
@@ -86,7 +88,7 @@ def test_earliest_is_the_log_start_not_0(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("at", "offset", "timestamp"), [(0, 0, 0), (-1000, 0, 0), (1, 1, 10), (11, 2, 20), (30, 3, 30), (50, 5, 50)]
 )
-def test_by_time_the_answer_is_the_record_itself(tmp_path: Path, at: int, offset: int, timestamp: int) -> None:
+def test_a_timestamp_lookup_returns_the_exact_record(tmp_path: Path, at: int, offset: int, timestamp: int) -> None:
     answer = found(broker_with(tmp_path), asked(WALL_MS + at))
     assert (answer.offset, answer.timestamp, answer.leader_epoch) == (offset, WALL_MS + timestamp, 5)
 
@@ -113,7 +115,7 @@ def test_the_largest_timestamp_is_found(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("timestamp", "version"), [(LATEST_TIERED, 9), (EARLIEST_PENDING_UPLOAD, 11)])
-def test_there_is_no_tiered_storage_to_find_anything_in(tmp_path: Path, timestamp: int, version: int) -> None:
+def test_tiered_storage_lookups_find_no_offset(tmp_path: Path, timestamp: int, version: int) -> None:
     """KIP-1005, KIP-1023."""
     answer = found(broker_with(tmp_path), asked(timestamp), version)
     assert (answer.error_code, answer.offset) == (0, -1)
@@ -130,9 +132,7 @@ def test_special_timestamps_of_later_versions_are_unsupported(tmp_path: Path, ti
 @pytest.mark.parametrize(
     ("version", "code"), [(5, ErrorCode.OFFSET_NOT_AVAILABLE), (4, ErrorCode.LEADER_NOT_AVAILABLE)]
 )
-def test_a_new_leader_does_not_tell_a_high_watermark_that_may_lag(
-    tmp_path: Path, version: int, code: ErrorCode
-) -> None:
+def test_a_new_leader_withholds_a_high_watermark_that_may_lag(tmp_path: Path, version: int, code: ErrorCode) -> None:
     """KIP-207."""
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
@@ -149,12 +149,12 @@ def test_a_new_leader_does_not_tell_a_high_watermark_that_may_lag(
 @pytest.mark.parametrize(
     ("epoch", "code"), [(5, 0), (4, ErrorCode.FENCED_LEADER_EPOCH), (6, ErrorCode.UNKNOWN_LEADER_EPOCH)]
 )
-def test_a_client_with_another_leader_epoch_is_told(tmp_path: Path, epoch: int, code: int) -> None:
+def test_a_mismatched_leader_epoch_is_rejected(tmp_path: Path, epoch: int, code: int) -> None:
     """KIP-320."""
     assert found(broker_with(tmp_path), asked(LATEST, epoch=epoch)).error_code == code
 
 
-def test_unknown_and_foreign_partitions(tmp_path: Path) -> None:
+def test_unknown_partitions_and_partitions_led_elsewhere_are_rejected(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     assert found(broker, asked(LATEST, topic="absent")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert found(broker, asked(LATEST, topic="elsewhere")).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -196,7 +196,7 @@ def test_an_epoch_ends_where_the_next_one_begins_and_the_latest_at_the_log_end(t
     assert ends == {5: (5, 6), 7: (5, 6), 8: (8, 7), 9: (-1, -1)}
 
 
-def test_epochs_are_asked_of_the_leader(tmp_path: Path) -> None:
+def test_offset_for_leader_epoch_requires_the_current_leader(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     assert end_of(broker, 5, current=4).error_code == ErrorCode.FENCED_LEADER_EPOCH
     assert end_of(broker, 5, topic="elsewhere").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -1,4 +1,4 @@
-"""ConsumerGroupHeartbeat, ConsumerGroupDescribe: what is refused without asking a group, and who is asked (KIP-848)."""
+"""ConsumerGroupHeartbeat and ConsumerGroupDescribe: request validation and routing to the coordinator (KIP-848)."""
 
 from typing import Any
 
@@ -35,7 +35,7 @@ JOIN: dict[str, Any] = {
 
 
 class OneShard:
-    """A coordinator of one partition, which writes nothing down; `refusal` is what it says to everybody."""
+    """An in-memory coordinator with one partition. If `refusal` is set, every request fails with that error."""
 
     partitions = (0,)
 
@@ -115,7 +115,7 @@ def describe(
         ({"member_id": "m" * 9000}, "A name has at most 8192 bytes."),
     ],
 )
-def test_a_request_that_makes_no_sense_is_refused_in_kafkas_words(
+def test_an_invalid_request_is_rejected_with_kafkas_message(
     api: ConsumerGroupsApi, groups: OneShard, fields: dict[str, Any], message: str
 ) -> None:
     response = beat(api, **fields)
@@ -123,7 +123,7 @@ def test_a_request_that_makes_no_sense_is_refused_in_kafkas_words(
     assert groups.rig.shard.group_count == 0
 
 
-def test_only_assignors_that_there_are_may_be_asked_for(api: ConsumerGroupsApi) -> None:
+def test_an_unknown_assignor_is_rejected(api: ConsumerGroupsApi) -> None:
     response = beat(api, server_assignor="sticky")
     assert response.error_code == ErrorCode.UNSUPPORTED_ASSIGNOR
     assert response.error_message == "ServerAssignor sticky is not supported. Supported assignors: uniform, range."
@@ -131,20 +131,20 @@ def test_only_assignors_that_there_are_may_be_asked_for(api: ConsumerGroupsApi) 
 
 
 def test_a_member_of_version_0_is_given_an_id(api: ConsumerGroupsApi) -> None:
-    """KIP-1082: later ones bring their own."""
+    """KIP-1082: in later versions the member generates its own id."""
     response = beat(api, version=0, member_id="")
     assert response.error_code == 0
     assert len(response.member_id or "") == 22
 
 
-def test_a_group_tells_why_it_refuses(api: ConsumerGroupsApi) -> None:
+def test_a_rejection_by_the_group_has_an_error_message(api: ConsumerGroupsApi) -> None:
     beat(api)
     response = beat(api, member_id="m2", member_epoch=7)
     assert response.error_code == ErrorCode.UNKNOWN_MEMBER_ID
     assert response.error_message == "Member m2 is not a member of group g."
 
 
-def test_a_broker_that_does_not_coordinate_the_group_says_so(api: ConsumerGroupsApi, groups: OneShard) -> None:
+def test_a_broker_that_is_not_the_coordinator_returns_not_coordinator(api: ConsumerGroupsApi, groups: OneShard) -> None:
     groups.refusal = ErrorCode.NOT_COORDINATOR
     assert beat(api).error_code == ErrorCode.NOT_COORDINATOR
     assert [group.error_code for group in describe(api, GROUP).groups] == [ErrorCode.NOT_COORDINATOR]
@@ -161,10 +161,10 @@ def test_groups_are_described_one_by_one(api: ConsumerGroupsApi) -> None:
 
 
 @pytest.mark.parametrize(("version", "supported"), [(3, []), (4, [("group.version", 0, 1)])])
-def test_the_feature_by_which_clients_believe_in_it_is_told(
+def test_the_group_version_feature_is_advertised(
     api: ConsumerGroupsApi, version: int, supported: list[tuple[str, int, int]]
 ) -> None:
-    """KIP-584; a lowest level of 0 is told from version 4 on."""
+    """KIP-584. A feature with minimum level 0 is advertised only from version 4."""
     versions = ApiVersionsApi(ApiTable([api]).advertised)
     request = ApiVersionsRequest(client_software_name="test", client_software_version="1")
     encoded = versions.api_versions(request, RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5"))
@@ -176,7 +176,7 @@ def test_the_feature_by_which_clients_believe_in_it_is_told(
     assert {(key.api_key, key.min_version, key.max_version) for key in response.api_keys} >= {(68, 0, 1), (69, 0, 1)}
 
 
-def test_who_asks_is_told_why_a_group_rebalanced(api: ConsumerGroupsApi) -> None:
+def test_rebalance_history_is_returned_on_request(api: ConsumerGroupsApi) -> None:
     beat(api)
     beat(api, member_epoch=-1)
     (told,) = describe(api, GROUP, history=True).groups

@@ -55,7 +55,9 @@ def entry(
 
 
 class GuardedBroker(Rig):
-    """`topics` have a partition each. Controllers, and coordinators of transactions, refuse whatever they are asked."""
+    """A broker whose `topics` have one partition each. The controller and the transaction coordinator reject all
+    requests.
+    """
 
     def __init__(self, folder: Path, topics: Iterable[str], settings: Mapping[str, str] = AUTHORIZER) -> None:
         folder.mkdir(exist_ok=True)
@@ -65,7 +67,7 @@ class GuardedBroker(Rig):
         self.controller.image = cluster_image(self.topics)
         for name in topics:
             self.replicas.add(name, 0)
-        #: What a test wrote down for the next command comes first.
+        #: A response that the test has scripted takes precedence.
         self.controller.on_command = lambda command: (
             self.controller.script or self.controller.refuse(ErrorCode.NOT_CONTROLLER)
         )
@@ -103,20 +105,20 @@ class GuardedBroker(Rig):
         super().show(image)
 
     def allow(self, *acls: Acl) -> None:
-        """From now on there are these entries and no others."""
+        """Replace all ACLs with `acls`."""
         self.show(replace(self.controller.image, acls=frozenset(acls)))
 
     def end_of(self, topic: str) -> int:
-        """Records that were written to a topic."""
+        """Return the number of records written to `topic`."""
         return self.replicas.partition(topic, 0).log.log_end_offset
 
     def call_as(self, who: str, request: Request[Any], version: int) -> Any:
-        """What a user's request gives back at once."""
+        """Handle a request as user `who` and return the handler's immediate result."""
         context = RequestContext(version, "test", "PLAINTEXT", f"{HOST}:5000", principal=user(who), host=HOST)
         return self.table[request.api.key].handle(request, context)
 
     async def answer(self, who: str, request: Request[Any], version: int) -> Any:
-        """What a user hears, whenever the answer comes and in whatever form."""
+        """Send a request as user `who`, wait for the response and return it decoded."""
         answer = self.call_as(who, request, version)
         asyncio.get_running_loop().call_soon(self._refuse_transactions)
         return await settled(changed(answer, lambda response: None, request, version))

@@ -1,7 +1,7 @@
-"""Requests of every API, and which users are refused: what Apache Kafka answers, stated once for all tests.
+"""Sample requests for every API, each with the users that Apache Kafka denies.
 
-`tests/unit/broker/api/guards/test_guards.py` asks a broker without a network; `tests/interop/test_same_rights.py` asks
-Apache Kafka.
+`tests/unit/broker/api/guards/test_guards.py` sends them to an in-process broker, and
+`tests/interop/test_same_rights.py` sends them to Apache Kafka.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -123,13 +123,13 @@ from cluster.wire.messages.transactions import (
 from cluster.wire.schema import Request
 
 TOPIC: Final = "orders"
-#: Nobody but the administrator may do anything with it.
+#: A topic that only the administrator may access.
 SECRET: Final = "secret"
 GROUP: Final = "billing"
 TRANSACTION: Final = "copier"
 
 NOTHING, READ, WRITE, ALL = "nothing", "read", "write", "all"
-#: What each user has.
+#: The ACLs of each user.
 RIGHTS: Final[Mapping[str, Sequence[tuple[AclOperation, AclResourceType, str]]]] = {
     NOTHING: (),
     READ: (
@@ -160,7 +160,7 @@ BUT_ADMINISTRATORS: Final[Refused] = dict.fromkeys((NOTHING, READ, WRITE), _CLUS
 
 
 def but(*users: str, code: ErrorCode) -> Refused:
-    """All are refused with `code` but `users` and those who may do everything."""
+    """Return a mapping that denies every user with `code`, except `users` and the user with all rights."""
     return dict.fromkeys({NOTHING, READ, WRITE} - set(users), code)
 
 
@@ -171,7 +171,7 @@ class VerificationCheck(NamedTuple):
 
 
 def questions(topic_id: Uuid) -> Iterator[VerificationCheck]:
-    """Of every API, about the topic with this id and what else is named above. Made anew for each who asks them."""
+    """Yield new requests for every API. They refer to the topic with `topic_id` and to the resources named above."""
     yield VerificationCheck(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, NOBODY)
     for tokens in (
         CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1),
@@ -197,7 +197,7 @@ def _records(topic_id: Uuid) -> Iterator[VerificationCheck]:
     for named, version in (({"topic": TOPIC}, 12), ({"topic_id": topic_id}, 16)):
         topics = [FetchTopic(partitions=[fetched], **named)]
         yield VerificationCheck(FetchRequest(topics=topics), version, but(READ, code=_TOPIC))
-    # Who says to be a replica.
+    # A client that claims to be a replica.
     topics = [FetchTopic(partitions=[fetched], topic=TOPIC)]
     yield VerificationCheck(FetchRequest(replica_id=1, topics=topics), 12, but(code=_TOPIC))
     yield VerificationCheck(
@@ -228,7 +228,7 @@ def _records(topic_id: Uuid) -> Iterator[VerificationCheck]:
 
 
 def _produce(named: Mapping[str, Any], transactional_id: str | None = "") -> ProduceRequest:
-    """In a transaction, unless the id is ""."""
+    """Return a Produce request, which is transactional unless `transactional_id` is the empty string."""
     settings: dict[str, Any] = {}
     if transactional_id != "":
         settings = {"transactional": True, "producer_id": 5, "producer_epoch": 0, "base_sequence": 0}
@@ -272,7 +272,7 @@ def _groups(topic_id: Uuid) -> Iterator[VerificationCheck]:
         yield VerificationCheck(request, version, members)
     named = {"protocol_type": "consumer", "protocol_name": "range"}
     yield VerificationCheck(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m", **named), 5, members)
-    # It lacks its protocol, which is said first.
+    # The protocol is missing, and that error is reported before authorization.
     yield VerificationCheck(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m"), 5, NOBODY)
     yield VerificationCheck(HeartbeatRequest(group_id=GROUP, generation_id=1, member_id="m"), 4, members)
     for version in (2, 5):
@@ -317,7 +317,7 @@ def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[Verificatio
 
 def _transactions() -> Iterator[VerificationCheck]:
     writers = but(WRITE, code=_TRANSACTION)
-    # Both lack the group.
+    # Neither user has access to the group.
     with_group = {**writers, WRITE: _GROUP}
     producer = {"producer_id": 5, "producer_epoch": 0}
     yield VerificationCheck(
@@ -395,7 +395,7 @@ def _the_cluster() -> Iterator[VerificationCheck]:
         "operation": AclOperation.ALL,
         "permission_type": 3,
     }
-    # Refused also if it was let pass.
+    # This ACL is invalid, so it is rejected even if the request is authorized.
     senseless = AclCreation(
         resource_type=AclResourceType.CLUSTER,
         resource_name="wrong",

@@ -1,4 +1,4 @@
-"""What users may do: every API, asked by those who have nothing, the right to read, to write, and all rights."""
+"""Authorization of every API, for users with no rights, read rights, write rights and all rights."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -57,7 +57,7 @@ from tests.unit.broker.network.wire_rig import on_loop
 
 
 def codes(answer: Any) -> Iterator[ErrorCode]:
-    """Every error in an answer, however deep."""
+    """Yield every error code in a response, at any depth."""
     if isinstance(answer, Struct):
         for name in answer.rows:
             value = getattr(answer, name)
@@ -70,8 +70,8 @@ def codes(answer: Any) -> Iterator[ErrorCode]:
             yield from codes(item)
 
 
-def test_there_is_a_question_for_every_api() -> None:
-    # Those two are answered before there is anybody with rights.
+def test_there_is_a_sample_request_for_every_api() -> None:
+    # The two SASL APIs are handled before the client has a principal.
     assert {question.request.api for question in questions(topic_id(TOPIC))} == GUARDS.keys() - {
         SASL_HANDSHAKE,
         SASL_AUTHENTICATE,
@@ -80,7 +80,7 @@ def test_there_is_a_question_for_every_api() -> None:
 
 @pytest.mark.parametrize("who", RIGHTS)
 @on_loop
-async def test_every_api_refuses_those_whom_apache_kafka_refuses(tmp_path: Path, who: str) -> None:
+async def test_every_api_denies_the_same_users_as_apache_kafka(tmp_path: Path, who: str) -> None:
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
     await broker.start()
     broker.allow(*(entry(name, *right) for name, rights in RIGHTS.items() for right in rights))
@@ -105,11 +105,11 @@ def names_of(items: Iterable[Any]) -> list[str]:
 
 
 @on_loop
-async def test_nobody_learns_from_an_error_what_exists(tmp_path: Path) -> None:
-    """Who may do nothing hears the same of topics and groups whether they are there or not."""
+async def test_errors_do_not_reveal_which_resources_exist(tmp_path: Path) -> None:
+    """A user without rights gets the same responses whether or not the topics and groups exist."""
     full, empty = await guarded(tmp_path / "full"), await guarded(tmp_path / "empty", topics=())
     await commit_offsets(full, GROUP, TOPIC)
-    # Ids are no secrets: nobody can guess them.
+    # Topic ids cannot be guessed, so their existence need not be hidden.
     nobodys = Uuid(b"\7" * 16)
     for one, other in zip(questions(nobodys), questions(nobodys), strict=True):
         heard = await full.answer(NOTHING, one.request, one.version)
@@ -117,7 +117,7 @@ async def test_nobody_learns_from_an_error_what_exists(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_list_of_all_topics_has_those_that_the_client_may_know_of(tmp_path: Path) -> None:
+async def test_listing_all_topics_returns_only_authorized_topics(tmp_path: Path) -> None:
     read = entry("alice", AclOperation.READ, AclResourceType.TOPIC, TOPIC)
     broker = await guarded(tmp_path, read)
     for version in (0, 1, 12):
@@ -133,7 +133,7 @@ async def test_a_list_of_all_topics_has_those_that_the_client_may_know_of(tmp_pa
 
 
 @on_loop
-async def test_a_list_of_all_topics_that_waits_hides_those_made_meanwhile(tmp_path: Path) -> None:
+async def test_a_delayed_topic_list_hides_topics_created_meanwhile(tmp_path: Path) -> None:
     broker = await guarded(tmp_path)
     known = list(broker.controller.image.topic_ids)
     broker.allow(*(entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in known))
@@ -149,8 +149,8 @@ async def test_a_list_of_all_topics_that_waits_hides_those_made_meanwhile(tmp_pa
 
 
 @on_loop
-async def test_pages_of_topics_go_on_behind_one_that_is_hidden_by_now(tmp_path: Path) -> None:
-    """KIP-966. Without names a page may begin anywhere."""
+async def test_paging_continues_after_a_cursor_topic_that_is_now_hidden(tmp_path: Path) -> None:
+    """KIP-966. If the request names no topics, the cursor may point anywhere."""
     may_know = [entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in ("a", "c")]
     broker = await guarded(tmp_path, *may_know, topics=("a", "b", "c"))
 
@@ -163,12 +163,12 @@ async def test_pages_of_topics_go_on_behind_one_that_is_hidden_by_now(tmp_path: 
         answer = await page(*names, cursor=cursor)
         assert names_of(answer.topics) == expected
         assert answer.next_cursor is None
-    # What is no cursor is none for anybody.
+    # An invalid cursor is rejected regardless of ACLs.
     assert set(codes(await page("a", "c", cursor="b"))) == {ErrorCode.INVALID_REQUEST}
 
 
 @on_loop
-async def test_clients_are_told_what_they_may_do(tmp_path: Path) -> None:
+async def test_authorized_operations_reflect_the_acls(tmp_path: Path) -> None:
     """KIP-430."""
     topic, group, cluster = AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.CLUSTER
     broker = await guarded(
@@ -216,13 +216,13 @@ def produce(*topics: str, acks: int = 1) -> ProduceRequest:
 
 
 @on_loop
-async def test_what_may_be_written_is_written_beside_what_may_not(tmp_path: Path) -> None:
+async def test_produce_writes_authorized_topics_and_denies_the_rest(tmp_path: Path) -> None:
     broker = await guarded(tmp_path, entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC))
     answer = await broker.answer("alice", produce(SECRET, TOPIC), 11)
     outcome = {item.name: item.partition_responses[0].error_code for item in answer.responses}
     assert outcome == {TOPIC: ErrorCode.NONE, SECRET: ErrorCode.TOPIC_AUTHORIZATION_FAILED}
     assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [1, 0]
-    # Without an answer the end of the connection tells it.
+    # With acks=0 there is no response, so the broker closes the connection to signal the error.
     for topics in ((SECRET, TOPIC), (SECRET,)):
         with pytest.raises(CloseConnection, match="may not write"):
             broker.call_as("alice", produce(*topics, acks=0), 11)
@@ -231,7 +231,7 @@ async def test_what_may_be_written_is_written_beside_what_may_not(tmp_path: Path
 
 
 @on_loop
-async def test_who_waits_for_records_hears_of_what_it_may_not_read_with_them(tmp_path: Path) -> None:
+async def test_a_waiting_fetch_returns_authorization_errors_with_its_records(tmp_path: Path) -> None:
     broker = await guarded(tmp_path, entry("alice", AclOperation.READ, AclResourceType.TOPIC, TOPIC))
     wanted = FetchPartition(partition=0, partition_max_bytes=1000)
 
@@ -239,7 +239,7 @@ async def test_who_waits_for_records_hears_of_what_it_may_not_read_with_them(tmp
         topics = [FetchTopic(topic=name, partitions=[wanted]) for name in (SECRET, TOPIC)]
         return broker.call_as("alice", FetchRequest(max_wait_ms=500, min_bytes=1, topics=topics), 12)
 
-    # Who goes away waits no more.
+    # A fetch stops waiting when its client disconnects.
     fetch().abandon()
     assert not broker.replicas.partition(TOPIC, 0).watchers
     waiting = Awaited(fetch())
@@ -253,13 +253,13 @@ async def test_who_waits_for_records_hears_of_what_it_may_not_read_with_them(tmp
 
 
 @on_loop
-async def test_only_what_may_be_created_is_created_by_asking(tmp_path: Path) -> None:
+async def test_only_authorized_topics_are_auto_created(tmp_path: Path) -> None:
     broker = await guarded(
         tmp_path,
         entry("alice", AclOperation.CREATE, AclResourceType.TOPIC, "new-1"),
         entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "new", pattern_type=PatternType.PREFIXED),
     )
-    # The id of a topic that is asked for by its name does not count.
+    # The topic id is ignored if the request also has a name.
     topics = [MetadataRequestTopic(name=name, topic_id=topic_id(SECRET)) for name in ("new-1", "new-2", SECRET)]
     answer = await broker.answer("alice", MetadataRequest(topics=topics), 12)
     assert {item.name: item.error_code for item in answer.topics} == {
@@ -272,7 +272,7 @@ async def test_only_what_may_be_created_is_created_by_asking(tmp_path: Path) -> 
 
 
 @on_loop
-async def test_a_new_topic_does_not_tell_the_defaults_to_who_may_not_know_them(tmp_path: Path) -> None:
+async def test_create_topics_hides_configs_from_users_who_may_not_describe_them(tmp_path: Path) -> None:
     broker = await guarded(tmp_path, entry("alice", AclOperation.CREATE, AclResourceType.TOPIC, "new"))
     created = CreatedTopic(name="new", topic_id=topic_id("new"), partitions=3, replication_factor=1)
     for who, partitions, code in (
@@ -287,7 +287,7 @@ async def test_a_new_topic_does_not_tell_the_defaults_to_who_may_not_know_them(t
 
 
 @on_loop
-async def test_topics_are_deleted_by_who_may_and_by_name_or_id(tmp_path: Path) -> None:
+async def test_delete_topics_is_authorized_by_name_and_by_id(tmp_path: Path) -> None:
     broker = await guarded(
         tmp_path,
         entry("alice", AclOperation.DELETE, AclResourceType.TOPIC, TOPIC),
@@ -301,11 +301,11 @@ async def test_topics_are_deleted_by_who_may_and_by_name_or_id(tmp_path: Path) -
         ({"name": SECRET}, (SECRET, refused)),
         ({"name": "absent"}, ("absent", refused)),
         ({"name": "read"}, ("read", refused)),
-        # Who may know of it may know that it is not there.
+        # A user who may describe the topic may learn that it does not exist.
         ({"name": "read-2"}, ("read-2", unknown)),
         ({"name": None, "topic_id": topic_id(TOPIC)}, (None, decided)),
         ({"name": None, "topic_id": topic_id("read")}, ("read", refused)),
-        # The name that belongs to an id is not told.
+        # The response does not reveal the name that belongs to the id.
         ({"name": None, "topic_id": topic_id(SECRET)}, (None, refused)),
     ):
         request = DeleteTopicsRequest(topics=[DeleteTopicState(**state)])
@@ -316,7 +316,7 @@ async def test_topics_are_deleted_by_who_may_and_by_name_or_id(tmp_path: Path) -
 
 
 @on_loop
-async def test_partitions_that_cannot_join_a_transaction_are_named_beside_those_that_may_not(tmp_path: Path) -> None:
+async def test_add_partitions_to_txn_reports_other_errors_along_with_denials(tmp_path: Path) -> None:
     broker = await guarded(
         tmp_path,
         entry("alice", AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "copier"),
@@ -337,7 +337,7 @@ async def test_a_group_that_is_named_twice_is_refused_once(tmp_path: Path) -> No
 
 
 @on_loop
-async def test_rights_count_from_the_moment_that_the_metadata_has_them(tmp_path: Path) -> None:
+async def test_acls_take_effect_as_soon_as_they_are_in_the_metadata(tmp_path: Path) -> None:
     broker = await guarded(tmp_path)
     right = entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC)
     for entries, expected in (((), False), ((right,), True), ((), False)):
@@ -347,8 +347,8 @@ async def test_rights_count_from_the_moment_that_the_metadata_has_them(tmp_path:
 
 
 @on_loop
-async def test_brokers_need_no_entries(tmp_path: Path) -> None:
-    """Coordinators ask leaders to write markers; no client can be given a name like theirs."""
+async def test_brokers_need_no_acls(tmp_path: Path) -> None:
+    """Coordinators ask leaders to write markers. No client can authenticate as a broker's principal."""
     broker = await guarded(tmp_path)
     context = RequestContext(1, "broker-2", "", "broker-2", principal=node("broker-2"))
     marker = WritableTxnMarker(
@@ -359,7 +359,7 @@ async def test_brokers_need_no_entries(tmp_path: Path) -> None:
     assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED not in codes(answer)
 
 
-def test_without_an_authorizer_nothing_stands_before_a_handler(tmp_path: Path) -> None:
+def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
     broker = GuardedBroker(tmp_path, (TOPIC,), settings={})
     assert not any(isinstance(route.handle, partial) for route in broker.table.values())
 
@@ -372,8 +372,8 @@ async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> Non
 
 
 @on_loop
-async def test_a_list_of_groups_has_those_that_the_client_may_know_of(tmp_path: Path) -> None:
-    """KIP-231. Who may describe the cluster sees all."""
+async def test_list_groups_returns_only_authorized_groups(tmp_path: Path) -> None:
+    """KIP-231. A user who may describe the cluster sees all groups."""
     broker = await guarded(
         tmp_path,
         entry("alice", AclOperation.READ, AclResourceType.GROUP, GROUP),
@@ -413,7 +413,7 @@ async def test_offsets_of_topics_that_are_hidden_are_hidden_too(tmp_path: Path) 
 
 
 @on_loop
-async def test_a_consumer_group_is_described_to_who_may_know_what_it_reads(tmp_path: Path) -> None:
+async def test_describing_a_consumer_group_requires_describe_on_its_topics(tmp_path: Path) -> None:
     broker = await guarded(
         tmp_path,
         *(entry(who, AclOperation.DESCRIBE, AclResourceType.GROUP, GROUP) for who in ("alice", "bob")),

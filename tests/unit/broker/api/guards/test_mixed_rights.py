@@ -31,7 +31,7 @@ from tests.unit.broker.api.guards.test_guards import codes, commit_offsets
 from tests.unit.broker.api.rig import topic_id
 from tests.unit.broker.network.wire_rig import on_loop
 
-#: What alice may use, and the forbidden twin of each.
+#: Each resource that alice may use, mapped to a forbidden counterpart (its twin).
 TWINS = {
     TOPIC: SECRET,
     topic_id(TOPIC): topic_id(SECRET),
@@ -47,12 +47,12 @@ ALICE = [
     for name in TWINS
     if isinstance(name, str)
 ]
-#: These refuse the whole request if any part of it is forbidden.
+#: These APIs reject the whole request if any part of it is forbidden.
 ALL_OR_NOTHING = {"AddPartitionsToTxn", "ConsumerGroupHeartbeat"}
 
 
 def twin(item):
-    """`item` about the forbidden twin of its resource; None if it names none itself."""
+    """Return a copy of `item` that names the forbidden twin, or None if `item` names no resource directly."""
     if isinstance(item, str | bytes):
         return TWINS.get(item)
     if not isinstance(item, Struct):
@@ -65,7 +65,7 @@ def twin(item):
 
 
 def mixtures(struct):
-    """Copies of `struct`, each with a forbidden twin before or behind the items of one of its lists, at any depth."""
+    """Yield copies of `struct`, each with a forbidden twin added at the start or end of one list, at any depth."""
     for name in struct.rows:
         items = getattr(struct, name)
         if not isinstance(items, list | tuple) or not items:
@@ -80,7 +80,7 @@ def mixtures(struct):
 
 
 def in_every_version(broker):
-    """Each question as it arrives in each version that is served."""
+    """Yield each sample request in every supported version, as the broker would decode it."""
     for question in questions(topic_id(TOPIC)):
         for version in broker.table[question.request.api.key].versions:
             if is_by_id_too_early(question.request, version):
@@ -88,7 +88,7 @@ def in_every_version(broker):
             try:
                 yield question, version, over_the_wire(question.request, version)
             except ValueError:
-                # It has a field or a null that this version cannot carry.
+                # The request has a field or a null that this version cannot encode.
                 continue
 
 
@@ -120,7 +120,9 @@ def over_the_wire(request, version):
 
 
 async def through_the_guards(broker, request, version):
-    """What the handler receives from alice, encoded, and the refusals in the response."""
+    """Return the encoded requests that the handler receives from alice, and the authorization errors in the
+    response.
+    """
     seen = []
 
     def handler(request, context):
@@ -134,7 +136,7 @@ async def through_the_guards(broker, request, version):
 
 
 @on_loop
-async def test_a_handler_gets_the_allowed_part_of_a_request_and_the_client_hears_of_the_rest(tmp_path):
+async def test_the_handler_gets_the_allowed_part_of_a_request_and_the_rest_is_denied(tmp_path):
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET, "unknown"))
     await broker.start()
     broker.allow(*ALICE)
@@ -161,7 +163,7 @@ async def test_a_handler_gets_the_allowed_part_of_a_request_and_the_client_hears
 
 @on_loop
 async def test_every_version_of_offset_fetch_hides_the_offsets_of_forbidden_groups_and_topics(tmp_path):
-    """Its guard lets the handler read all topics, and removes the forbidden ones from the response."""
+    """The OffsetFetch guard lets the handler read all topics and removes forbidden topics from the response."""
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
     await broker.start()
     for group in (GROUP, SECRET):
@@ -185,7 +187,7 @@ async def test_every_version_of_offset_fetch_hides_the_offsets_of_forbidden_grou
 
 
 @on_loop
-async def test_no_version_of_an_api_is_a_way_around_its_guard(tmp_path):
+async def test_no_api_version_bypasses_its_guard(tmp_path):
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
     await broker.start()
     refused = {}
@@ -203,14 +205,12 @@ async def test_no_version_of_an_api_is_a_way_around_its_guard(tmp_path):
     [(HOST, None, True), ("10.0.0.0/8", "10.0.0.8", True), ("10.0.0.8", None, False), ("*", HOST, False)],
 )
 @on_loop
-async def test_rights_that_are_bound_to_a_host_count_there_alone_in_every_api(
-    tmp_path, allowed_from, denied_from, counts
-):
+async def test_host_specific_acls_apply_only_to_that_host_in_every_api(tmp_path, allowed_from, denied_from, counts):
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
     await broker.start()
     rights = [(who, *right) for who, own in RIGHTS.items() for right in own]
     denied = [entry(*right, host=denied_from, permission=Permission.DENY) for right in rights if denied_from]
-    # A denied Read or Write leaves the Describe that it implies.
+    # Denying Read or Write does not deny the implied Describe.
     denied += [
         entry(who, AclOperation.DESCRIBE, kind, name, host=denied_from, permission=Permission.DENY)
         for who, _, kind, name in rights
@@ -223,6 +223,6 @@ async def test_rights_that_are_bound_to_a_host_count_there_alone_in_every_api(
             answer = await broker.answer(who, question.request, question.version)
             expected = {question.refused[judged_as]} if judged_as in question.refused else set()
             assert REFUSALS.intersection(codes(answer)) == expected, (who, question)
-        # Patterns of consumer groups are matched later, for the member as its coordinator remembers it.
+        # Subscription patterns are matched later, using the principal and host that the coordinator stored.
         member = caller_of(RequestContext(1, "test", "PLAINTEXT", f"{HOST}:5000", principal=user(who), host=HOST))
         assert broker.gate.may_know(member, TOPIC) is counts
