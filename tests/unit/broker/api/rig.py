@@ -1,4 +1,4 @@
-"""A broker's collaborators: real partitions on real logs, a clock that stands still, a scripted controller."""
+"""Test doubles for a broker's APIs: real partitions on real logs, a manual clock and a scripted controller."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
@@ -44,7 +44,7 @@ CLUSTER_ID = "abcdefghijklmnopqrstuv"
 
 
 class StillClock:
-    """Time moves when a test says so."""
+    """A clock that advances only when the test advances it."""
 
     def __init__(self) -> None:
         self.time_ms = 1000
@@ -66,7 +66,7 @@ class StillClock:
         return timer
 
     def advance(self, by_ms: int) -> None:
-        """Move time, and call what is due."""
+        """Advance the time and run the timers that are due."""
         self.time_ms += by_ms
         for timer in [timer for timer in self.timers if timer.due_ms <= self.time_ms]:
             self.timers.remove(timer)
@@ -89,7 +89,7 @@ class StillTimer:
 
 
 class LoopSpawner:
-    """Tasks on the running loop; what one raises comes out of `join`."""
+    """Spawns tasks on the running loop. `join` re-raises their exceptions."""
 
     def __init__(self) -> None:
         self.tasks: list[asyncio.Task[None]] = []
@@ -109,7 +109,7 @@ class LoopSpawner:
 
 
 class Nobody:
-    """Coordinates no transactions."""
+    """A transaction coordinator that owns no partitions."""
 
     partitions = ()
 
@@ -124,7 +124,7 @@ class Nobody:
 
 
 class Replicas:
-    """The replicas of one broker: what is in `image` and has a log here."""
+    """The replicas of one broker: the partitions in `image` that have a local log."""
 
     def __init__(self, folder: Path, controller: "ScriptedController") -> None:
         self._disk = HostDisk(str(folder))
@@ -138,7 +138,7 @@ class Replicas:
         return self._disk
 
     def add(self, topic: str, number: int, config: LogConfig | None = None, *, min_isr: int = 1) -> Partition:
-        """A replica with the role that the image gives it."""
+        """Add a replica with the role that the metadata image gives it."""
         image = self._controller.image.topic(topic)
         assert image is not None
         log = create_log(
@@ -201,7 +201,7 @@ class Replicas:
 
 
 class VerificationCheck(NamedTuple):
-    """What a coordinator of transactions is asked."""
+    """A verification request to the transaction coordinator."""
 
     producer: TransactionalProducer
     partition: TopicPartition
@@ -210,7 +210,7 @@ class VerificationCheck(NamedTuple):
 
 
 class SilentEnlistment:
-    """Collects questions, which a test answers when it likes."""
+    """Collects verification requests, which the test completes with `answer`."""
 
     def __init__(self) -> None:
         self.questions: list[VerificationCheck] = []
@@ -226,14 +226,14 @@ class SilentEnlistment:
         self.questions.append(VerificationCheck(producer, partition, join, done))
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationCheck:
-        """Answer the oldest question."""
+        """Complete the oldest verification request with `code`."""
         question = self.questions.pop(0)
         question.done(code)
         return question
 
 
 class ScriptedController:
-    """Answers commands in order with what the test wrote down, and remembers them."""
+    """A controller that records commands and returns the scripted results in order."""
 
     def __init__(self, image: MetadataImage) -> None:
         self.image = image
@@ -242,9 +242,9 @@ class ScriptedController:
         self.commands: list[CommandOf[Any]] = []
         self.timeouts: list[int] = []
         self.voters = {1: Endpoint("controller-1", 9093), 2: Endpoint("controller-2", 9093)}
-        #: What the active controller says; None: there is none.
+        #: The status of the active controller, or None if there is no active controller.
         self.status: StatusResponse | None = None
-        #: Called with each command before it is answered: a test makes it true here.
+        #: Called with each command before its result is returned, so that a test can apply the command's effect.
         self.on_command: Callable[[CommandOf[Any]], None] = lambda command: None
 
     async def submit(self, command: CommandOf[ResultT], timeout_ms: int, *, wait_applied: bool = False) -> ResultT:
@@ -271,7 +271,7 @@ class ScriptedController:
 def broker_image(
     broker_id: int, *, fenced: bool = False, listeners: Sequence[str] = ("PLAINTEXT",), rack: str | None = None
 ) -> BrokerImage:
-    """Broker n listens at host-n, a port of its own for each listener."""
+    """Return the image of a broker. Broker n listens on host-n, with one port per listener."""
     return BrokerImage(
         broker_id=broker_id,
         incarnation_id=Uuid(bytes([broker_id]) * 16),
@@ -315,7 +315,7 @@ def cluster_image(
     broker_configs: Mapping[str, Mapping[str, str]] | None = None,
     offset: int = 1,
 ) -> MetadataImage:
-    """Three brokers unless others are given."""
+    """Return a metadata image, by default with three brokers."""
     if brokers is None:
         brokers = [broker_image(broker_id) for broker_id in (1, 2, 3)]
     topics = topics or {}
@@ -335,7 +335,7 @@ def cluster_image(
 
 
 class Broker:
-    """Everything together. `ask` goes the way that a connection goes, without the bytes."""
+    """A broker built from these test doubles. `ask` dispatches a request as a connection does, without encoding it."""
 
     def __init__(self, folder: Path, image: MetadataImage | None = None, settings: Mapping[str, str] | None = None):
         self.clock = StillClock()
@@ -367,32 +367,32 @@ class Broker:
         return ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
 
     def call(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
-        """What the handler gives back."""
+        """Call the request's handler and return its raw result."""
         route = self.table[request.api.key]
         assert version in route.versions
         return route.handle(request, RequestContext(version, "test", listener, "10.0.0.9:5000"))
 
     def ask(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
-        """The response of a handler that has one at once."""
+        """Return the response of a handler that responds immediately."""
         answer = self.call(request, version, listener=listener)
         assert isinstance(answer, Response)
         return answer
 
     def ask_later(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> "Awaited":
-        """What a handler gives back that has no response yet."""
+        """Return the pending result of a handler that defers its response."""
         answer = self.call(request, version, listener=listener)
         assert isinstance(answer, Later)
         return Awaited(answer)
 
     async def await_answer(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
-        """The response of a handler that awaits something."""
+        """Await and return the response of an asynchronous handler."""
         response = await self.call(request, version, listener=listener)
         assert isinstance(response, Response)
         return response
 
 
 class Awaited:
-    """The place where a later answer arrives."""
+    """Receives a deferred response."""
 
     def __init__(self, later: Later[Any]) -> None:
         self.later = later
@@ -406,12 +406,12 @@ class Awaited:
 
 
 def batch(*values: str, **settings: Any) -> bytearray:
-    """A record batch as a producer sends it."""
+    """Return a record batch as a producer sends it."""
     return build_batch([NewRecord(None, value.encode(), WALL_MS) for value in values], **settings)
 
 
 def commit(partition: Partition, *, behind: int = 0) -> None:
-    """Let every follower reach the end of the leader's log, but for so many records."""
+    """Advance every follower to `behind` records before the leader's log end offset."""
     role = partition.role
     assert isinstance(role, LeaderRole)
     for follower in tuple(role.followers):
@@ -419,5 +419,5 @@ def commit(partition: Partition, *, behind: int = 0) -> None:
 
 
 async def turn() -> None:
-    """One turn of the event loop."""
+    """Run one iteration of the event loop."""
     await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""What a client hears when a log cannot be read, and who else does."""
+"""Log read failures: the error that the client gets, and the report to the broker."""
 
 import errno
 from pathlib import Path
@@ -15,7 +15,7 @@ def failing(error: Exception) -> int:
     raise error
 
 
-def test_a_failing_disk_is_a_storage_error_and_the_brokers_business(tmp_path: Path) -> None:
+def test_a_disk_failure_is_a_storage_error_and_is_reported_to_the_broker(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"t": [partition_image()]}))
     partition = broker.replicas.add("t", 0)
     error = OSError(errno.EIO, "input/output error")
@@ -25,7 +25,7 @@ def test_a_failing_disk_is_a_storage_error_and_the_brokers_business(tmp_path: Pa
     assert broker.replicas.storage_errors == [error]
 
 
-def test_a_damaged_log_takes_its_partition_offline_and_is_the_brokers_business(tmp_path: Path) -> None:
+def test_a_corrupt_log_takes_its_partition_offline_and_is_reported_to_the_broker(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"t": [partition_image(), partition_image()]}))
     damaged, whole = broker.replicas.add("t", 0), broker.replicas.add("t", 1)
     error = LogCorrupt("t-0/0.log", 5, 1, "the checksum does not match")
@@ -37,7 +37,7 @@ def test_a_damaged_log_takes_its_partition_offline_and_is_the_brokers_business(t
     assert broker.replicas.storage_errors == [error]
 
 
-def test_what_a_client_did_wrong_stays_what_it_is(tmp_path: Path) -> None:
+def test_client_errors_are_passed_through_unchanged(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"t": [partition_image()]}))
     partition = broker.replicas.add("t", 0)
     with pytest.raises(KafkaError) as caught:

@@ -1,4 +1,4 @@
-"""Requests that arrive together are appended together, with the answers and the log that they would have had alone."""
+"""Requests that arrive together (a burst) share one append, with the same responses and log as if sent one by one."""
 
 import asyncio
 import tempfile
@@ -37,12 +37,12 @@ def request(number, records, *, version=10, acks=-1, partition=0):
 
 
 def five(**options):
-    """Requests of two records each."""
+    """Return five requests with two records each."""
     return [request(number, batch("a", "b" * 30 * number), **options) for number in range(5)]
 
 
 def numbered(first, count, **header):
-    """Requests of an idempotent producer with one record each; the correlation id is the sequence."""
+    """Return one-record requests from an idempotent producer. The correlation id equals the sequence number."""
     header = {"producer_id": 7, "producer_epoch": 0} | header
     return [request(number, batch("a", base_sequence=number, **header)) for number in range(first, first + count)]
 
@@ -53,7 +53,9 @@ def results(client, version=10):
 
 
 class Leader:
-    """Of two partitions, with one client. `appends` counts what followers of the first one are told."""
+    """The leader of two partitions, with one client. `appends` counts the append notifications of the first
+    partition.
+    """
 
     def __init__(self, folder, config=None, limits=LIMITS):
         broker = Broker(folder, cluster_image({"t": [partition_image(), partition_image(), partition_image(leader=2)]}))
@@ -80,7 +82,7 @@ class Leader:
 
 @pytest.mark.parametrize("version", PRODUCE.versions)
 @on_loop
-async def test_a_burst_is_one_append_and_each_request_hears_of_its_own_offset(tmp_path, version):
+async def test_a_burst_is_one_append_and_each_request_gets_its_own_offset(tmp_path, version):
     leader = Leader(tmp_path)
     leader.client.send(b"".join(five(version=version)))
     await leader.commit()
@@ -113,7 +115,7 @@ async def test_a_retried_burst_is_not_written_again(tmp_path):
 
 
 @on_loop
-async def test_a_refused_burst_does_not_count_as_the_first_try_of_an_unknown_producer(tmp_path):
+async def test_a_rejected_burst_does_not_count_as_an_unknown_producers_first_attempt(tmp_path):
     leader = Leader(tmp_path)
     leader.partitions[0].log.producers.set_new_leader_grace(on=True)
     leader.partitions[0].role.grace_until_ms = 10_000
@@ -122,7 +124,7 @@ async def test_a_refused_burst_does_not_count_as_the_first_try_of_an_unknown_pro
 
 
 @on_loop
-async def test_batches_that_decompress_to_too_much_together_are_served_one_by_one(tmp_path):
+async def test_batches_over_the_combined_decompression_limit_are_appended_one_by_one(tmp_path):
     leader = Leader(tmp_path)
     large = build_batch([NewRecord(None, bytes(48 << 20), WALL_MS)], compression=CompressionType.ZSTD)
     leader.client.send(b"".join(request(number, large) for number in range(3)))
@@ -131,7 +133,7 @@ async def test_batches_that_decompress_to_too_much_together_are_served_one_by_on
 
 
 @on_loop
-async def test_nothing_of_a_burst_is_acknowledged_by_a_leader_that_is_deposed_before_its_end_is_committed(tmp_path):
+async def test_a_burst_fails_entirely_if_the_leader_changes_before_it_is_fully_committed(tmp_path):
     leader = Leader(tmp_path)
     leader.client.send(b"".join(five()))
     await leader.commit(behind=2)
@@ -142,7 +144,7 @@ async def test_nothing_of_a_burst_is_acknowledged_by_a_leader_that_is_deposed_be
 
 
 @on_loop
-async def test_a_damaged_batch_fails_alone(tmp_path):
+async def test_a_corrupt_batch_fails_only_its_own_request(tmp_path):
     leader, requests = Leader(tmp_path), five()
     requests[2] = request(2, batch("a")[:-2] + b"b\0")
     leader.client.send(b"".join(requests))
@@ -160,7 +162,7 @@ async def test_each_request_of_a_burst_counts_for_the_limit_of_its_connection(tm
 
 
 @on_loop
-async def test_a_burst_needs_the_right_to_write(tmp_path):
+async def test_a_burst_requires_write_permission(tmp_path):
     broker = GuardedBroker(tmp_path, ["t"])
     broker.allow()
     client = Client(table=broker.table)
@@ -172,7 +174,7 @@ async def test_a_burst_needs_the_right_to_write(tmp_path):
     assert broker.end_of("t") == 10
 
 
-#: Values of every setting of a log that an append depends on; the first is the default.
+#: Sample values for every log config that affects an append. The first value is the default.
 LOG_SETTINGS = {
     "segment_bytes": (1 << 30, 700, 200),
     "segment_ms": (1 << 30, 1000),
@@ -188,7 +190,7 @@ LOG_SETTINGS = {
     "message_timestamp_before_max_ms": (1 << 62, 500),
     "message_timestamp_after_max_ms": (3_600_000, 500),
 }
-#: And of what else a leader is told.
+#: Sample values for the other settings and state of the leader.
 OTHER_SETTINGS = {
     "min_insync_replicas": (1, 3),
     "gone_followers": (0, 1),
@@ -198,7 +200,7 @@ OTHER_SETTINGS = {
 }
 
 
-def test_no_setting_of_a_log_is_forgotten():
+def test_every_log_config_field_is_covered():
     later = {"retention_ms", "retention_bytes", "flush_ms", "file_delete_delay_ms", "producer_id_expiration_ms"}
     of_cleaner = {"delete_retention_ms", "min_compaction_lag_ms", "min_cleanable_dirty_ratio"}
     assert {field.name for field in fields(LogConfig) if field.init} == {*LOG_SETTINGS, *later, *of_cleaner}
@@ -206,7 +208,7 @@ def test_no_setting_of_a_log_is_forgotten():
 
 @st.composite
 def some_of(draw, table):
-    """Defaults but for a few: with many odd settings at once nearly every batch would be refused."""
+    """Draw mostly default settings. With many unusual settings at once, nearly every batch would be rejected."""
     odd = draw(st.sets(st.sampled_from(list(table)), max_size=3))
     return {name: draw(st.sampled_from(values[1:])) if name in odd else values[0] for name, values in table.items()}
 
@@ -228,7 +230,7 @@ UNUSUAL_BATCHES = (
 
 @st.composite
 def pipelines(draw):
-    """Requests that are alike, but for a few."""
+    """Draw a list of similar requests with a few outliers."""
     alike = {"version": draw(st.sampled_from(PRODUCE.versions)), "acks": draw(st.sampled_from((-1, 1, 0)))}
     header = {"compression": draw(st.sampled_from(CompressionType))}
     is_idempotent, key = draw(st.booleans()), draw(st.sampled_from((b"k", b"k", None)))
@@ -254,7 +256,7 @@ def pipelines(draw):
 
 
 def stored(folder, *logs):
-    """Segments, indexes and snapshots of producers, when the logs are closed."""
+    """Close the logs and return the contents of their segments, indexes and producer snapshots."""
     for log in logs:
         log.finish()
         log.close()
@@ -262,7 +264,7 @@ def stored(folder, *logs):
 
 
 async def outcome(pieces, config=None, others=None):
-    """All that a client can find out, and what is stored."""
+    """Send `pieces` and return everything that a client can observe, plus the stored files."""
     others = others or {name: values[0] for name, values in OTHER_SETTINGS.items()}
     with tempfile.TemporaryDirectory() as folder:
         leader = Leader(Path(folder), config, others["limits"])
@@ -279,7 +281,7 @@ async def outcome(pieces, config=None, others=None):
         for piece in pieces:
             client.send(unread + piece)
             unread = client.unread
-        # Limits and quotas let the rest in little by little.
+        # Limits and quotas admit the remaining requests gradually.
         for _ in range(15):
             partition.log.mark_flushed(partition.log.flush_plan())
             partition.on_durable()
@@ -293,15 +295,15 @@ async def outcome(pieces, config=None, others=None):
 
 @settings(max_examples=max(200, settings.default.max_examples))
 @given(pipelines(), some_of(LOG_SETTINGS), some_of(OTHER_SETTINGS), st.integers(0, 2000))
-def test_answers_and_log_are_the_same_whether_requests_come_together_or_alone(requests, log_settings, others, cut):
+def test_responses_and_log_are_the_same_with_and_without_bursts(requests, log_settings, others, cut):
     config, rest = LogConfig(**log_settings), b"".join(requests[1:])
-    # The first one comes alone, so that its producer is known.
+    # The first request is sent separately, so that its producer is known.
     together = asyncio.run(outcome((requests[0], rest[:cut], rest[cut:]), config, others))
     assert together == asyncio.run(outcome(requests, config, others))
 
 
 @on_loop
-async def test_the_same_holds_for_every_pair_of_settings_of_a_log():
+async def test_bursts_are_equivalent_for_every_pair_of_log_configs():
     header = {"producer_id": 7, "producer_epoch": 0, "compression": CompressionType.SNAPPY}
     records = [NewRecord(b"k", b"x" * 20 * number, WALL_MS + 300 * number) for number in range(7)]
     requests = [request(at, build_batch([each], base_sequence=at, **header)) for at, each in enumerate(records)]
@@ -312,7 +314,7 @@ async def test_the_same_holds_for_every_pair_of_settings_of_a_log():
 
 
 @on_loop
-async def test_bytes_behind_a_request_are_not_taken_for_its_batch():
+async def test_trailing_bytes_of_a_request_are_not_mistaken_for_its_batch():
     other = batch("b")
     content = request(1, batch("a"), version=7)[4:] + len(other).to_bytes(4) + other
     requests = [len(content).to_bytes(4) + content] * 5
@@ -320,7 +322,7 @@ async def test_bytes_behind_a_request_are_not_taken_for_its_batch():
 
 
 @on_loop
-async def test_segments_end_by_time_within_a_burst_too():
+async def test_segments_roll_by_time_within_a_burst():
     requests = [request(number, build_batch([NewRecord(None, b"a", 2000 * number)])) for number in range(5)]
     config = LogConfig(segment_ms=1000)
     assert await outcome([b"".join(requests)], config) == await outcome(requests, config)

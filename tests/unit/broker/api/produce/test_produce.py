@@ -1,4 +1,4 @@
-"""Produce: what is appended, what is refused with which code, and when the answer leaves."""
+"""Produce: appends, error codes, and when the response is sent."""
 
 import asyncio
 from dataclasses import replace
@@ -44,14 +44,14 @@ def only(response: ProduceResponse) -> PartitionProduceResponse:
 
 
 def alone(folder: Path, config: LogConfig | None = None, **settings: Any) -> Broker:
-    """A broker that leads t-0 and is its only replica."""
+    """Return a broker that leads t-0 and is its only replica."""
     broker = Broker(folder, cluster_image({"t": [partition_image(replicas=(1,))]}))
     broker.replicas.add("t", 0, config, **settings)
     return broker
 
 
 def replicated(folder: Path, *, min_isr: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Broker:
-    """A broker that leads t-0 and t-1, with followers."""
+    """Return a broker that leads t-0 and t-1, with followers."""
     broker = Broker(folder, cluster_image({"t": [partition_image(isr=isr), partition_image(isr=isr)]}))
     for number in (0, 1):
         broker.replicas.add("t", number, min_isr=min_isr)
@@ -68,8 +68,8 @@ def test_acks_1_is_answered_at_once_with_the_offset(tmp_path: Path) -> None:
     assert (answer.error_code, answer.base_offset, answer.log_append_time_ms, answer.log_start_offset) == (0, 2, -1, 0)
 
 
-def test_acks_1_waits_for_the_leaders_disk_where_the_topic_asks_for_it(tmp_path: Path) -> None:
-    """flush.messages=1: as with Kafka, which syncs before it answers."""
+def test_acks_1_waits_for_a_flush_if_the_topic_requires_it(tmp_path: Path) -> None:
+    """With flush.messages=1, Apache Kafka also syncs before it responds."""
     broker = replicated(tmp_path)
     partition = broker.replicas.partition("t", 0)
     partition.on_config(replace(partition.config, group_commit=True))
@@ -157,7 +157,7 @@ def test_other_acks_are_refused(tmp_path: Path, acks: int) -> None:
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
 
-def test_a_connection_that_ends_leaves_a_waiting_request_without_effect(tmp_path: Path) -> None:
+def test_a_waiting_request_gets_no_response_after_its_connection_closes(tmp_path: Path) -> None:
     broker = replicated(tmp_path)
     waiting = broker.ask_later(one(batch("a"), acks=-1), 9)
     waiting.later.abandon()
@@ -176,7 +176,7 @@ def test_requests_are_appended_in_the_order_of_their_calls(tmp_path: Path) -> No
 
 
 def test_a_duplicate_is_answered_with_the_offset_of_the_original(tmp_path: Path) -> None:
-    """KIP-98: a producer that did not hear the first answer learns where its records are."""
+    """KIP-98: a producer that missed the first response still learns the offset of its records."""
     broker = replicated(tmp_path)
     first = batch("a", "b", producer_id=5, producer_epoch=0, base_sequence=0)
     waiting = [broker.ask_later(one(bytearray(first), acks=-1), 9) for _ in range(2)]
@@ -198,11 +198,11 @@ def _numbered(sequence: int, *, producer_epoch: int = 0) -> ProduceRequest:
 
 
 @pytest.mark.parametrize("written", [0, 3])
-def test_no_batch_takes_the_place_of_one_that_was_refused_before_it(tmp_path: Path, written: int) -> None:
-    """A producer has several under way when the first is refused: they come again, in order.
+def test_no_batch_overtakes_an_earlier_rejected_batch(tmp_path: Path, written: int) -> None:
+    """A producer has several batches in flight when the first is rejected. All must be retried in order.
 
-    Otherwise a first batch that nobody had taken was lost, and librdkafka called it delivered; a later one was a gap,
-    for which librdkafka sent records of other partitions twice.
+    Otherwise, if the rejected batch was the producer's first, it is lost although librdkafka reports it as delivered.
+    If it was a later batch, the sequence gap makes librdkafka send records of other partitions twice.
     """
     broker = replicated(tmp_path)
     partition = broker.replicas.partition("t", 0)
@@ -220,7 +220,9 @@ def test_no_batch_takes_the_place_of_one_that_was_refused_before_it(tmp_path: Pa
 
 
 def test_a_batch_that_waits_is_not_refused_when_its_leader_leads_on_in_a_new_epoch(tmp_path: Path) -> None:
-    """As when a reassignment ends. librdkafka would hear of the next batch first, and call this one delivered."""
+    """This happens when a reassignment ends. librdkafka would get the next batch's response first and report this batch
+    as delivered.
+    """
     broker = replicated(tmp_path)
     partition = broker.replicas.partition("t", 0)
     waiting = broker.ask_later(_numbered(0), 9)
@@ -230,7 +232,7 @@ def test_a_batch_that_waits_is_not_refused_when_its_leader_leads_on_in_a_new_epo
     assert (only(waiting.response).error_code, only(waiting.response).base_offset) == (0, 0)
 
 
-# What is refused.
+# Rejected batches.
 
 
 def corrupted() -> bytearray:
@@ -264,7 +266,9 @@ def of_magic(magic: int) -> bytearray:
         ),
     ],
 )
-def test_batches_are_judged_as_kafka_does(tmp_path: Path, records: bytes | None, version: int, code: ErrorCode) -> None:
+def test_batches_are_validated_as_in_kafka(
+    tmp_path: Path, records: bytes | None, version: int, code: ErrorCode
+) -> None:
     data = None if records is None else bytearray(records)
     answer = only(alone(tmp_path).ask(one(data), version))
     assert answer.error_code == code
@@ -278,7 +282,7 @@ def test_a_batch_above_max_message_bytes_is_too_large(tmp_path: Path) -> None:
 
 
 def test_records_without_key_are_named_on_a_compacted_topic(tmp_path: Path) -> None:
-    """KIP-467: the answer names the records that are at fault."""
+    """KIP-467: the response identifies the invalid records."""
     broker = alone(tmp_path, LogConfig(cleanup_policy=frozenset((CleanupPolicy.COMPACT,))))
     records = build_batch([NewRecord(b"k", b"v", WALL_MS), NewRecord(None, b"v", WALL_MS)])
     answer = only(broker.ask(one(records), 9))
@@ -286,22 +290,22 @@ def test_records_without_key_are_named_on_a_compacted_topic(tmp_path: Path) -> N
     assert [error.batch_index for error in answer.record_errors] == [1]
 
 
-def test_append_time_is_told_where_it_counts(tmp_path: Path) -> None:
+def test_log_append_time_is_returned_if_the_topic_uses_it(tmp_path: Path) -> None:
     broker = alone(tmp_path, LogConfig(message_timestamp_type=TimestampType.LOG_APPEND_TIME))
     assert only(broker.ask(one(batch("a")), 9)).log_append_time_ms == broker.clock.wall_ms()
 
 
 @pytest.mark.parametrize("topic", ["__consumer_offsets", "__transaction_state"])
-def test_clients_do_not_write_to_the_topics_of_coordinators(tmp_path: Path, topic: str) -> None:
+def test_clients_cannot_produce_to_internal_topics(tmp_path: Path, topic: str) -> None:
     broker = Broker(tmp_path, cluster_image({topic: [partition_image(replicas=(1,))]}))
     broker.replicas.add(topic, 0)
     assert only(broker.ask(one(batch("a"), topic=topic), 9)).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
-# Somebody else leads.
+# Partitions led by another broker.
 
 
-def test_unknown_partitions_and_topics_are_told_apart_from_other_leaders(tmp_path: Path) -> None:
+def test_unknown_partitions_and_partitions_led_elsewhere_get_different_errors(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"t": [partition_image(leader=2)]}))
     broker.replicas.add("t", 0)
     assert only(broker.ask(one(batch("a")), 9)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -322,7 +326,7 @@ def test_the_new_leader_is_named_with_its_address_on_the_clients_listener(tmp_pa
 
 
 def test_topics_are_named_by_their_ids_from_version_13_on(tmp_path: Path) -> None:
-    """KIP-516: a topic that was made again under its name is another one."""
+    """KIP-516: a topic recreated under the same name is a different topic."""
 
     def by_id(name: str) -> ProduceRequest:
         request = one(batch("a"))
@@ -342,7 +346,7 @@ def test_topics_are_named_by_their_ids_from_version_13_on(tmp_path: Path) -> Non
     assert [endpoint.host for endpoint in response.node_endpoints] == ["host-2"]
 
 
-def test_no_leader_is_named_that_is_not_certain(tmp_path: Path) -> None:
+def test_no_leader_hint_is_given_if_the_leader_is_uncertain(tmp_path: Path) -> None:
     """KIP-951: a wrong hint is worse than none."""
     image = cluster_image({"t": [partition_image(leader=2), partition_image(leader=-1), partition_image(leader=1)]})
     fenced = cluster_image({"t": [partition_image(leader=2)]}, brokers=[broker_image(1), broker_image(2, fenced=True)])
@@ -355,7 +359,7 @@ def test_no_leader_is_named_that_is_not_certain(tmp_path: Path) -> None:
     assert broker.ask(one(batch("a")), 10).node_endpoints == ()
 
 
-def test_a_leader_that_resigns_names_its_successor_to_those_who_wait(tmp_path: Path) -> None:
+def test_a_resigning_leader_names_its_successor_in_pending_responses(tmp_path: Path) -> None:
     broker = replicated(tmp_path)
     waiting = broker.ask_later(one(batch("a"), acks=-1), 10)
     broker.controller.image = cluster_image({"t": [partition_image(leader=3, epoch=6)]})
@@ -367,15 +371,15 @@ def test_a_leader_that_resigns_names_its_successor_to_those_who_wait(tmp_path: P
 
 
 def test_versions_below_3_are_advertised_and_not_served(tmp_path: Path) -> None:
-    """KIP-896 and librdkafka: the range decides which codecs it uses, the versions themselves are long gone."""
+    """KIP-896 removed these versions, but librdkafka chooses its compression codecs by the advertised range."""
     broker = alone(tmp_path)
     route = broker.table[0]
     assert route.advertised == (0, 0, 13)
     assert 2 not in route.versions
 
 
-def test_nothing_here_needs_an_event_loop(tmp_path: Path) -> None:
-    """Appending is synchronous: the order of one connection's requests is the order of its bytes."""
+def test_produce_needs_no_event_loop(tmp_path: Path) -> None:
+    """Appending is synchronous, so a connection's requests are appended in the order in which they arrive."""
     with pytest.raises(RuntimeError):
         asyncio.get_running_loop()
     assert only(alone(tmp_path).ask(one(batch("a")), 9)).base_offset == 0

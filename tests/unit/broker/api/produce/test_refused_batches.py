@@ -1,4 +1,4 @@
-"""Batches behind a refused one wait for it, but not for ever."""
+"""Batches that follow a rejected batch are rejected until it is retried, up to a limit."""
 
 import pytest
 
@@ -34,7 +34,7 @@ def test_sequences_wrap() -> None:
         refused_at(2**31 - 1).check(WAY, header(0), None)
 
 
-def test_the_refused_batch_itself_may_come_again_and_the_others_behind_it() -> None:
+def test_the_rejected_batch_and_its_successors_can_be_retried() -> None:
     refused = refused_at(7)
     refused.check(WAY, header(7), 7)
     refused.check(WAY, header(8), 8)
@@ -52,8 +52,8 @@ def test_a_batch_that_need_not_wait_is_let_through(follower: BatchHeader, next_s
     assert not refused
 
 
-def test_a_producer_that_goes_on_without_the_refused_batch_is_judged_by_its_sequence_in_the_end() -> None:
-    """No more than four batches are under way behind one."""
+def test_the_sequence_check_takes_over_if_the_rejected_batch_is_never_retried() -> None:
+    """At most four more batches can be in flight after the rejected batch."""
     refused = refused_at(7)
     for sequence in range(8, 12):
         with pytest.raises(KafkaError):
@@ -62,7 +62,7 @@ def test_a_producer_that_goes_on_without_the_refused_batch_is_judged_by_its_sequ
     refused.check(WAY, header(12), 7)
 
 
-def test_nobody_waits_for_a_batch_that_will_not_come_again() -> None:
+def test_a_non_retriable_rejection_does_not_block_later_batches() -> None:
     assert not refused_at(7, ErrorCode.MESSAGE_TOO_LARGE)
 
 

@@ -1,4 +1,4 @@
-"""Batches of transactions: when their coordinator is asked, who waits meanwhile, and what producers hear (KIP-890)."""
+"""Transactional batches: verification with the coordinator, queueing meanwhile, and error codes (KIP-890)."""
 
 from pathlib import Path
 
@@ -52,7 +52,7 @@ def mark(broker: Broker, epoch: int = 0) -> None:
 
 @pytest.fixture
 def broker(tmp_path: Path) -> Broker:
-    """It leads two partitions without followers."""
+    """Return a broker that leads two partitions without followers."""
     broker = Broker(tmp_path, cluster_image({"t": [partition_image(replicas=(1,)), partition_image(replicas=(1,))]}))
     for number in (0, 1):
         broker.replicas.add("t", number)
@@ -60,7 +60,7 @@ def broker(tmp_path: Path) -> Broker:
 
 
 @pytest.mark.parametrize(("version", "join"), [(11, False), (12, True), (13, True)])
-def test_the_coordinator_is_asked_once_in_a_transaction_and_partition(broker: Broker, version: int, join: bool) -> None:
+def test_verification_happens_once_per_transaction_and_partition(broker: Broker, version: int, join: bool) -> None:
     first = broker.ask_later(request(0), version)
     assert not first.responses
     question = broker.txn_verifier.answer()
@@ -71,7 +71,7 @@ def test_the_coordinator_is_asked_once_in_a_transaction_and_partition(broker: Br
     assert not broker.txn_verifier.questions
 
 
-def test_what_follows_waits_in_order_and_nobody_else_does(broker: Broker) -> None:
+def test_only_the_same_producers_batches_queue_behind_a_verification(broker: Broker) -> None:
     waiting = [broker.ask_later(request(sequence), 12) for sequence in range(3)]
     other = ProduceRequest(
         acks=-1,
@@ -94,7 +94,7 @@ def test_what_follows_waits_in_order_and_nobody_else_does(broker: Broker) -> Non
     assert read_values(broker.replicas.partition("t", 0).log) == [b"other", b"0.0", b"0.1", b"0.2"]
 
 
-def test_a_batch_outlives_the_buffer_that_it_came_in(broker: Broker) -> None:
+def test_a_queued_batch_survives_reuse_of_the_receive_buffer(broker: Broker) -> None:
     asked = request(0)
     waiting = broker.ask_later(asked, 12)
     records = asked.topic_data[0].partition_data[0].records
@@ -115,7 +115,9 @@ def test_a_batch_outlives_the_buffer_that_it_came_in(broker: Broker) -> None:
         (ErrorCode.CONCURRENT_TRANSACTIONS, 11, ErrorCode.NOT_ENOUGH_REPLICAS),
     ],
 )
-def test_producers_hear_errors_that_they_know(broker: Broker, said: ErrorCode, version: int, told: ErrorCode) -> None:
+def test_coordinator_errors_are_mapped_to_codes_that_the_producer_knows(
+    broker: Broker, said: ErrorCode, version: int, told: ErrorCode
+) -> None:
     waiting = [broker.ask_later(request(sequence), version) for sequence in (0, 1)]
     broker.txn_verifier.answer(said)
     assert codes(*waiting) == [told, told]
@@ -123,7 +125,7 @@ def test_producers_hear_errors_that_they_know(broker: Broker, said: ErrorCode, v
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
 
-def test_nothing_takes_the_place_of_a_batch_that_came_while_the_transaction_before_ended(broker: Broker) -> None:
+def test_no_batch_overtakes_one_rejected_with_concurrent_transactions(broker: Broker) -> None:
     waiting = broker.ask_later(request(0), 12)
     broker.txn_verifier.answer(ErrorCode.CONCURRENT_TRANSACTIONS)
     assert codes(waiting) == [ErrorCode.CONCURRENT_TRANSACTIONS]
@@ -133,8 +135,8 @@ def test_nothing_takes_the_place_of_a_batch_that_came_while_the_transaction_befo
     assert codes(*again) == [ErrorCode.NONE] * 2
 
 
-def test_an_answer_that_a_marker_has_overtaken_does_not_count(broker: Broker) -> None:
-    """Or the batch would begin a transaction that nobody ends."""
+def test_a_verification_is_invalidated_by_a_marker_written_meanwhile(broker: Broker) -> None:
+    """Otherwise the batch would start a hanging transaction."""
     waiting = broker.ask_later(request(0), 11)
     mark(broker)
     broker.txn_verifier.answer()
@@ -144,7 +146,7 @@ def test_an_answer_that_a_marker_has_overtaken_does_not_count(broker: Broker) ->
     assert not broker.replicas.partition("t", 0).log.producers.is_in_transaction(5, 0)
 
 
-def test_each_epoch_in_the_line_has_its_own_question(broker: Broker) -> None:
+def test_each_queued_producer_epoch_is_verified_separately(broker: Broker) -> None:
     old, new = broker.ask_later(request(0), 12), broker.ask_later(request(0, epoch=1), 12)
     broker.txn_verifier.answer(ErrorCode.PRODUCER_FENCED)
     assert codes(old) == [ErrorCode.INVALID_PRODUCER_EPOCH]
@@ -153,13 +155,13 @@ def test_each_epoch_in_the_line_has_its_own_question(broker: Broker) -> None:
     assert codes(new) == [ErrorCode.NONE]
 
 
-def test_a_fenced_producer_is_told_without_asking(broker: Broker) -> None:
+def test_a_fenced_producer_is_rejected_without_verification(broker: Broker) -> None:
     mark(broker, epoch=3)
     assert only(broker.ask(request(0, epoch=2), 12)).error_code == ErrorCode.INVALID_PRODUCER_EPOCH
 
 
 def test_a_transaction_of_version_2_begins_with_sequence_0(broker: Broker) -> None:
-    """What comes before is under way to here, or lost with another leader."""
+    """The earlier batches are still in flight, or were lost with a previous leader."""
     waiting = broker.ask_later(request(1), 12)
     broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
@@ -183,7 +185,9 @@ def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> Non
         (request(0, partition=7), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-def test_what_cannot_be_is_refused_without_asking(broker: Broker, asked: ProduceRequest, code: ErrorCode) -> None:
+def test_invalid_requests_are_rejected_without_verification(
+    broker: Broker, asked: ProduceRequest, code: ErrorCode
+) -> None:
     assert only(broker.ask(asked, 12)).error_code == code
 
 

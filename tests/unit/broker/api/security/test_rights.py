@@ -1,4 +1,4 @@
-"""Users, access control lists and quotas over the protocol, decided by a real controller."""
+"""The APIs for users, ACLs and quotas, tested against the real controller logic."""
 
 from dataclasses import replace
 
@@ -40,7 +40,7 @@ CONTEXT = RequestContext(1, "test", "PLAINTEXT", "10.0.0.9:5000")
 
 
 class Deciding:
-    """A controller that decides at once."""
+    """A controller that applies commands immediately."""
 
     def __init__(self) -> None:
         self.world = World()
@@ -58,7 +58,7 @@ class Deciding:
 
 
 @on_loop
-async def test_no_controller_of_an_earlier_release_is_asked_for_what_it_cannot_read() -> None:
+async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> None:
     controller = Deciding()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
@@ -69,8 +69,8 @@ async def test_no_controller_of_an_earlier_release_is_asked_for_what_it_cannot_r
 
 
 @on_loop
-async def test_a_range_that_is_none_is_refused_and_a_name_is_kept_as_kafka_does() -> None:
-    """KIP-1276. An entry that denies would keep nobody out."""
+async def test_an_invalid_cidr_range_is_rejected_and_a_host_name_is_kept_as_in_kafka() -> None:
+    """KIP-1276. A deny ACL with an invalid range would match no client."""
     api = AclsApi(controller=Deciding(), enabled=True)
     creations = [_creation(host=host) for host in ("10.0.0.0/33", "10.0.0.0/8", "::1", "host-1")]
     results = (await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)).results
@@ -79,13 +79,13 @@ async def test_a_range_that_is_none_is_refused_and_a_name_is_kept_as_kafka_does(
 
 
 def _creation(**changes) -> AclCreation:
-    """Alice may read the topic orders."""
+    """Return an ACL that allows alice to read the topic orders, with `changes` applied."""
     usual = {"resource_type": 2, "resource_name": "orders", "principal": "User:alice", "host": "*"}
     return AclCreation(**{**usual, "operation": 3, "permission_type": 3, **changes})
 
 
 @on_loop
-async def test_entries_are_created_described_by_resource_and_deleted():
+async def test_acls_are_created_described_by_resource_and_deleted():
     api = AclsApi(controller=Deciding(), enabled=True)
     creations = [_creation(), _creation(operation=4), _creation(resource_type=99), _creation(resource_name="")]
     creations.append(_creation(host="10.0.0.0/33"))
@@ -109,8 +109,8 @@ async def test_entries_are_created_described_by_resource_and_deleted():
 
 
 @on_loop
-async def test_without_an_authorizer_every_request_about_entries_is_refused():
-    """One that is created would be taken for enforced."""
+async def test_acl_requests_are_rejected_without_an_authorizer():
+    """Otherwise an operator would assume that a created ACL is enforced."""
     api = AclsApi(controller=Deciding(), enabled=False)
     described = api.describe_acls(DescribeAclsRequest(), CONTEXT)
     created = await api.create_acls(CreateAclsRequest(creations=[_creation(), _creation()]), CONTEXT)
@@ -122,7 +122,7 @@ async def test_without_an_authorizer_every_request_about_entries_is_refused():
 
 
 @on_loop
-async def test_what_is_kept_of_a_password_is_made_here():
+async def test_stored_scram_credentials_are_derived_on_the_broker():
     controller = Deciding()
     api = ScramCredentialsApi(controller=controller)
     sha = ScramMechanism.SCRAM_SHA_512
@@ -156,7 +156,7 @@ ALICE, EVERY_USER, CLIENT, ADDRESS = (
 
 
 @on_loop
-async def test_quotas_are_found_by_what_they_are_for():
+async def test_quotas_are_filtered_by_entity():
     api = QuotasApi(controller=Deciding())
     limit = [QuotaOp(key="producer_byte_rate", value=1000.0)]
     connections = [QuotaOp(key="connection_creation_rate", value=5.0)]
@@ -198,7 +198,7 @@ async def test_quotas_are_found_by_what_they_are_for():
         ([("user", 2, None), ("ip", 2, None)], ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_a_filter_of_quotas_without_sense_is_refused(components, code):
+def test_an_invalid_quota_filter_is_rejected(components, code):
     request = DescribeClientQuotasRequest(
         components=[QuotaComponent(entity_type=kind, match_type=how, match=name) for kind, how, name in components]
     )

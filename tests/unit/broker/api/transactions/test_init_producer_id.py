@@ -40,7 +40,7 @@ async def test_every_producer_gets_an_id_of_its_own_and_epoch_0(tmp_path: Path) 
 
 
 @on_loop
-async def test_many_that_wait_cost_one_block(tmp_path: Path) -> None:
+async def test_concurrent_requests_share_one_block_allocation(tmp_path: Path) -> None:
     """KIP-730."""
     broker = Broker(tmp_path)
     broker.controller.script = [block(0)]
@@ -50,7 +50,7 @@ async def test_many_that_wait_cost_one_block(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_the_next_block_is_there_before_the_last_one_is_used_up(tmp_path: Path) -> None:
+async def test_the_next_block_is_prefetched(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [block(0), block(7000)]
     taken = [(await new_id(broker)).producer_id for _ in range(1000 - PREFETCH_AT)]
@@ -68,7 +68,7 @@ async def test_the_next_block_is_there_before_the_last_one_is_used_up(tmp_path: 
 
 
 @on_loop
-async def test_without_a_controller_the_client_is_asked_to_come_back(tmp_path: Path) -> None:
+async def test_without_a_controller_the_client_gets_a_retriable_error(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.refuse(ErrorCode.REQUEST_TIMED_OUT)
     answer = await new_id(broker)
@@ -89,7 +89,7 @@ async def test_without_a_controller_the_client_is_asked_to_come_back(tmp_path: P
         (InitProducerIdRequest(producer_epoch=5), ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_requests_that_get_no_id(tmp_path: Path, request_: InitProducerIdRequest, code: ErrorCode) -> None:
+def test_rejected_requests_allocate_no_id(tmp_path: Path, request_: InitProducerIdRequest, code: ErrorCode) -> None:
     broker = Broker(tmp_path)
     answer = broker.ask(request_, 4)
     assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (code, -1, -1)

@@ -1,4 +1,4 @@
-"""WriteTxnMarkers: where transactions end, and when that is said; DescribeProducers: what is known of producers."""
+"""WriteTxnMarkers and DescribeProducers."""
 
 from pathlib import Path
 
@@ -20,7 +20,9 @@ from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, com
 
 @pytest.fixture
 def broker(tmp_path: Path) -> Broker:
-    """It leads t-0 and a partition of offsets with followers, and t-1 alone. Producers 7 and 8 write to t-0."""
+    """Return a broker that leads t-0 and an offsets partition with followers, and t-1 without. Producers 7 and 8 write
+    to t-0.
+    """
     image = cluster_image(
         {
             "t": [partition_image(), partition_image(replicas=(1,)), partition_image(leader=2)],
@@ -73,7 +75,7 @@ def test_markers_are_answered_when_all_are_committed(broker: Broker) -> None:
     assert offsets.log.log_end_offset == 1
 
 
-def test_a_marker_that_comes_again_ends_nothing_twice(broker: Broker) -> None:
+def test_a_duplicate_marker_does_not_end_a_transaction_twice(broker: Broker) -> None:
     for _ in range(2):
         waiting = broker.ask_later(WriteTxnMarkersRequest(markers=[marker(8, 0)]), 2)
         commit(broker.replicas.partition("t", 0))
@@ -81,8 +83,8 @@ def test_a_marker_that_comes_again_ends_nothing_twice(broker: Broker) -> None:
     assert len(broker.replicas.partition("t", 0).log.aborted_transactions(0, 9)) == 1
 
 
-def test_a_late_marker_is_refused_and_those_beside_it_are_written(broker: Broker) -> None:
-    """KIP-1228: that of the transaction before has the epoch of this one's data."""
+def test_a_late_marker_is_rejected_and_the_other_markers_are_written(broker: Broker) -> None:
+    """KIP-1228: the marker of the previous transaction has the same epoch as the data of the current transaction."""
     late = marker(7, 0, epoch=0)
     waiting = broker.ask_later(WriteTxnMarkersRequest(markers=[late, marker(8, 0)]), 2)
     commit(broker.replicas.partition("t", 0))
@@ -94,7 +96,7 @@ def test_a_late_marker_is_refused_and_those_beside_it_are_written(broker: Broker
     assert codes(waiting.response) == [[ErrorCode.NONE]]
 
 
-def test_two_markers_of_a_producer_are_judged_one_after_the_other(broker: Broker) -> None:
+def test_markers_of_one_producer_are_validated_in_order(broker: Broker) -> None:
     asked = [marker(7, 0, epoch=2, coordinator=5), marker(7, 0, epoch=1), marker(7, 0, epoch=3, coordinator=4)]
     waiting = broker.ask_later(WriteTxnMarkersRequest(markers=asked), 2)
     commit(broker.replicas.partition("t", 0))
@@ -105,20 +107,20 @@ def test_two_markers_of_a_producer_are_judged_one_after_the_other(broker: Broker
     ]
 
 
-def test_partitions_that_cannot_be_written_say_so_at_once(broker: Broker) -> None:
+def test_unwritable_partitions_fail_immediately(broker: Broker) -> None:
     answer = broker.ask(WriteTxnMarkersRequest(markers=[marker(7, 1, 2, 9)]), 2)
     assert codes(answer) == [[ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]]
     assert broker.ask(WriteTxnMarkersRequest(), 2).markers == []
 
 
-def test_a_marker_of_nobody_is_refused(broker: Broker) -> None:
-    """Nobody could tell whose transaction it ends."""
+def test_a_marker_without_a_producer_is_rejected(broker: Broker) -> None:
+    """Such a marker does not identify a transaction."""
     for nobody in (marker(-1, 1), marker(7, 1, epoch=-1)):
         assert codes(broker.ask(WriteTxnMarkersRequest(markers=[nobody]), 2)) == [[ErrorCode.INVALID_REQUEST]]
     assert broker.replicas.partition("t", 1).log.log_end_offset == 0
 
 
-def test_markers_that_are_not_committed_in_time_are_to_be_sent_again(broker: Broker) -> None:
+def test_markers_that_are_not_committed_in_time_time_out(broker: Broker) -> None:
     waiting = broker.ask_later(WriteTxnMarkersRequest(markers=[marker(7, 0)]), 2)
     broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 30_000)
     assert codes(waiting.response) == [[ErrorCode.REQUEST_TIMED_OUT]]

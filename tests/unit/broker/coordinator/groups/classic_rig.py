@@ -1,4 +1,4 @@
-"""A shard with classic groups in it, and somebody who sends it requests and keeps what comes back."""
+"""A shard with classic groups, and a driver that sends it requests and records the responses."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -39,7 +39,7 @@ WALL_MS = 1_700_000_000_000
 def context(
     *, initial_rebalance_delay_ms: int = 0, size_max: int = 1000, batch_bytes_max: int = 1_000_000
 ) -> GroupContext:
-    """Of a broker on which rebalances of empty groups do not wait, unless told otherwise."""
+    """Return a group context, by default without an initial rebalance delay."""
     config = GroupConfig(
         session_timeout_ms_min=1000,
         initial_rebalance_delay_ms=initial_rebalance_delay_ms,
@@ -55,13 +55,13 @@ def context(
 
 @dataclass(slots=True, eq=False)
 class Box:
-    """A waiter that keeps what it is told, and a request under way as the table knows it."""
+    """A waiter that stores its response. It also implements `classic_table.Pending`."""
 
     request: Request[Any]
     response: Any = None
 
     def answer(self, response: Any = None) -> Any:
-        """Of the waiter with a response, of the pending request without."""
+        """Store `response` (as a waiter), or return the stored response if called without an argument."""
         if response is None:
             assert self.response is not None, f"{self.request} has no answer"
             return self.response
@@ -98,7 +98,7 @@ def refusal(request: Request[Any], code: ErrorCode) -> Response:
 
 @dataclass(slots=True)
 class ShardTalk:
-    """A loaded shard. Replies are given at once, as if every record was committed when it is written."""
+    """A loaded shard. Replies are delivered immediately, as if every record were committed when written."""
 
     context: GroupContext = field(default_factory=context)
     now_ms: int = 0
@@ -122,7 +122,7 @@ class ShardTalk:
         return box
 
     def pass_time(self, duration_ms: int) -> None:
-        """Wake the shard whenever it asks for it, as often as it asks, until `duration_ms` have passed."""
+        """Advance the time by `duration_ms`, waking the shard at each of its deadlines."""
         end_ms = self.now_ms + duration_ms
         while (deadline_ms := self.shard.next_deadline_ms) is not None and deadline_ms <= end_ms:
             self.now_ms = max(self.now_ms, deadline_ms)
@@ -130,7 +130,7 @@ class ShardTalk:
         self.now_ms = end_ms
 
     def fail_over(self) -> None:
-        """Another broker takes over with what is in the log."""
+        """Replace the shard with a new shard loaded from the log, as in a failover."""
         self.shard.unload(ErrorCode.NOT_COORDINATOR)
         self.shard = GroupShard(self.context)
         for record in self.records:

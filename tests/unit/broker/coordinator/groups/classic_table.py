@@ -1,7 +1,7 @@
-"""What a classic group answers in each of its states, as a table that runs against anything that takes requests.
+"""A table of a classic group's responses in each state. It runs against any implementation of `Talk`.
 
-The codes are Apache Kafka's: `tests/e2e/test_groups.py` runs this very table over sockets, and did so against a real
-Kafka 4.3 when it was written down. The group of every scene has three members: a leader, a follower and a static one.
+The error codes are Apache Kafka's: `tests/e2e/test_groups.py` runs this table over sockets, and the table was recorded
+against Kafka 4.3. The group in every scene has three members: a leader, a follower and a static member.
 """
 
 from collections.abc import Callable
@@ -29,13 +29,13 @@ from cluster.wire.messages.offsets import (
 )
 from cluster.wire.schema import Request, Response
 
-#: Must exist where commits are taken.
+#: This topic must exist for offset commits to succeed.
 TOPIC: Final = "what-groups-read"
 INSTANCE: Final = "instance-1"
 SESSION_TIMEOUT_MS: Final = 20_000
 REBALANCE_TIMEOUT_MS: Final = 40_000
 
-#: The expectation of a case that gets no answer as yet.
+#: The expected outcome of a request that gets no response yet.
 WAITS: Final = "waits"
 #: The state of a group that does not exist.
 DEAD: Final = "Dead"
@@ -43,19 +43,19 @@ NONE: Final = ErrorCode.NONE
 
 
 class Pending(Protocol):
-    """A request under way."""
+    """A request in flight."""
 
     def answer(self) -> Response:
-        """Must come soon."""
+        """Return the response, which must arrive soon."""
         ...
 
     def waits(self) -> bool:
-        """Whether there is no answer as yet."""
+        """Return whether the response is still pending."""
         ...
 
 
 class Talk(Protocol):
-    """Whatever takes requests to one group. Every request comes on a connection of its own."""
+    """Sends requests to one group, each on a separate connection."""
 
     def send(self, request: Request[Any], version: int) -> Pending: ...
 
@@ -135,7 +135,7 @@ def commit(group_id: str, member_id: str, generation: int, *, instance_id: str |
 
 
 def code_of(response: Response) -> ErrorCode:
-    """The one code that a response of these carries."""
+    """Return the single error code of a group response."""
     match response:
         case LeaveGroupResponse(error_code=0, members=[only]):
             return ErrorCode(only.error_code)
@@ -147,18 +147,18 @@ def code_of(response: Response) -> ErrorCode:
 
 @dataclass(slots=True)
 class Scene:
-    """A group with a history. Ids of members stay known after the members went."""
+    """A group in a prepared state. The member ids remain set after the members have left."""
 
     group_id: str
     leader: str
     follower: str
     static: str
-    #: Of the members; the newest there was.
+    #: The latest generation of the members.
     generation: int
 
 
 def joined(talk: Talk, group_id: str, **options: Any) -> tuple[str, Pending]:
-    """A new member that has gone both steps: its id, and its JoinGroup under way."""
+    """Join a new member in two steps (KIP-394). Return its id and its pending JoinGroup."""
     required = talk.send(join(group_id, **options), 9).answer()
     assert isinstance(required, JoinGroupResponse)
     assert required.error_code == ErrorCode.MEMBER_ID_REQUIRED
@@ -173,7 +173,7 @@ def generation_of(pending: Pending) -> JoinGroupResponse:
 
 
 def completing(talk: Talk, group_id: str) -> Scene:
-    """All three have joined, nobody has sent a SyncGroup. Needs a group without initial delay."""
+    """Build a group in which all three members have joined but not synced. Requires an initial rebalance delay of 0."""
     leader, first = joined(talk, group_id)
     generation = generation_of(first).generation_id
     assert code_of(talk.send(sync(group_id, leader, generation, assignments={leader: b"all"}), 5).answer()) == NONE
@@ -187,7 +187,7 @@ def completing(talk: Talk, group_id: str) -> Scene:
 
 
 def stable(talk: Talk, group_id: str) -> Scene:
-    """Everybody has an assignment."""
+    """Build a group in which every member has an assignment."""
     scene = completing(talk, group_id)
     parts = {scene.leader: b"one", scene.follower: b"two", scene.static: b"three"}
     for member_id in (scene.leader, scene.follower, scene.static):
@@ -200,14 +200,14 @@ def stable(talk: Talk, group_id: str) -> Scene:
 
 
 def preparing(talk: Talk, group_id: str) -> Scene:
-    """The leader has joined again and waits for the other two."""
+    """Build a group in which the leader has rejoined and waits for the other two members."""
     scene = stable(talk, group_id)
     assert talk.send(join(group_id, scene.leader), 9).waits()
     return scene
 
 
 def empty(talk: Talk, group_id: str) -> Scene:
-    """All three have left."""
+    """Build a group that all three members have left."""
     scene = stable(talk, group_id)
     for member_id in (scene.leader, scene.follower, scene.static):
         assert code_of(talk.send(leave(group_id, member_id), 5).answer()) == NONE
@@ -215,7 +215,7 @@ def empty(talk: Talk, group_id: str) -> Scene:
 
 
 def unborn(talk: Talk, group_id: str) -> Scene:
-    """Nobody has ever joined."""
+    """Return a scene for a group that no member has ever joined."""
     return Scene(group_id, "leader", "follower", "static", 1)
 
 
@@ -227,7 +227,7 @@ SCENES: Final[dict[str, Callable[[Talk, str], Scene]]] = {
     "stable": stable,
 }
 
-#: How a request is made in a scene, and in which version it is sent.
+#: Builds a request for a scene, and returns it with the version to send.
 Make = Callable[[Scene], tuple[Request[Any], int]]
 
 REQUESTS: Final[dict[str, Make]] = {
@@ -292,7 +292,7 @@ REQUESTS: Final[dict[str, Make]] = {
     "leave of nobody": lambda s: (leave(s.group_id, ""), 5),
 }
 
-#: What Apache Kafka 4.3 answers in each of `SCENES`, and the state after it where that is another one.
+#: Apache Kafka 4.3's response in each of `SCENES`, followed by the new group state if the state changes.
 EXPECTED: Final[dict[str, tuple[str, str, str, str, str]]] = {
     "join, version 3, no id": (
         "NONE",
@@ -567,17 +567,17 @@ EXPECTED: Final[dict[str, tuple[str, str, str, str, str]]] = {
 
 
 def state_of(talk: Talk, group_id: str) -> str:
-    """What DescribeGroups says."""
+    """Return the group state that DescribeGroups reports."""
     response = talk.send(DescribeGroupsRequest(groups=[group_id]), 5).answer()
     state: str = response.groups[0].group_state  # type: ignore[attr-defined]
     return state
 
 
 def outcome_of(talk: Talk, scene: Scene, request: Make) -> str:
-    """What the request is answered in the scene, in the words of `EXPECTED`."""
+    """Send the request in the scene and return its outcome in the notation of `EXPECTED`."""
     before = state_of(talk, scene.group_id)
     pending = talk.send(*request(scene))
     code = WAITS if pending.waits() else code_of(pending.answer()).name
     after = state_of(talk, scene.group_id)
-    # Whether a group that was just born is there already is told differently from one moment to the next.
+    # Whether a newly created group is already visible depends on timing.
     return code if before in (after, DEAD) else f"{code}: {after}"

@@ -1,4 +1,4 @@
-"""A shard with consumer groups in it, a log that its records go to, and members that behave as clients do."""
+"""A shard with consumer groups, an in-memory log for its records, and simulated clients."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -58,12 +58,12 @@ def image_of(partition_counts: Mapping[str, int], offset: int = 0) -> MetadataIm
 
 
 def holding(**partitions: list[int]) -> Assignment:
-    """An assignment by topic names."""
+    """Build an assignment from topic names."""
     return {topic_id(name): tuple(numbers) for name, numbers in partitions.items()}
 
 
 class Box:
-    """A waiter that keeps what it is told."""
+    """A waiter that stores its response."""
 
     def __init__(self) -> None:
         self.response: Any = None
@@ -77,7 +77,7 @@ class Box:
 
 
 class Rig:
-    """One shard and its time. Every event goes through the shard, and its records to `log`, as in a broker."""
+    """One shard with a manual clock. As in a broker, the shard handles every event and its records go to `log`."""
 
     def __init__(self, topics: Mapping[str, int], **config: Any) -> None:
         settings = {"initial_rebalance_delay_ms": 0, "session_timeout_ms_min": 1000, **config}
@@ -97,7 +97,7 @@ class Rig:
         self._run(self.shard.on_image(self.now, sorted(gone)))
 
     def pass_ms(self, duration_ms: int) -> None:
-        """Every deadline on the way is met."""
+        """Advance the time by `duration_ms`, waking the shard at each of its deadlines."""
         end = self.now_ms + duration_ms
         while (deadline := self.shard.next_deadline_ms) is not None and deadline <= end:
             self.now_ms = max(self.now_ms, deadline)
@@ -105,12 +105,12 @@ class Rig:
         self.now_ms = end
 
     def fail_over(self) -> None:
-        """Another coordinator reads the log."""
+        """Replace the shard with a new shard loaded from the log."""
         self.shard = self.replayed()
         self._run(self.shard.on_loaded(self.now))
 
     def replayed(self) -> GroupShard:
-        """What somebody who reads the log knows."""
+        """Return a new shard that has replayed the log."""
         shard = GroupShard(self.context)
         for key, value in self.log:
             shard.replay(key, value)
@@ -198,7 +198,9 @@ class Rig:
     def sync_classic(
         self, member_id: str, generation: int, told: Mapping[str, Assignment] | None = None, **more: Any
     ) -> Assignment:
-        """What the member is told to read; a leader tells others in `told`. Raises KafkaError."""
+        """Send SyncGroup and return the member's assignment. A leader passes all assignments in `told`. Raises
+        KafkaError.
+        """
         request = self.classic_sync_request(member_id, generation, told, **more)
         response = self._ask(self.shard.sync_group, request, 5)
         if isinstance(response, ErrorCode):
@@ -245,7 +247,7 @@ class Rig:
         return [ErrorCode(member.error_code) for member in response.members]
 
     def _ask(self, event: Any, request: Any, version: int) -> Any:
-        """The answer, or the code of a refusal."""
+        """Return the response, or the error code if the request was rejected."""
         box = self.send(event, request, version)
         assert box.response is not None, "it was answered at once"
         return box.response
@@ -267,12 +269,12 @@ class Rig:
 
 
 def assigned(response: ConsumerGroupHeartbeatResponse) -> Assignment | None:
-    """What a heartbeat told, None where it told nothing."""
+    """Return the assignment in a heartbeat response, or None if the response has none."""
     return None if response.assignment is None else assignment_of(response.assignment.topic_partitions)
 
 
 class Client:
-    """A member of the consumer protocol that does what it is told, at once or when `settle` is called."""
+    """A consumer-protocol member that applies its assignments immediately or when `settle` is called."""
 
     def __init__(self, rig: Rig, member_id: str, *topics: str, **more: Any) -> None:
         self._rig = rig
@@ -280,9 +282,9 @@ class Client:
         self._topics = topics
         self._more = more
         self.epoch = 0
-        #: What it reads.
+        #: The partitions that the client currently reads.
         self.owned: Assignment = {}
-        #: What it was told to read.
+        #: The latest assignment that the client received.
         self.told: Assignment = {}
 
     @property
@@ -291,13 +293,13 @@ class Client:
         return instance_id
 
     def again(self) -> "Client":
-        """The same client after it was started anew."""
+        """Return the same client after a restart."""
         return Client(self._rig, self.member_id, *self._topics, **self._more)
 
     def beat(self, *, full: bool = False) -> ErrorCode:
-        """A heartbeat, in which it tells what it owns. Fenced, it lets go of everything and is to join anew.
+        """Send a heartbeat with the owned partitions. A fenced client drops all partitions and must rejoin.
 
-        A full one tells everything, as clients do when an answer did not come.
+        A full heartbeat has all fields, as clients send after a lost response.
         """
         if self.epoch == 0:
             self.owned, self.told = {}, {}
@@ -325,12 +327,12 @@ class Client:
         return code
 
     def settle(self) -> None:
-        """Give up and take on what it was told to."""
+        """Apply the latest assignment."""
         self.owned = self.told
 
 
 def converge(*clients: Client, rounds: int = 12) -> None:
-    """Everybody sends heartbeats until nothing changes any more."""
+    """Send heartbeats from all clients until their assignments settle."""
     for _ in range(rounds):
         for client in clients:
             assert client.beat() is ErrorCode.NONE

@@ -1,4 +1,4 @@
-"""A shard that is asked to commit, fetch and delete, and what a replay of its records would make of it."""
+"""A shard for tests that commit, fetch and delete offsets, and a replay of its records."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -38,7 +38,7 @@ def image_of(**partition_counts: int) -> MetadataImage:
 
 
 class Kept:
-    """A waiter that keeps what it hears."""
+    """A waiter that records its responses and errors."""
 
     def __init__(self) -> None:
         self.answers: list[Any] = []
@@ -53,12 +53,12 @@ class Kept:
 
 @dataclass(slots=True)
 class Bench:
-    """One shard, the records that it has written, and a time that moves when a test says so."""
+    """One shard, the records that it has written, and a manual clock."""
 
     config: GroupConfig = field(default_factory=GroupConfig)
     image: MetadataImage = field(default_factory=lambda: image_of(orders=3, returns=1))
     records: list[Record] = field(default_factory=list)
-    #: All that the log has: records, with whose transaction they are of, and ends of transactions.
+    #: The whole log: records, each with its transactional producer if any, and transaction markers.
     log: list[tuple[Record, Producer | None] | tuple[Producer, bool]] = field(default_factory=list)
     now_ms: int = 0
     context: GroupContext = field(init=False)
@@ -74,7 +74,7 @@ class Bench:
         return Now(self.now_ms, WALL_MS + self.now_ms)
 
     def carry_out(self, *steps: Effects) -> Any:
-        """Write the records, let the replies go; returns what the last one says."""
+        """Write the records, deliver the replies and return the last response."""
         answer: Any = None
         for effects in steps:
             self.records += effects.records
@@ -91,7 +91,7 @@ class Bench:
     def commit(
         self, group_id: str, offset: int, *, topic: str = "orders", partition: int = 0, version: int = 9, **fields: Any
     ) -> ErrorCode:
-        """The code of the one partition. Raises KafkaError."""
+        """Commit one offset and return the partition's error code. Raises KafkaError."""
         leader_epoch, metadata = fields.pop("leader_epoch", -1), fields.pop("metadata", "")
         commit_timestamp = fields.pop("commit_timestamp", -1)
         request = OffsetCommitRequest(
@@ -127,7 +127,7 @@ class Bench:
         version: int = 5,
         **fields: Any,
     ) -> ErrorCode:
-        """The code of the one partition. Raises KafkaError."""
+        """Commit one offset in a transaction and return the partition's error code. Raises KafkaError."""
         committed = TxnOffsetCommitRequestPartition(partition_index=partition, committed_offset=offset)
         request = TxnOffsetCommitRequest(
             transactional_id="t",
@@ -146,7 +146,7 @@ class Bench:
         self.shard.end_transaction(producer, committed=committed)
 
     def replay_open(self, group_id: str, offset: int) -> None:
-        """A transaction of PRODUCER has committed an offset of orders-0 and is not over yet."""
+        """Replay an offset commit for orders-0 in a transaction of PRODUCER that is still open."""
         committed = CommittedOffset(offset, -1, "", WALL_MS)
         key, value = commit_record(OffsetRef(group_id, "orders", 0), committed)
         self.shard.replay(key, value, PRODUCER)
@@ -167,11 +167,11 @@ class Bench:
         return self.carry_out(*self.shard.delete_group(group_id, Kept()))
 
     def fetch(self, group_id: str, *partitions: int, topic: str = "orders") -> list[tuple[int, str]]:
-        """(offset, metadata) of each of `partitions`."""
+        """Return (offset, metadata) for each of `partitions`."""
         return [(each.committed_offset, each.metadata or "") for each in self._fetched(group_id, topic, partitions)]
 
     def fetch_stable(self, group_id: str, *partitions: int, topic: str = "orders") -> list[int | ErrorCode]:
-        """The offset of each of `partitions`, or why it is not told."""
+        """Return the stable offset or the error code for each of `partitions`."""
         return [
             ErrorCode(each.error_code) if each.error_code else each.committed_offset
             for each in self._fetched(group_id, topic, partitions, require_stable=True)
@@ -184,7 +184,7 @@ class Bench:
         return answer.topics[0].partitions
 
     def replayed(self) -> GroupShard:
-        """What another broker would load."""
+        """Return the shard that another broker would load from the log."""
         shard = GroupShard(GroupContext(self.config, SimRng(0), self.image))
         for item, more in self.log:
             if isinstance(item, Record):
@@ -195,7 +195,7 @@ class Bench:
 
 
 def facts(shard: GroupShard) -> Any:
-    """Everything that clients can learn of a shard's groups and offsets, in an order of its own."""
+    """Return everything that clients can observe about a shard's groups and offsets, in a canonical order."""
     kept = Kept()
     shard_effects = [shard.list_groups(kept, (), ())]
     groups = sorted(group.group_id for group in shard_effects[0].replies[0].response)

@@ -29,7 +29,7 @@ def again(wishes: Mapping[str, MemberSpec], assigned: Mapping[str, Assignment]) 
 
 
 def moved(before: Mapping[str, Assignment], after: Mapping[str, Assignment]) -> int:
-    """How many partitions members lost."""
+    """Return the number of partitions that members lost."""
     return sum(
         len(set(numbers) - set(after.get(member_id, {}).get(topic, ())))
         for member_id, assignment in before.items()
@@ -66,13 +66,13 @@ def test_an_unchanged_group_moves_nothing(
 
 
 @given(different, different, partition_counts, partition_counts)
-def test_uniform_is_balanced_whatever_was_before(
+def test_uniform_is_balanced_regardless_of_the_previous_assignment(
     before: Mapping[str, frozenset[Uuid]],
     topics: Mapping[str, frozenset[Uuid]],
     old_counts: Mapping[Uuid, int],
     counts: Mapping[Uuid, int],
 ) -> None:
-    """No partition could go to a subscriber that has two less than its holder."""
+    """No partition could move to a subscriber that has at least two partitions fewer than its owner."""
     past = assign_uniform({member_id: MemberSpec(wanted, {}) for member_id, wanted in before.items()}, old_counts)
     wishes = {member_id: MemberSpec(wanted, past.get(member_id, {})) for member_id, wanted in topics.items()}
     result = assign_uniform(wishes, counts)
@@ -83,7 +83,7 @@ def test_uniform_is_balanced_whatever_was_before(
 
 
 @given(st.integers(1, 9), st.integers(0, 40), st.integers(1, 9))
-def test_uniform_moves_no_more_than_newcomers_must_get(count: int, partitions: int, newcomers: int) -> None:
+def test_uniform_moves_only_the_partitions_that_new_members_need(count: int, partitions: int, newcomers: int) -> None:
     counts = {topic_id("a"): partitions}
     first = assign_uniform(alike(count, "a"), counts)
     more = assign_uniform(again(alike(count + newcomers, "a"), first), counts)
@@ -95,19 +95,19 @@ def test_uniform_spreads_the_partitions_of_each_topic() -> None:
     assert result == {"m0": holding(a=[0, 2], b=[0]), "m1": holding(a=[1, 3], b=[1])}
 
 
-def test_who_has_too_much_gives_up_some_of_every_topic() -> None:
+def test_an_overloaded_member_gives_up_partitions_of_every_topic() -> None:
     counts = {topic_id("a"): 4, topic_id("b"): 4}
     all_of_it = assign_uniform(alike(1, "a", "b"), counts)
     shared = assign_uniform(again(alike(2, "a", "b"), all_of_it), counts)
     assert shared["m0"] == holding(a=[0, 1], b=[0, 1])
 
 
-def test_range_gives_runs_and_puts_equal_partitions_of_equal_topics_together() -> None:
+def test_range_assigns_contiguous_ranges_and_copartitions_topics() -> None:
     result = assign_range(alike(2, "a", "b"), {topic_id("a"): 3, topic_id("b"): 3})
     assert result == {"m0": holding(a=[0, 1], b=[0, 1]), "m1": holding(a=[2], b=[2])}
 
 
-def test_range_lets_a_newcomer_in_behind_the_others() -> None:
+def test_range_places_a_new_member_after_the_existing_members() -> None:
     counts = {topic_id("a"): 6}
     first = assign_range(alike(2, "a"), counts)
     wishes = {"a-newcomer": MemberSpec(frozenset({topic_id("a")}), {}), **again(alike(2, "a"), first)}
@@ -125,15 +125,15 @@ def test_range_orders_static_members_by_their_instance_ids() -> None:
 
 
 @pytest.mark.parametrize("assignor", ASSIGNORS.values())
-def test_partitions_of_topics_that_went_or_shrank_are_nobodys(assignor: Assignor) -> None:
-    """A topic made again under its name has another id and may have less partitions."""
+def test_partitions_that_no_longer_exist_are_not_assigned(assignor: Assignor) -> None:
+    """A topic recreated under the same name has a new id and may have fewer partitions."""
     wishes = {"m0": MemberSpec(frozenset({topic_id("a"), topic_id("gone")}), holding(a=[0, 7], gone=[1]))}
     assert assignor(wishes, {topic_id("a"): 2}) == {"m0": holding(a=[0, 1])}
 
 
 @pytest.mark.parametrize("assignor", ASSIGNORS.values())
-def test_a_large_group_is_assigned_without_being_slow(assignor: Assignor) -> None:
-    """1,000 members and 10,000 partitions, each held by one of two neighbours: sizes differ by at most one."""
+def test_a_large_group_is_assigned_quickly(assignor: Assignor) -> None:
+    """With about 1,000 members and 10,000 partitions, assignment sizes differ by at most one."""
     counts = {topic_id("a"): 10_000}
     first = assignor(alike(1000, "a"), counts)
     more = assignor(again(alike(1001, "a"), first), counts)

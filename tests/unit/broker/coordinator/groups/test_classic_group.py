@@ -1,4 +1,4 @@
-"""What happens in a classic group, told as stories."""
+"""Scenario tests for classic groups."""
 
 from collections.abc import Callable
 from typing import Any
@@ -40,14 +40,14 @@ GROUP = "group"
 
 
 def history(talk: ShardTalk) -> list[str]:
-    """Why the group rebalanced, in words."""
+    """Return the texts of the group's rebalance history."""
     group: Any = talk.shard._groups[GROUP]
     assert isinstance(group, ClassicGroup)
     return [happening.text for happening in group.history]
 
 
 def group_values(talk: ShardTalk) -> list[GroupMetadataValue]:
-    """The group as the log has it, over time."""
+    """Return the group's metadata records in log order."""
     return [
         decode_versioned(GroupMetadataValue, value)
         for key, value in talk.records
@@ -63,7 +63,7 @@ def beat(talk: ShardTalk, scene: Scene, *members: str) -> None:
 # Ids and sessions.
 
 
-def test_an_id_that_nobody_came_back_with_is_forgotten_after_a_session() -> None:
+def test_an_unused_member_id_expires_after_the_session_timeout() -> None:
     """KIP-394."""
     talk = ShardTalk()
     member_id = talk.send(join(GROUP), 4).answer().member_id
@@ -71,8 +71,8 @@ def test_an_id_that_nobody_came_back_with_is_forgotten_after_a_session() -> None
     assert code_of(talk.send(join(GROUP, member_id), 4).answer()) == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_rebalance_waits_for_those_who_were_given_an_id() -> None:
-    """KIP-394: they are as good as members while members join."""
+def test_a_rebalance_waits_for_pending_members() -> None:
+    """KIP-394: during the join phase, a client that was given an id counts as a member."""
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
     expected = talk.send(join(GROUP), 9).answer().member_id
@@ -82,7 +82,7 @@ def test_a_rebalance_waits_for_those_who_were_given_an_id() -> None:
     assert generation_of(newest).generation_id == scene.generation + 1
 
 
-def test_a_rebalance_goes_on_without_an_id_that_is_not_used_in_time() -> None:
+def test_a_rebalance_continues_when_a_pending_member_times_out() -> None:
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
     talk.send(join(GROUP), 9)
@@ -93,7 +93,7 @@ def test_a_rebalance_goes_on_without_an_id_that_is_not_used_in_time() -> None:
     assert generation_of(waiting).generation_id == scene.generation + 1
 
 
-def test_a_member_id_is_the_clients_or_the_instances_name_and_something_unique() -> None:
+def test_a_member_id_is_the_client_or_instance_id_plus_a_unique_suffix() -> None:
     talk = ShardTalk()
     first, second = (talk.send(join(GROUP), 9).answer().member_id for _ in range(2))
     assert first.startswith("client-")
@@ -103,7 +103,7 @@ def test_a_member_id_is_the_clients_or_the_instances_name_and_something_unique()
     assert static.startswith(f"{INSTANCE}-")
 
 
-def test_a_member_that_does_not_heartbeat_is_left_out_and_told_of_in_words() -> None:
+def test_a_member_without_heartbeats_is_removed_and_the_history_says_why() -> None:
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     talk.pass_time(SESSION_TIMEOUT_MS // 2)
@@ -118,7 +118,7 @@ def test_a_member_that_does_not_heartbeat_is_left_out_and_told_of_in_words() -> 
 
 @pytest.mark.parametrize(("request_of", "version"), [(commit, 8), (sync, 5)])
 def test_whatever_a_member_says_is_a_sign_of_life(request_of: Callable[..., Request[Any]], version: int) -> None:
-    """Who comes for an assignment that is there may have waited for the answer to its join for most of the session."""
+    """A member that sends SyncGroup may have spent most of its session waiting for the JoinGroup response."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     talk.pass_time(SESSION_TIMEOUT_MS - 1)
@@ -129,7 +129,7 @@ def test_whatever_a_member_says_is_a_sign_of_life(request_of: Callable[..., Requ
     assert state_of(talk, GROUP) == "Stable"
 
 
-def test_who_waits_for_a_generation_need_not_heartbeat() -> None:
+def test_a_member_with_a_pending_join_need_not_heartbeat() -> None:
     """KIP-62: the session of a member that waits for the others does not end."""
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
@@ -142,8 +142,10 @@ def test_who_waits_for_a_generation_need_not_heartbeat() -> None:
     assert scene.leader in {member.member_id for member in talk.shard._groups[GROUP].describe().members}
 
 
-def test_the_first_join_of_a_member_is_given_up_after_five_minutes() -> None:
-    """Nothing tells whether its client is still there: it hears UNKNOWN_MEMBER_ID and may come anew."""
+def test_the_first_join_of_a_member_times_out_after_five_minutes() -> None:
+    """The coordinator cannot tell whether the client is still alive. The client gets UNKNOWN_MEMBER_ID and may
+    rejoin.
+    """
     talk = ShardTalk()
     leader, _ = joined(talk, GROUP, rebalance_timeout_ms=2 * NEW_MEMBER_JOIN_TIMEOUT_MS)
     talk.send(sync(GROUP, leader, 1), 5)
@@ -158,8 +160,8 @@ def test_the_first_join_of_a_member_is_given_up_after_five_minutes() -> None:
 # Rebalances.
 
 
-def test_the_first_rebalance_waits_for_others_and_longer_while_they_come() -> None:
-    """KIP-134: each wait in which somebody joined is followed by another one, up to the rebalance timeout."""
+def test_the_initial_rebalance_delay_is_extended_while_members_join() -> None:
+    """KIP-134: the delay is repeated if a member joined during it, up to the rebalance timeout."""
     talk = ShardTalk(context(initial_rebalance_delay_ms=3000))
     first = talk.send(join(GROUP, rebalance_timeout_ms=10_000), 3)
     talk.pass_time(2900)
@@ -181,8 +183,8 @@ def test_an_initial_rebalance_ends_with_the_rebalance_timeout() -> None:
     assert {generation_of(pending).generation_id for pending in waiting} == {1}
 
 
-def test_who_does_not_join_again_in_time_is_left_out_unless_static() -> None:
-    """KIP-345: a static member keeps its place for its session, whatever the others do."""
+def test_a_member_that_does_not_rejoin_in_time_is_removed_unless_static() -> None:
+    """KIP-345: a static member stays in the group until its session expires."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     waiting = talk.send(join(GROUP, scene.leader), 9)
@@ -196,8 +198,8 @@ def test_who_does_not_join_again_in_time_is_left_out_unless_static() -> None:
     assert history(talk)[-1] == f"member {scene.follower} did not join again within 40 s"
 
 
-def test_a_generation_needs_somebody_who_is_there() -> None:
-    """A group of absent static members waits for one of them, or for the end of their sessions."""
+def test_a_new_generation_needs_at_least_one_rejoined_member() -> None:
+    """A group of absent static members waits until a member rejoins or their sessions expire."""
     talk = ShardTalk()
     member_id = generation_of(talk.send(join(GROUP, instance_id=INSTANCE, rebalance_timeout_ms=5000), 9)).member_id
     talk.send(sync(GROUP, member_id, 1), 5)
@@ -210,7 +212,7 @@ def test_a_generation_needs_somebody_who_is_there() -> None:
     assert state_of(talk, GROUP) == "Empty"
 
 
-def test_who_does_not_come_for_the_assignment_in_time_is_left_out() -> None:
+def test_a_member_that_does_not_sync_in_time_is_removed() -> None:
     talk = ShardTalk()
     scene = completing(talk, GROUP)
     for member_id in (scene.leader, scene.static):
@@ -222,7 +224,7 @@ def test_who_does_not_come_for_the_assignment_in_time_is_left_out() -> None:
     assert history(talk)[-1] == f"member {scene.follower} did not come for the assignment in time"
 
 
-def test_a_rebalance_sends_those_back_who_wait_for_an_assignment() -> None:
+def test_a_rebalance_fails_pending_syncs_with_rebalance_in_progress() -> None:
     talk = ShardTalk()
     scene = completing(talk, GROUP)
     waiting = talk.send(sync(GROUP, scene.follower, scene.generation), 5)
@@ -230,8 +232,8 @@ def test_a_rebalance_sends_those_back_who_wait_for_an_assignment() -> None:
     assert code_of(waiting.answer()) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_a_second_join_of_a_member_takes_the_place_of_the_first() -> None:
-    """Its client has timed out and asks again: nobody listens to the first one any more."""
+def test_a_second_join_of_a_member_replaces_the_first() -> None:
+    """The client timed out and retried, so it no longer waits for the first response."""
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
     first = talk.send(join(GROUP, scene.follower), 9)
@@ -240,8 +242,8 @@ def test_a_second_join_of_a_member_takes_the_place_of_the_first() -> None:
     assert second.waits()
 
 
-def test_reasons_of_clients_are_kept_for_people() -> None:
-    """KIP-800; a reason has a limit."""
+def test_client_reasons_are_recorded_in_the_history() -> None:
+    """KIP-800. The length of a reason is limited."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     talk.send(leave(GROUP, scene.follower, reason="the consumer is being closed" + "!" * 1000), 5)
@@ -260,16 +262,16 @@ def test_the_history_is_bounded() -> None:
     assert len(history(talk)) == 16
 
 
-def test_a_group_that_was_loaded_says_so_first() -> None:
-    """What an earlier coordinator knew is gone."""
+def test_the_history_of_a_loaded_group_starts_with_the_load() -> None:
+    """The history of the previous coordinator is lost."""
     talk = ShardTalk()
     stable(talk, GROUP)
     talk.fail_over()
     assert history(talk) == [LOADED]
 
 
-def test_a_join_that_a_rebalance_asked_for_is_no_news() -> None:
-    """Else the fifty members that join again would hide why they had to."""
+def test_rejoins_during_a_rebalance_are_not_recorded_in_the_history() -> None:
+    """Otherwise the rejoins of a large group would push the cause of the rebalance out of the history."""
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
     before = history(talk)
@@ -299,7 +301,7 @@ def member(member_id: str, *names: str) -> Member:
         ([("a", "b"), ("b", "a"), ("b", "a")], "b"),
         ([("a", "b"), ("b",)], "b"),
         ([("c", "a", "b"), ("b", "a"), ("a", "b"), ("a", "b")], "a"),
-        # Of equals the one that the leader prefers.
+        # The leader's preference breaks a tie.
         ([("b", "a"), ("a", "b")], "b"),
     ],
 )
@@ -310,7 +312,7 @@ def test_members_vote_for_a_protocol_that_all_support(preferences: list[tuple[st
     assert members.vote() == expected
 
 
-def test_the_protocol_is_one_that_everybody_supports_and_the_leader_sees_what_is_said_under_it() -> None:
+def test_a_common_protocol_is_chosen_and_only_the_leader_gets_its_metadata() -> None:
     talk = ShardTalk()
     leader, _ = joined(talk, GROUP, names=("range", "roundrobin"))
     follower, second = joined(talk, GROUP, names=("roundrobin",), metadata=b"second")
@@ -325,8 +327,8 @@ def test_the_protocol_is_one_that_everybody_supports_and_the_leader_sees_what_is
 
 
 @pytest.mark.parametrize("version", [8, 9])
-def test_a_static_leader_comes_back_without_a_rebalance_and_does_not_assign(version: int) -> None:
-    """KIP-814: from version 9 on it knows that it leads; before, it is told of another leader."""
+def test_a_static_leader_rejoins_without_a_rebalance_and_skips_assignment(version: int) -> None:
+    """KIP-814: from version 9 the member learns that it is the leader. Older versions are given another leader id."""
     talk = ShardTalk()
     old = generation_of(talk.send(join(GROUP, instance_id=INSTANCE), 9)).member_id
     request = sync(GROUP, old, 1, instance_id=INSTANCE, assignments={old: b"all"})
@@ -340,8 +342,8 @@ def test_a_static_leader_comes_back_without_a_rebalance_and_does_not_assign(vers
     assert group_values(talk)[-1].members[0].member_id == back.member_id
 
 
-def test_who_uses_the_old_id_of_a_static_member_is_fenced() -> None:
-    """KIP-345: also the one that waits at that moment."""
+def test_the_old_id_of_a_static_member_is_fenced() -> None:
+    """KIP-345: this also applies to a pending request."""
     talk = ShardTalk()
     scene = completing(talk, GROUP)
     waiting = talk.send(sync(GROUP, scene.static, scene.generation, instance_id=INSTANCE), 5)
@@ -359,8 +361,8 @@ def test_a_static_member_that_changes_the_protocol_of_the_group_makes_it_rebalan
     assert back.protocol_name == "roundrobin"
 
 
-def test_many_members_leave_at_once_each_with_an_outcome_of_its_own() -> None:
-    """KIP-345: administrators name instances only."""
+def test_a_batch_leave_has_a_result_per_member() -> None:
+    """KIP-345: administrators specify only instance ids."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     pending_id = talk.send(join(GROUP), 9).answer().member_id
@@ -382,7 +384,7 @@ def test_many_members_leave_at_once_each_with_an_outcome_of_its_own() -> None:
 # Limits.
 
 
-def test_a_full_group_takes_nobody_else() -> None:
+def test_a_full_group_rejects_new_members() -> None:
     """KIP-389."""
     talk = ShardTalk(context(size_max=3))
     scene = stable(talk, GROUP)
@@ -390,7 +392,7 @@ def test_a_full_group_takes_nobody_else() -> None:
     assert generation_of(talk.send(join(GROUP, scene.follower), 9)).generation_id == scene.generation
 
 
-def test_a_group_that_was_loaded_too_large_keeps_those_that_join_first() -> None:
+def test_an_oversized_loaded_group_keeps_the_members_that_rejoin_first() -> None:
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     talk.context.config = context(size_max=2).config
@@ -403,7 +405,7 @@ def test_a_group_that_was_loaded_too_large_keeps_those_that_join_first() -> None
     assert state_of(talk, GROUP) == "CompletingRebalance"
 
 
-def test_an_assignment_that_no_record_can_hold_is_refused_to_all_and_told_of() -> None:
+def test_an_assignment_too_large_for_a_record_fails_all_syncs_and_is_in_the_history() -> None:
     talk = ShardTalk(context(batch_bytes_max=2000))
     scene = completing(talk, GROUP)
     waiting = talk.send(sync(GROUP, scene.follower, scene.generation), 5)
@@ -413,7 +415,7 @@ def test_an_assignment_that_no_record_can_hold_is_refused_to_all_and_told_of() -
     assert history(talk)[-1] == f"the assignment of leader {scene.leader} makes a record of more than 2000 bytes"
 
 
-def test_a_name_that_no_record_can_hold_is_refused() -> None:
+def test_an_instance_id_too_long_for_a_record_is_rejected() -> None:
     talk = ShardTalk()
     assert code_of(talk.send(join(GROUP, instance_id="i" * 40_000), 9).answer()) == ErrorCode.INVALID_REQUEST
 
@@ -421,7 +423,7 @@ def test_a_name_that_no_record_can_hold_is_refused() -> None:
 # The log.
 
 
-def test_a_group_is_written_when_it_is_born_assigned_and_empty() -> None:
+def test_a_group_is_written_when_created_assigned_and_emptied() -> None:
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     for member_id in (scene.leader, scene.follower, scene.static):
@@ -437,8 +439,8 @@ def test_a_group_is_written_when_it_is_born_assigned_and_empty() -> None:
     }
 
 
-def test_members_go_on_after_a_failover_as_if_nothing_had_happened() -> None:
-    """They heartbeat, commit and fetch their assignment again, with a whole session from then on."""
+def test_members_continue_after_a_failover_without_a_rebalance() -> None:
+    """Members can heartbeat, commit and sync again, and their session timeouts restart."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     talk.pass_time(SESSION_TIMEOUT_MS - 1)
@@ -450,7 +452,7 @@ def test_members_go_on_after_a_failover_as_if_nothing_had_happened() -> None:
     assert state_of(talk, GROUP) == "Stable"
 
 
-def test_whoever_waits_when_the_broker_loses_the_group_is_told() -> None:
+def test_pending_requests_fail_with_not_coordinator_on_unload() -> None:
     talk = ShardTalk()
     scene = preparing(talk, GROUP)
     waiting = talk.send(join(GROUP, scene.follower), 9)
@@ -458,7 +460,7 @@ def test_whoever_waits_when_the_broker_loses_the_group_is_told() -> None:
     assert code_of(waiting.answer()) == ErrorCode.NOT_COORDINATOR
 
 
-def test_a_group_that_this_broker_lost_answers_nobody() -> None:
+def test_an_unloaded_group_rejects_requests() -> None:
     group = ClassicGroup(GROUP, context())
     group.unload(ErrorCode.NOT_COORDINATOR)
     talk, request = ShardTalk(), join(GROUP)
@@ -468,7 +470,7 @@ def test_a_group_that_this_broker_lost_answers_nobody() -> None:
 
 
 def test_offsets_of_a_group_expire_from_when_it_became_empty() -> None:
-    """KIP-211; while it is stable, those of topics that nobody reads, from their commit."""
+    """KIP-211. While the group is stable, offsets of unsubscribed topics expire relative to their commit time."""
     talk = ShardTalk()
     subscription = encode_versioned(ConsumerProtocolSubscription(topics=["read"]), 1)
     member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=subscription)
@@ -483,8 +485,8 @@ def test_offsets_of_a_group_expire_from_when_it_became_empty() -> None:
     assert not group.is_subscribed("read")
 
 
-def test_consumers_whose_subscription_cannot_be_read_might_read_everything() -> None:
-    """Their offsets must not be deleted under them, and do not expire."""
+def test_an_unparsable_subscription_counts_as_subscribed_to_all_topics() -> None:
+    """The offsets of such consumers must not be deleted and do not expire."""
     talk = ShardTalk()
     member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=b"\xff")
     talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
@@ -495,15 +497,15 @@ def test_consumers_whose_subscription_cannot_be_read_might_read_everything() -> 
     assert not group.is_subscribed("anything")
 
 
-def test_what_a_member_of_another_kind_reads_is_not_to_be_told() -> None:
-    """The subscription of a connector is its own business: nothing of its group expires while it is there."""
+def test_offsets_of_an_active_non_consumer_group_do_not_expire() -> None:
+    """The coordinator cannot interpret a connector's subscription, so no offset expires while the group has members."""
     talk = ShardTalk()
     stable(talk, GROUP)
     assert talk.shard._groups[GROUP].expires_from("anything", 7) is None
 
 
-def test_people_see_what_members_have_and_what_they_support_while_it_counts() -> None:
-    """As Kafka shows it: between generations members still have what they had, but no protocol is agreed on."""
+def test_describe_shows_assignments_and_shows_the_protocol_only_while_it_is_agreed() -> None:
+    """As in Kafka: between generations members keep their previous assignments, but no protocol is selected."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     described = talk.shard._groups[GROUP].describe()
@@ -521,7 +523,7 @@ def test_people_see_what_members_have_and_what_they_support_while_it_counts() ->
     }
 
 
-def test_an_id_that_is_given_back_changes_nothing_in_a_stable_group() -> None:
+def test_a_pending_member_that_leaves_does_not_affect_a_stable_group() -> None:
     talk = ShardTalk()
     scene = stable(talk, GROUP)
     member_id = talk.send(join(GROUP), 9).answer().member_id

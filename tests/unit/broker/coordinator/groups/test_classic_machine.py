@@ -1,4 +1,4 @@
-"""Classic groups under random histories: members come, sync, heartbeat, leave, fall silent, and brokers fail."""
+"""Classic groups under random histories: members join, sync, heartbeat, leave and time out, and brokers fail."""
 
 from dataclasses import replace
 
@@ -19,7 +19,7 @@ from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, Box, conte
 GROUP = "group"
 SESSION_TIMEOUT_MS = 10_000
 REBALANCE_TIMEOUTS_MS = (5000, 20_000)
-#: No wait of a member may be longer than the next of these.
+#: The upper bound on how long a member's request may wait.
 WAIT_MAX_MS = max(NEW_MEMBER_JOIN_TIMEOUT_MS, *REBALANCE_TIMEOUTS_MS)
 
 some_member = st.integers(0, 30)
@@ -29,7 +29,7 @@ names = st.sampled_from([("range",), ("range", "sticky"), ("sticky", "range"), (
 
 
 class ClassicGroups(RuleBasedStateMachine):
-    """One group, and whoever talks to it. Delays of the coordinator's timers are none."""
+    """One group and its clients. The coordinator's timers fire exactly on time."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -40,12 +40,12 @@ class ClassicGroups(RuleBasedStateMachine):
         self.boxes: list[Box] = []
         self.ids: list[str] = []
         self.replaced_by: dict[str, str] = {}
-        #: By life of the group on a broker and generation.
+        #: Counts failovers. `assigned` is keyed by (life, generation).
         self.life = 0
         self.leaders: dict[tuple[int, int], set[str]] = {}
         self.assigned: dict[tuple[int, int], dict[str, bytes]] = {}
 
-    # What is done to the group.
+    # Rules.
 
     @initialize(delay_ms=st.sampled_from([0, 0, 1000]), members=st.integers(0, 4))
     def the_group_has_members(self, delay_ms: int, members: int) -> None:
@@ -172,7 +172,7 @@ class ClassicGroups(RuleBasedStateMachine):
         self.life += 1
         self.run(self.group.on_loaded(self.now))
 
-    # What follows.
+    # Helpers.
 
     def pick(self, which: int) -> str:
         return self.ids[which % len(self.ids)] if self.ids else "stranger"
@@ -217,7 +217,7 @@ class ClassicGroups(RuleBasedStateMachine):
             assert response.skip_assignment or not response.members, "only leaders see the members"
 
     def on_assigned(self, member_id: str, response: SyncGroupResponse) -> None:
-        """The assignment was sent by the leader of the generation, be it before a failover."""
+        """Check that the assignment came from the leader of this generation, possibly before a failover."""
         sent = [parts for (_, generation), parts in self.assigned.items() if generation == self.group.generation]
         names = [member_id]
         while names[-1] in self.replaced_by:
@@ -231,7 +231,7 @@ class ClassicGroups(RuleBasedStateMachine):
             group.replay(decode_versioned(GroupMetadataValue, record.value))
         return group
 
-    # What is always true.
+    # Invariants.
 
     @invariant()
     def nobody_waits_for_ever(self) -> None:
@@ -284,7 +284,7 @@ class ClassicGroups(RuleBasedStateMachine):
 
 
 def facts(group: ClassicGroup) -> list[tuple[object, ...]]:
-    """Of the members, as far as the log keeps them."""
+    """Return the member fields that are stored in the log."""
     return [
         (
             member.member_id,

@@ -5,13 +5,13 @@ import pytest
 from tests.unit.broker.coordinator.groups import classic_table
 from tests.unit.broker.coordinator.groups.classic_rig import ShardTalk
 
-#: What a handler refuses before it asks whether there is such a group.
+#: Requests that the handler rejects before it looks up the group.
 DECIDED_BEFORE_THE_GROUP = ("sync without a protocol",)
 
 
 @pytest.mark.parametrize("request_name", classic_table.REQUESTS)
 def test_a_request_is_answered_as_kafka_answers_it(request_name: str) -> None:
-    """In each of the scenes, with Kafka's code, and the group is in Kafka's state afterwards."""
+    """In each scene, the error code and the resulting group state match Kafka's."""
     outcomes: list[str] = []
     for build in classic_table.SCENES.values():
         talk = ShardTalk()

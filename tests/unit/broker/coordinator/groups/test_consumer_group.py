@@ -36,7 +36,7 @@ def one_member() -> Rig:
     return rig
 
 
-def test_the_first_member_gets_everything_at_once() -> None:
+def test_the_first_member_is_assigned_all_partitions_immediately() -> None:
     rig = Rig({"a": 6})
     response = rig.join("m1", "a")
     assert (response.error_code, response.member_id, response.heartbeat_interval_ms) == (0, "m1", 5000)
@@ -45,20 +45,20 @@ def test_the_first_member_gets_everything_at_once() -> None:
     assert rig.group().state == "Stable"
 
 
-def test_a_heartbeat_with_nothing_new_is_answered_with_nothing_new() -> None:
+def test_an_unchanged_heartbeat_gets_no_assignment() -> None:
     rig = one_member()
     response = rig.beat("m1", 2)
     assert (response.error_code, response.member_epoch, response.assignment) == (0, 2, None)
     assert not rig.log[len(rig.log) :]
 
 
-def test_a_full_heartbeat_is_told_the_whole_assignment() -> None:
+def test_a_full_heartbeat_gets_the_whole_assignment() -> None:
     rig = one_member()
     response = rig.beat("m1", 2, topics=["a"], owned=ALL, rebalance_timeout_ms=REBALANCE_MS)
     assert assigned(response) == ALL
 
 
-def test_partitions_are_given_up_before_others_get_them() -> None:
+def test_partitions_are_revoked_before_they_are_reassigned() -> None:
     rig = one_member()
     newcomer = rig.join("m2", "a")
     assert (newcomer.member_epoch, assigned(newcomer)) == (3, {})
@@ -72,7 +72,7 @@ def test_partitions_are_given_up_before_others_get_them() -> None:
     assert rig.group().state == "Stable"
 
 
-def test_the_states_of_a_group_are_told() -> None:
+def test_the_group_state_follows_the_rebalance() -> None:
     rig = one_member()
     rig.join("m2", "a")
     assert rig.group().state == "Reconciling"
@@ -101,7 +101,7 @@ def test_a_member_that_does_not_give_up_partitions_is_fenced_after_its_rebalance
 
 
 def test_a_member_that_keeps_its_partitions_is_fenced_by_the_next_coordinator_too() -> None:
-    """The time for it begins anew with each coordinator, and others get what it had."""
+    """The rebalance timeout restarts with each coordinator. Other members then get the partitions."""
     rig = one_member()
     other = rig.join("m2", "a").member_epoch
     rig.beat("m1", 2, owned=ALL)
@@ -116,7 +116,7 @@ def test_a_member_that_keeps_its_partitions_is_fenced_by_the_next_coordinator_to
     assert assigned(rig.beat("m2", other, owned={})) == ALL
 
 
-def test_a_silent_member_is_given_up_after_its_session() -> None:
+def test_a_silent_member_is_removed_after_its_session_timeout() -> None:
     rig = one_member()
     rig.pass_ms(SESSION_MS - 1)
     assert not rig.group().is_empty
@@ -124,8 +124,8 @@ def test_a_silent_member_is_given_up_after_its_session() -> None:
     assert rig.group().is_empty
 
 
-def test_a_group_has_times_of_its_own_within_the_bounds_of_the_broker() -> None:
-    """KIP-848: members of the consumer protocol cannot ask for a session themselves."""
+def test_per_group_timeouts_are_clamped_to_the_brokers_bounds() -> None:
+    """KIP-848: consumer-protocol members cannot choose their own session timeout."""
     rig = Rig({"a": 6})
     own = {"consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "99999"}
     rig.context.image = replace(rig.context.image, configs={(ResourceType.GROUP, GROUP): own})
@@ -136,7 +136,7 @@ def test_a_group_has_times_of_its_own_within_the_bounds_of_the_broker() -> None:
     assert rig.group().is_empty
 
 
-def test_a_new_coordinator_gives_everybody_a_whole_session() -> None:
+def test_session_timeouts_restart_after_a_failover() -> None:
     rig = one_member()
     rig.pass_ms(SESSION_MS - 1)
     rig.fail_over()
@@ -144,8 +144,8 @@ def test_a_new_coordinator_gives_everybody_a_whole_session() -> None:
     assert rig.beat("m1", 2).error_code == 0
 
 
-def test_an_answer_that_was_lost_is_given_again() -> None:
-    """The previous epoch is accepted from who owns no more than it has."""
+def test_a_lost_response_is_repeated() -> None:
+    """The previous epoch is accepted if the member owns only partitions that are still assigned to it."""
     rig = one_member()
     rig.join("m2", "a")
     rig.beat("m1", 2, owned=ALL)
@@ -157,7 +157,7 @@ def test_an_answer_that_was_lost_is_given_again() -> None:
 
 
 def test_partitions_given_within_an_epoch_are_told_until_the_member_has_them() -> None:
-    """The answer that first names them goes to a late request, on a connection that the member has left."""
+    """The first response with these partitions goes to a delayed request on a connection that the member has closed."""
     rig = one_member()
     epoch = rig.join("m2", "a").member_epoch
     rig.beat("m1", 2, owned=ALL)
@@ -171,8 +171,8 @@ def test_partitions_given_within_an_epoch_are_told_until_the_member_has_them() -
     assert rig.beat("m2", epoch).assignment is None
 
 
-def test_an_answer_that_takes_more_partitions_away_may_be_lost_too() -> None:
-    """The member gave up what it was told to, and meanwhile another one has joined."""
+def test_a_lost_response_that_revokes_more_partitions_is_tolerated() -> None:
+    """The member has completed a revocation, and meanwhile another member has joined."""
     rig = Rig({"a": 6})
     first = Client(rig, "m1", "a")
     converge(first)
@@ -202,7 +202,7 @@ def test_a_member_may_join_again_under_its_id() -> None:
     assert (response.member_epoch, assigned(response)) == (2, ALL)
 
 
-def test_groups_and_members_that_are_not_there_are_not_found() -> None:
+def test_unknown_groups_and_members_are_rejected() -> None:
     rig = Rig({"a": 1})
     assert rig.beat("m1", 4).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert rig.beat("m1", -1).error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -212,14 +212,14 @@ def test_groups_and_members_that_are_not_there_are_not_found() -> None:
     assert rig.beat("m2", -1).error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_full_group_takes_nobody_in() -> None:
+def test_a_full_group_rejects_new_members() -> None:
     rig = Rig({"a": 6}, consumer_size_max=1)
     rig.join("m1", "a")
     assert rig.join("m2", "a").error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
     assert rig.join("m1", "a").error_code == 0
 
 
-def test_another_subscription_is_another_assignment() -> None:
+def test_a_subscription_change_causes_a_new_assignment() -> None:
     rig = one_member()
     response = rig.beat("m1", 2, topics=["b"], owned=ALL)
     assert assigned(response) == {}, "what it must give up comes first"
@@ -227,7 +227,7 @@ def test_another_subscription_is_another_assignment() -> None:
     assert (response.member_epoch, assigned(response)) == (3, holding(b=[0, 1, 2]))
 
 
-def test_members_are_assigned_by_the_assignor_that_most_ask_for() -> None:
+def test_the_assignor_that_most_members_request_is_used() -> None:
     rig = Rig({"a": 4, "b": 2})
     rig.join("m1", "a", "b")
     assert rig.describe().assignor_name == "uniform"
@@ -248,19 +248,19 @@ class TestTopics:
         rig.set_topics({"a": 1})
         assert assigned(rig.beat("m1", 2)) == holding(a=[0])
 
-    def test_topics_that_are_deleted_are_taken_away(self) -> None:
+    def test_deleted_topics_are_revoked(self) -> None:
         rig = Rig({"a": 1, "b": 1})
         rig.join("m1", "a", "b")
         rig.set_topics({"b": 1})
         assert assigned(rig.beat("m1", 2, owned=holding(b=[0]))) == holding(b=[0])
 
-    def test_other_topics_and_other_leaders_are_no_news(self) -> None:
+    def test_changes_to_unsubscribed_topics_cause_no_rebalance(self) -> None:
         rig = one_member()
         rig.set_topics({"a": 6, "b": 5, "c": 1})
         response = rig.beat("m1", 2)
         assert (response.member_epoch, response.assignment) == (2, None)
 
-    def test_a_group_whose_topics_changed_while_it_moved_is_assigned_anew(self) -> None:
+    def test_topic_changes_during_a_failover_cause_a_new_assignment(self) -> None:
         rig = one_member()
         rig.set_topics({"a": 7})
         rig.fail_over()
@@ -275,25 +275,25 @@ class TestPatterns:
         rig.set_topics({"log-1": 1, "log-2": 1, "catalog-1": 1, "log-3": 1})
         assert topic_id("log-3") in (assigned(rig.beat("m1", response.member_epoch)) or {})
 
-    def test_names_and_a_pattern_add_up(self) -> None:
+    def test_topic_names_and_a_pattern_are_combined(self) -> None:
         rig = Rig({"a": 1, "b": 1})
         response = rig.beat("m1", 0, topics=["b"], pattern="a", owned={}, rebalance_timeout_ms=1)
         assert assigned(response) == holding(a=[0], b=[0])
 
     @pytest.mark.parametrize("pattern", ["a(", "a(?=b)", "((a{1,100}){1,100}){1,100}", "a" * 9000])
-    def test_a_pattern_that_is_none_or_that_costs_too_much_is_refused(self, pattern: str) -> None:
+    def test_an_invalid_or_too_expensive_pattern_is_rejected(self, pattern: str) -> None:
         rig = Rig({"a": 1})
         assert rig.join("m1", pattern=pattern).error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
         assert not rig.log
         assert rig.shard.group_count == 0
 
-    def test_a_pattern_that_is_too_heavy_for_so_many_topics_is_refused(self) -> None:
+    def test_a_pattern_too_expensive_for_the_number_of_topics_is_rejected(self) -> None:
         rig = Rig({f"topic-{number}" + "x" * 200: 1 for number in range(700)})
         heavy = ".*a.{100}.*b.{100}.*"
         assert rig.join("m1", pattern=heavy).error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
         assert rig.join("m1", pattern="topic.*").error_code == 0
 
-    def test_what_a_pattern_matched_is_forgotten_with_its_last_member(self) -> None:
+    def test_a_patterns_matches_are_dropped_when_its_last_member_leaves(self) -> None:
         rig = Rig({"a": 1})
         rig.join("m1", pattern="a.*")
         assert rig.group().is_subscribed("a")
@@ -301,8 +301,8 @@ class TestPatterns:
         assert not rig.group().is_subscribed("a")
         assert not rig.consumer_group(rig.replayed()).rebalance.state.patterns
 
-    def test_a_pattern_finds_what_the_member_may_know_of(self) -> None:
-        """Rights that change count from the next heartbeat on."""
+    def test_a_pattern_matches_only_topics_that_the_member_may_describe(self) -> None:
+        """ACL changes take effect at the next heartbeat."""
         topics = {"log-1": 1, "log-2": 1, "log-3": 1}
         rig = Rig(topics)
         known = {"log-1"}
@@ -322,7 +322,7 @@ class TestPatterns:
         rig.context.image = replace(rig.context.image, acls=frozenset((right,)))
         told = rig.beat("m1", joined.member_epoch)
         assert set(assigned(told) or ()) == {topic_id("log-1"), topic_id("log-2")}
-        # When the last one who was heard of is another coordinator's, nobody is there whose rights would count.
+        # If the last heartbeat went to a previous coordinator, there is no principal whose ACLs could be checked.
         rig.join("m2", pattern="log-.*")
         rig.fail_over()
         rig.set_topics({**topics, "log-4": 1})
@@ -335,7 +335,7 @@ class TestPatterns:
 
 
 class TestStaticMembers:
-    def test_one_that_left_for_a_while_finds_what_it_had(self) -> None:
+    def test_a_member_that_left_temporarily_gets_its_assignment_back(self) -> None:
         rig = Rig({"a": 6})
         rig.join("m1", "a", instance_id="i")
         away = rig.beat("m1", -2, instance_id="i")
@@ -346,7 +346,7 @@ class TestStaticMembers:
         assert [member.member_id for member in rig.describe().members] == ["m2"]
         assert rig.group().state == "Stable"
 
-    def test_nobody_else_gets_its_partitions_meanwhile(self) -> None:
+    def test_partitions_of_an_absent_member_are_not_reassigned(self) -> None:
         rig = Rig({"a": 2})
         static, other = Client(rig, "m1", "a", instance_id="i"), Client(rig, "m2", "a")
         converge(static, other)
@@ -354,20 +354,20 @@ class TestStaticMembers:
         converge(other)
         assert other.owned == holding(a=[1])
 
-    def test_one_that_does_not_come_back_within_its_session_is_given_up(self) -> None:
+    def test_a_member_that_does_not_return_within_its_session_is_removed(self) -> None:
         rig = Rig({"a": 2})
         rig.join("m1", "a", instance_id="i")
         rig.beat("m1", -2, instance_id="i")
         rig.pass_ms(SESSION_MS)
         assert rig.group().is_empty
 
-    def test_an_instance_id_in_use_is_not_given_away(self) -> None:
+    def test_an_instance_id_in_use_is_rejected(self) -> None:
         rig = Rig({"a": 2})
         rig.join("m1", "a", instance_id="i")
         assert rig.join("m2", "a", instance_id="i").error_code == ErrorCode.UNRELEASED_INSTANCE_ID
 
     def test_one_that_joins_again_is_not_kept_out_by_itself(self) -> None:
-        """Whose answer was lost, or who was fenced, keeps its member id (KIP-1082), and its partitions."""
+        """After a lost response or fencing, a member keeps its member id (KIP-1082) and its partitions."""
         rig = Rig({"a": 6})
         rig.join("m1", "a", instance_id="i")
         rig.pass_ms(SESSION_MS - 1)
@@ -376,14 +376,14 @@ class TestStaticMembers:
         rig.pass_ms(SESSION_MS - 1)
         assert [member.member_id for member in rig.describe().members] == ["m1"]
 
-    def test_who_uses_the_instance_id_of_another_is_fenced(self) -> None:
+    def test_using_another_members_instance_id_is_fenced(self) -> None:
         rig = Rig({"a": 2})
         rig.join("m1", "a", instance_id="i")
         assert rig.beat("m2", 2, instance_id="i").error_code == ErrorCode.FENCED_INSTANCE_ID
         assert rig.beat("m2", -1, instance_id="i").error_code == ErrorCode.FENCED_INSTANCE_ID
         assert rig.beat("m1", 2, instance_id="unheard of").error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
-    def test_one_that_leaves_for_good_leaves_nothing(self) -> None:
+    def test_a_permanent_leave_removes_all_member_state(self) -> None:
         rig = Rig({"a": 2})
         rig.join("m1", "a", instance_id="i")
         assert rig.beat("m1", -1, instance_id="i").error_code == 0
@@ -409,8 +409,8 @@ class TestOffsets:
             assert caught.value.code is code
 
     @pytest.mark.parametrize("moved", [False, True])
-    def test_a_commit_that_crosses_a_rebalance_is_taken(self, moved: bool) -> None:
-        """KIP-1251: the member has not heard yet that its epoch was raised; it keeps a-0, and gave up a-1."""
+    def test_a_commit_concurrent_with_a_rebalance_is_accepted(self, moved: bool) -> None:
+        """KIP-1251: the member does not know yet that its epoch was bumped. It keeps a-0 and has given up a-1."""
         rig = Rig({"a": 2})
         first = rig.join("m1", "a").member_epoch
         rig.join("m2", "a")
@@ -419,7 +419,7 @@ class TestOffsets:
         if moved:
             rig.fail_over()
         group = rig.group()
-        # Told to give a partition up, it still reads it, and commits what it read.
+        # While a partition is being revoked, the member still reads it and commits its offset.
         group.check_commit(self.CALLER, "m1", None, first, [kept, given_up])
         second = rig.beat("m1", first, owned=holding(a=[0])).member_epoch
         assert second > first
@@ -431,8 +431,8 @@ class TestOffsets:
             group.check_commit(self.CALLER, "m1", None, first, [given_up])
         assert caught.value.code is ErrorCode.STALE_MEMBER_EPOCH
 
-    def test_a_partition_that_came_back_is_another_assignment(self) -> None:
-        """What somebody else has read meanwhile is not taken back by a commit of before."""
+    def test_a_partition_assigned_again_rejects_commits_from_its_earlier_assignment(self) -> None:
+        """A stale commit must not overwrite the progress that another member made meanwhile."""
         rig = Rig({"a": 2})
         first = rig.join("m1", "a").member_epoch
         other = rig.join("m2", "a").member_epoch
@@ -445,8 +445,8 @@ class TestOffsets:
             rig.group().check_commit(self.CALLER, "m1", None, second.member_epoch, [OffsetRef(GROUP, "a", 1)])
         rig.group().check_commit(self.CALLER, "m1", None, back.member_epoch, [OffsetRef(GROUP, "a", 1)])
 
-    def test_assignments_without_epochs_are_as_old_as_their_member(self) -> None:
-        """As they were written before there were any: whoever commits with the newest epoch goes on."""
+    def test_assignments_without_epochs_default_to_the_member_epoch(self) -> None:
+        """Older records have no assignment epochs. A commit with the current member epoch is still accepted."""
         rig = one_member()
         for position, (key, value) in enumerate(rig.log):
             parsed = decode_group_key(key)
@@ -465,7 +465,7 @@ class TestOffsets:
             one_member().group().check_commit(Caller("client", "/127.0.0.1", 8), "m1", None, 2, ())
         assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
 
-    def test_everybody_may_commit_for_an_empty_group(self) -> None:
+    def test_any_client_may_commit_for_an_empty_group(self) -> None:
         rig = one_member()
         rig.beat("m1", -1)
         rig.group().check_commit(self.CALLER, "", None, -1, ())
@@ -481,7 +481,7 @@ class TestOffsets:
             group.check_fetch("m2", 1)
         assert caught.value.code is ErrorCode.UNKNOWN_MEMBER_ID
 
-    def test_offsets_of_topics_that_are_read_do_not_expire(self) -> None:
+    def test_offsets_of_subscribed_topics_do_not_expire(self) -> None:
         group = one_member().group()
         assert group.expires_from("a", 5) is None
         assert group.expires_from("b", 5) == 5
@@ -489,7 +489,7 @@ class TestOffsets:
 
 class TestLargeGroups:
     def test_members_that_come_one_by_one_do_not_cause_an_assignment_each(self) -> None:
-        """KIP-1263: at most one in an interval."""
+        """KIP-1263: at most one assignment is computed per interval."""
         rig = Rig({"a": 2000})
         first = rig.join("m0", "a")
         for number in range(1, 20):
@@ -514,7 +514,7 @@ class TestLargeGroups:
         assert any("too large" in line for line in rig.consumer_group().explain())
 
 
-def test_what_a_group_waits_for_is_told_in_words() -> None:
+def test_explain_says_what_a_group_is_waiting_for() -> None:
     rig = one_member()
     rig.join("m2", "a")
     rig.beat("m1", 2, owned=ALL)
@@ -532,7 +532,7 @@ def test_a_deleted_group_leaves_nothing_in_the_log() -> None:
     assert set(last.values()) == {None}
 
 
-def test_a_classic_description_does_not_find_the_group() -> None:
+def test_classic_describe_does_not_find_a_consumer_group() -> None:
     with pytest.raises(KafkaError) as caught:
         one_member().group().describe()
     assert caught.value.code is ErrorCode.GROUP_ID_NOT_FOUND

@@ -1,4 +1,4 @@
-"""A consumer group under whatever members, topics, time and coordinators may do, with rules that hold throughout."""
+"""Invariants of a consumer group under random member actions, topic changes, timeouts and failovers."""
 
 from typing import Any
 
@@ -23,14 +23,16 @@ CLIENTS = ("m0", "m1", "m2", "m3", "m4")
 
 
 class ConsumerGroupMachine(RuleBasedStateMachine):
-    """Clients behave: they give up what they are told to before they say so. Some are slow, some are gone."""
+    """Clients follow the protocol: they release partitions before they acknowledge a revocation. Some are slow or
+    crash.
+    """
 
     def __init__(self) -> None:
         super().__init__()
         self.rig = Rig({})
         self.clients: dict[str, Client] = {}
         self.topics: dict[str, int] = {}
-        #: The highest that was seen of this group.
+        #: The highest group epoch seen so far.
         self.group_epoch = 0
 
     @initialize(partitions=st.integers(1, 6))
@@ -81,7 +83,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.clients)
     @rule(data=st.data())
     def an_answer_is_lost(self, data: st.DataObject) -> None:
-        """The client sends its heartbeat with what it knows, and again when it hears nothing."""
+        """Lose the response to a heartbeat, so that the client retries with its old state."""
         client = self.client(data)
         epoch, owned, told = client.epoch, client.owned, client.told
         if epoch and client.beat() is ErrorCode.NONE:
@@ -114,7 +116,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     def die(self, data: st.DataObject) -> None:
         del self.clients[self.client(data).member_id]
 
-    # The world.
+    # The environment.
 
     @rule(name=st.sampled_from(TOPICS), partitions=st.integers(1, 8))
     def change_topics(self, name: str, partitions: int) -> None:
@@ -128,7 +130,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     def pass_time(self, duration_ms: int) -> None:
         self.rig.pass_ms(duration_ms)
         for client in self.clients.values():
-            # Whoever was not heard of in time must assume that others have what it had.
+            # A client that missed its timeout must assume that its partitions were reassigned.
             if duration_ms >= REBALANCE_MS:
                 client.epoch, client.owned, client.told = 0, {}, {}
 
@@ -138,7 +140,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
 
     @rule()
     def converge(self) -> None:
-        """When members send heartbeats and nothing else happens, everybody has what the target says."""
+        """Check that with heartbeats and no other events, every member reaches its target assignment."""
         self.rig.pass_ms(SESSION_MS)
         for client in self.clients.values():
             client.epoch, client.owned, client.told = 0, {}, {}
@@ -158,7 +160,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         wanted = {name for name in state.subscribed_topics() if name in self.topics}
         assert held == {(topic_id(name), number) for name in wanted for number in range(self.topics[name])}
 
-    # Rules.
+    # Invariants.
 
     def group(self) -> ConsumerGroup | None:
         group = self.rig.shard._groups.get(GROUP)
@@ -166,7 +168,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
 
     @invariant()
     def no_partition_is_read_by_two(self) -> None:
-        """What members own, and what they were told to own, is in no other member's hands."""
+        """Check that no two members own the same partition."""
         held: list[tuple[str, Assignment]] = [(client.member_id, client.owned) for client in self.clients.values()]
         for position, (one, assignment) in enumerate(held):
             for other, others in held[position + 1 :]:

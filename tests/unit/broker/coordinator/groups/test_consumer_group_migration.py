@@ -1,4 +1,4 @@
-"""Groups change their kind while their members run, and members of the classic protocol live in consumer groups."""
+"""Online migration between classic and consumer groups, and classic members in consumer groups."""
 
 import pytest
 
@@ -13,7 +13,7 @@ ALL = holding(a=[0, 1, 2, 3])
 
 
 def classic_group() -> tuple[Rig, str, int]:
-    """One classic member that reads everything, with its id and its generation."""
+    """Return a rig with one classic member that owns all partitions, the member's id and its generation."""
     rig = Rig({"a": 4})
     member_id = rig.join_classic("", "a").member_id
     joined = rig.join_classic(member_id, "a")
@@ -23,7 +23,7 @@ def classic_group() -> tuple[Rig, str, int]:
 
 
 def mixed_group() -> tuple[Rig, str, Client]:
-    """A classic member and one of the consumer protocol, each with its share."""
+    """Return a rig with one classic member and one consumer-protocol member that share the partitions."""
     rig, member_id, generation = classic_group()
     client = Client(rig, "new", "a")
     assert client.beat() is ErrorCode.NONE
@@ -47,7 +47,7 @@ class TestUpgrade:
         assert members["new"].member_type == 1
         assert members[member_id].assignment.topic_partitions[0].partitions == (0, 1, 2, 3)
 
-    def test_the_group_remembers_what_happened_to_it_before(self) -> None:
+    def test_the_history_survives_the_upgrade(self) -> None:
         rig, member_id, _ = classic_group()
         rig.join("new", "a")
         assert [each.text for each in rig.consumer_group().history] == [
@@ -56,7 +56,7 @@ class TestUpgrade:
             "member new joined",
         ]
 
-    def test_the_log_says_that_the_classic_group_went_before_the_consumer_group_came(self) -> None:
+    def test_the_log_deletes_the_classic_group_before_creating_the_consumer_group(self) -> None:
         rig, _, _ = classic_group()
         begin = len(rig.log)
         rig.join("new", "a")
@@ -65,7 +65,7 @@ class TestUpgrade:
         replayed = rig.consumer_group(rig.replayed()).rebalance.state
         assert vars(replayed) == vars(rig.consumer_group().rebalance.state)
 
-    def test_a_classic_member_gives_up_by_joining_and_the_new_one_gets_it(self) -> None:
+    def test_a_classic_member_releases_partitions_by_rejoining(self) -> None:
         rig, member_id, generation = classic_group()
         client = Client(rig, "new", "a")
         client.beat()
@@ -80,8 +80,8 @@ class TestUpgrade:
         client.beat()
         assert client.told == holding(a=[2, 3])
 
-    def test_a_cooperative_member_keeps_what_it_may_and_joins_again_when_it_gave_up_the_rest(self) -> None:
-        """KIP-429: it tells what it owns when it joins."""
+    def test_a_cooperative_member_keeps_its_share_and_rejoins_after_revoking_the_rest(self) -> None:
+        """KIP-429: the member reports its owned partitions when it joins."""
         rig, member_id, generation = classic_group()
         client = Client(rig, "new", "a")
         client.beat()
@@ -112,7 +112,7 @@ class TestUpgrade:
         assert client.told == ALL
 
     def test_nobody_gets_what_a_cooperative_member_was_just_told_to_give_up(self) -> None:
-        """It reads on until it has heard that, and says by joining again that it gave it up (KIP-429)."""
+        """The member keeps reading until it gets the revocation, and acknowledges it by rejoining (KIP-429)."""
         rig, member_id, _ = classic_group()
         joined = rig.join_classic(member_id, "a", owned=ALL)
         kept = rig.sync_classic(member_id, joined.generation_id, {member_id: holding(a=[0, 1])})
@@ -129,7 +129,7 @@ class TestUpgrade:
         client.beat()
         assert client.told == holding(a=[2, 3])
 
-    def test_what_a_member_had_and_another_was_given_since_is_with_the_other(self) -> None:
+    def test_a_partition_reassigned_before_the_upgrade_belongs_to_its_new_owner(self) -> None:
         rig, first, _ = classic_group()
         second = rig.join_classic("", "a").member_id
         rig.send(rig.shard.join_group, rig.classic_join_request(second, "a"), 9)
@@ -141,7 +141,7 @@ class TestUpgrade:
         assert (ownerships[first].assigned, ownerships[first].revoking) == (holding(a=[0, 1]), holding(a=[3]))
         assert (ownerships[second].assigned, ownerships[second].revoking) == (holding(a=[2]), {})
 
-    def test_who_waits_in_the_classic_group_is_told_to_join_again(self) -> None:
+    def test_pending_classic_requests_get_rebalance_in_progress(self) -> None:
         rig, _, _ = classic_group()
         other = rig.join_classic("", "a").member_id
         box = rig.send(rig.shard.join_group, rig.classic_join_request(other, "a"), 9)
@@ -149,7 +149,7 @@ class TestUpgrade:
         rig.join("new", "a")
         assert box.response is ErrorCode.REBALANCE_IN_PROGRESS
 
-    def test_who_was_only_given_an_id_joins_whatever_the_group_has_become(self) -> None:
+    def test_a_pending_member_can_join_after_the_upgrade(self) -> None:
         rig = Rig({"a": 4})
         member_id = rig.join_classic("", "a").member_id
         response = rig.join("new", "a")
@@ -160,7 +160,7 @@ class TestUpgrade:
         assert {member.member_id for member in rig.describe().members} == {member_id, "new"}
 
     @pytest.mark.parametrize("policy", ["disabled", "downgrade"])
-    def test_a_policy_may_forbid_it(self, policy: str) -> None:
+    def test_the_migration_policy_can_forbid_it(self, policy: str) -> None:
         rig = Rig({"a": 4}, consumer_migration_policy=policy)
         member_id = rig.join_classic("", "a").member_id
         joined = rig.join_classic(member_id, "a")
@@ -169,7 +169,7 @@ class TestUpgrade:
         assert rig.group().kind == CLASSIC
         assert rig.beat_classic(member_id, joined.generation_id) is ErrorCode.NONE
 
-    def test_a_group_of_others_than_consumers_stays_what_it_is(self) -> None:
+    def test_a_non_consumer_group_is_not_upgraded(self) -> None:
         rig = Rig({"a": 4})
         member_id = rig.join_classic("", "a", protocol_type="connect").member_id
         rig.join_classic(member_id, "a", protocol_type="connect")
@@ -177,7 +177,7 @@ class TestUpgrade:
         assert rig.group().kind == CLASSIC
 
     @pytest.mark.parametrize(("protocol", "kind"), [("stream", CLASSIC), ("sticky", CONSUMER)])
-    def test_what_a_custom_assignor_told_its_members_would_be_lost(self, protocol: str, kind: str) -> None:
+    def test_a_group_is_not_upgraded_if_custom_assignor_data_would_be_lost(self, protocol: str, kind: str) -> None:
         rig = Rig({"a": 4})
         member_id = rig.join_classic("", "a", protocols=(protocol,)).member_id
         generation = rig.join_classic(member_id, "a", protocols=(protocol,)).generation_id
@@ -218,7 +218,7 @@ class TestClassicMembers:
         joined = rig.join_classic("old", "a")
         assert rig.sync_classic("old", joined.generation_id) == holding(a=[2, 3])
 
-    def test_a_classic_member_that_does_not_join_again_is_given_up(self) -> None:
+    def test_a_classic_member_that_does_not_rejoin_is_removed(self) -> None:
         rig, member_id, _ = mixed_group()
         rig.join("third", "a")
         generation = next(m.member_epoch for m in rig.describe().members if m.member_id == member_id)
@@ -229,7 +229,7 @@ class TestClassicMembers:
             rig.pass_ms(4500)
         assert member_id not in {member.member_id for member in rig.describe().members}
 
-    def test_a_classic_member_that_joins_and_does_not_sync_is_given_up(self) -> None:
+    def test_a_classic_member_that_joins_and_does_not_sync_is_removed(self) -> None:
         rig, member_id, _ = mixed_group()
         joined = rig.join_classic(member_id, "a")
         for _ in range(7):
@@ -238,7 +238,7 @@ class TestClassicMembers:
             rig.pass_ms(4500)
         assert member_id not in {member.member_id for member in rig.describe().members}
 
-    def test_a_classic_session_is_as_long_as_its_member_said(self) -> None:
+    def test_a_classic_member_keeps_its_own_session_timeout(self) -> None:
         rig, _, _ = mixed_group()
         rig.pass_ms(10_001)
         assert [member.member_id for member in rig.describe().members] == ["new"]
@@ -264,7 +264,7 @@ class TestClassicMembers:
 
 
 class TestDowngrade:
-    def test_the_last_member_of_the_new_protocol_leaves_a_classic_group(self) -> None:
+    def test_the_group_is_downgraded_when_the_last_new_protocol_member_leaves(self) -> None:
         rig, member_id, _ = mixed_group()
         generation = epoch_of(rig, member_id)
         assert rig.beat("new", -1).error_code == 0
@@ -276,7 +276,7 @@ class TestDowngrade:
         assert joined.generation_id > generation
         assert rig.sync_classic(member_id, joined.generation_id, {member_id: ALL}) == ALL
 
-    def test_so_does_one_whose_session_ends(self) -> None:
+    def test_the_group_is_downgraded_when_the_last_new_protocol_member_times_out(self) -> None:
         rig, member_id, _ = mixed_group()
         for _ in range(10):
             rig.beat_classic(member_id, epoch_of(rig, member_id))
@@ -290,14 +290,14 @@ class TestDowngrade:
             "downgraded from a consumer group: the last member of the consumer protocol went",
         ]
 
-    def test_the_log_says_the_same(self) -> None:
+    def test_a_downgrade_survives_a_log_replay(self) -> None:
         rig, member_id, _ = mixed_group()
         rig.beat("new", -1)
         rig.fail_over()
         assert rig.group().kind == CLASSIC
         assert [member.member_id for member in rig.group().describe().members] == [member_id]
 
-    def test_a_static_member_that_comes_back_as_a_classic_one_takes_over_what_it_had(self) -> None:
+    def test_a_static_member_that_returns_as_classic_keeps_its_assignment(self) -> None:
         rig = Rig({"a": 4})
         rig.join("new", "a", instance_id="i")
         rig.beat("new", -2, instance_id="i")
@@ -307,13 +307,13 @@ class TestDowngrade:
         assert rig.sync_classic(joined.member_id, joined.generation_id) == ALL
 
     @pytest.mark.parametrize("policy", ["disabled", "upgrade"])
-    def test_a_policy_may_forbid_it(self, policy: str) -> None:
+    def test_the_migration_policy_can_forbid_it(self, policy: str) -> None:
         rig, _, _ = mixed_group()
         rig.context.config = type(rig.context.config)(consumer_migration_policy=policy)
         rig.beat("new", -1)
         assert rig.group().kind == CONSUMER
 
-    def test_up_and_down_and_up_again_no_partition_has_two_readers(self) -> None:
+    def test_no_partition_has_two_owners_during_repeated_migrations(self) -> None:
         rig, member_id, client = mixed_group()
         for _ in range(3):
             rig.beat("new", -1)

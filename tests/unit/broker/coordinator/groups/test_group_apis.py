@@ -1,4 +1,4 @@
-"""What clients ask of coordinators: finding them, offsets, and groups as people see them."""
+"""The group APIs: FindCoordinator, offsets, membership and administration."""
 
 import logging
 from dataclasses import replace
@@ -43,7 +43,7 @@ INVALID_GROUP_ID = ErrorCode.INVALID_GROUP_ID
 
 
 async def alone(folder: Path) -> Rig:
-    """A coordinator that answers at once."""
+    """Return a started coordinator without followers, so that it responds immediately."""
     return await Rig(folder, replicas=(1,)).start()
 
 
@@ -51,7 +51,7 @@ async def alone(folder: Path) -> Rig:
 
 
 @on_loop
-async def test_a_group_is_coordinated_where_its_partition_is_led(tmp_path: Path) -> None:
+async def test_the_coordinator_is_the_leader_of_the_groups_partition(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     found = rig.ask(FindCoordinatorRequest(key="readers"), 2)
     assert (found.error_code, found.node_id, found.host, found.port) == (NONE, 1, "host-1", 9092)
@@ -60,13 +60,13 @@ async def test_a_group_is_coordinated_where_its_partition_is_led(tmp_path: Path)
 
 
 @on_loop
-async def test_nobody_coordinates_share_groups(tmp_path: Path) -> None:
+async def test_share_groups_have_no_coordinator(tmp_path: Path) -> None:
     found = (await alone(tmp_path)).ask(FindCoordinatorRequest(coordinator_keys=["g:topic:0"], key_type=2), 6)
     assert [each.error_code for each in found.coordinators] == [ErrorCode.INVALID_REQUEST]
 
 
 @on_loop
-async def test_the_first_question_makes_the_topic(tmp_path: Path) -> None:
+async def test_the_first_request_creates_the_offsets_topic(tmp_path: Path) -> None:
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image()
     found = await rig.call(FindCoordinatorRequest(key="readers"), 2)
@@ -87,7 +87,7 @@ async def test_keys_of_other_types_have_no_coordinator(tmp_path: Path) -> None:
     assert rig.ask(FindCoordinatorRequest(key="t", key_type=2), 2).error_code == ErrorCode.INVALID_REQUEST
 
 
-# The topic.
+# The offsets topic.
 
 
 def topic_of_groups(rig: Rig, nodes_expected: int = 3) -> InternalTopic:
@@ -102,7 +102,7 @@ def topic_of_groups(rig: Rig, nodes_expected: int = 3) -> InternalTopic:
 
 
 @on_loop
-async def test_the_topic_of_groups_is_compacted_and_replicated_as_far_as_there_are_brokers(tmp_path: Path) -> None:
+async def test_the_offsets_topic_is_compacted_and_replicated_to_the_available_brokers(tmp_path: Path) -> None:
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image(brokers=[broker_image(1), broker_image(2), broker_image(3, fenced=True)])
     rig.controller.script.append(TopicsCreated(topics=(CreatedTopic(name=OFFSETS),)))
@@ -119,8 +119,8 @@ async def test_the_topic_of_groups_is_compacted_and_replicated_as_far_as_there_a
 
 
 @on_loop
-async def test_the_topic_waits_for_brokers_that_are_on_their_way_up(tmp_path: Path) -> None:
-    """Else it would have one replica for ever, because somebody asked early."""
+async def test_offsets_topic_creation_waits_for_starting_brokers(tmp_path: Path) -> None:
+    """Otherwise an early request would leave the topic with a single replica."""
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image(brokers=[broker_image(1)])
     topic = topic_of_groups(rig)
@@ -133,8 +133,8 @@ async def test_the_topic_waits_for_brokers_that_are_on_their_way_up(tmp_path: Pa
 
 
 @on_loop
-async def test_replicas_that_start_up_did_not_allow_are_made_up_for(tmp_path: Path) -> None:
-    """With min.insync.replicas=2 and two copies, one node less would stop all groups."""
+async def test_replicas_missing_since_startup_are_added_later(tmp_path: Path) -> None:
+    """With min.insync.replicas=2 and two replicas, losing one node would stop all groups."""
     rig = Rig(tmp_path)
     topic = topic_of_groups(rig)
     short, whole = partition_image(replicas=(1, 2)), partition_image(replicas=(1, 2, 3))
@@ -165,7 +165,7 @@ def test_missing_replicas_go_to_other_racks_and_are_spread() -> None:
 
 
 @on_loop
-async def test_many_who_ask_make_one_topic(tmp_path: Path) -> None:
+async def test_concurrent_requests_create_the_topic_once(tmp_path: Path) -> None:
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image()
     rig.controller.script.append(TopicsCreated(topics=(CreatedTopic(name=OFFSETS),)))
@@ -198,7 +198,7 @@ async def test_many_groups_are_fetched_at_once_each_with_its_own_answer(tmp_path
 
 @on_loop
 async def test_from_version_10_on_topics_are_named_by_their_ids(tmp_path: Path) -> None:
-    """KIP-516: a topic that was made again under the name of another is not taken for it."""
+    """KIP-516: a topic recreated under the same name is not mistaken for the old topic."""
     rig = await alone(tmp_path)
     known, unknown = topic_id("orders"), topic_id("gone")
     request = commit_of(5)
@@ -222,7 +222,7 @@ async def test_from_version_10_on_topics_are_named_by_their_ids(tmp_path: Path) 
 
 
 @on_loop
-async def test_before_version_2_every_partition_tells_the_error_of_the_group(tmp_path: Path) -> None:
+async def test_before_version_2_the_group_error_is_reported_per_partition(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     rig.lead(leader=2, epoch=6)
     old = rig.ask(fetch_of(), 1)
@@ -247,8 +247,8 @@ async def test_offsets_are_deleted_one_by_one(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_offsets_need_no_name_of_a_group(tmp_path: Path) -> None:
-    """For clients from before groups had to have one."""
+async def test_offsets_accept_an_empty_group_id(tmp_path: Path) -> None:
+    """Old clients do not always set a group id."""
     rig = await alone(tmp_path)
     assert code_of(rig.ask(commit_of(5, group_id=""), 7)) is NONE
     assert offset_of(rig.ask(fetch_of(""), 7)) == 5
@@ -267,14 +267,14 @@ async def test_offsets_need_no_name_of_a_group(tmp_path: Path) -> None:
     ],
 )
 @on_loop
-async def test_members_need_the_name_of_a_group(tmp_path: Path, request_of_nobody: Any, version: int) -> None:
+async def test_membership_requests_require_a_group_id(tmp_path: Path, request_of_nobody: Any, version: int) -> None:
     rig = await alone(tmp_path)
     assert rig.ask(request_of_nobody, version).error_code == INVALID_GROUP_ID
 
 
 @on_loop
-async def test_a_refused_join_names_its_protocol_as_its_version_has_it(tmp_path: Path) -> None:
-    """Up to 6 the field cannot be null."""
+async def test_a_rejected_join_has_a_null_protocol_name_only_from_version_7(tmp_path: Path) -> None:
+    """Up to version 6 the field is not nullable."""
     rig = await alone(tmp_path)
     request = JoinGroupRequest(group_id="", session_timeout_ms=10_000, member_id="who", protocol_type="consumer")
     assert (rig.ask(request, 6).protocol_name, rig.ask(request, 7).protocol_name) == ("", None)
@@ -291,7 +291,7 @@ async def test_sync_group_names_its_protocol_from_version_5_on(tmp_path: Path) -
 
 
 @on_loop
-async def test_who_leaves_alone_has_its_error_in_front_and_many_have_one_each(tmp_path: Path) -> None:
+async def test_leave_errors_are_top_level_for_one_member_and_per_member_for_a_batch(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     request = LeaveGroupRequest(group_id="readers", member_id="who", members=[MemberIdentity(member_id="who")])
     assert rig.ask(request, 2).error_code == ErrorCode.UNKNOWN_MEMBER_ID
@@ -299,11 +299,11 @@ async def test_who_leaves_alone_has_its_error_in_front_and_many_have_one_each(tm
     assert (many.error_code, [each.error_code for each in many.members]) == (NONE, [ErrorCode.UNKNOWN_MEMBER_ID])
 
 
-# People.
+# Administration.
 
 
 @on_loop
-async def test_a_group_that_nobody_knows_is_dead_with_an_error_from_version_6_on(tmp_path: Path) -> None:
+async def test_an_unknown_group_is_dead_and_has_an_error_from_version_6(tmp_path: Path) -> None:
     """KIP-1043."""
     rig = await alone(tmp_path)
     rig.ask(commit_of(5), 7)
@@ -321,7 +321,7 @@ async def test_a_group_that_nobody_knows_is_dead_with_an_error_from_version_6_on
 
 
 @on_loop
-async def test_who_asks_is_told_why_a_group_rebalanced_and_operators_find_it_in_the_log(
+async def test_rebalance_reasons_are_logged_and_returned_on_request(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "broker.coordinator.runtime")
@@ -346,7 +346,7 @@ async def test_who_asks_is_told_why_a_group_rebalanced_and_operators_find_it_in_
 
 
 @on_loop
-async def test_groups_are_listed_by_state_and_type_in_any_case(tmp_path: Path) -> None:
+async def test_group_state_and_type_filters_are_case_insensitive(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     rig.ask(commit_of(5), 7)
 

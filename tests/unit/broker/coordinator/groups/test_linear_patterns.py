@@ -1,4 +1,4 @@
-"""Claims about patterns where RE2 is not installed: they are valid, and match, as in RE2."""
+"""The fallback pattern engine, used when RE2 is not installed, accepts and matches the same patterns as RE2."""
 
 import sys
 
@@ -45,7 +45,7 @@ def test_a_pattern_is_valid_and_matches_as_in_re2(text):
 
 
 @pytest.mark.parametrize("text", ["(a|b)*a(a|b){200}", "((a{100}){10}|b){1000}", "(" * 5000, "a{1000}" * 1000])
-def test_a_heavy_pattern_is_refused(text):
+def test_an_expensive_pattern_is_rejected(text):
     with pytest.raises(PatternError):
         LinearPattern(text)
 

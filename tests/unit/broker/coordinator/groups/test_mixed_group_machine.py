@@ -1,4 +1,4 @@
-"""Members of both protocols in one group, which changes its kind as they come and go, under rules that always hold."""
+"""Invariants of a group with members of both protocols, which migrates as members join and leave."""
 
 from hypothesis import settings
 from hypothesis import strategies as st
@@ -24,7 +24,7 @@ CLASSIC_SESSION_MS = 10_000
 
 
 class ClassicClient:
-    """A member of the classic protocol that gives up everything before it joins, as most assignors have it."""
+    """A classic-protocol member with eager rebalancing: it revokes all partitions before it joins."""
 
     def __init__(self, rig: Rig) -> None:
         self._rig = rig
@@ -35,7 +35,7 @@ class ClassicClient:
         self._sync: Box | None = None
 
     def step(self) -> None:
-        """The next thing that a client does, if it has an answer to the last."""
+        """Take the client's next step, if its last request has a response."""
         if self._join is not None:
             self._on_joined(self._join)
         elif self._sync is not None:
@@ -88,7 +88,7 @@ class ClassicClient:
         self.reset(forget=code is ErrorCode.UNKNOWN_MEMBER_ID)
 
     def reset(self, *, forget: bool = False) -> None:
-        """Join anew."""
+        """Drop the assignment, so that the next step rejoins."""
         self.owned, self.generation = {}, -1
         self._join = self._sync = None
         if forget:
@@ -100,7 +100,7 @@ class ClassicClient:
 
 
 def deal(members: list[str]) -> dict[str, Assignment]:
-    """What a leader gives to whom."""
+    """Return the assignment that a group leader computes for `members`."""
     hands: dict[str, dict[bytes, list[int]]] = {member: {} for member in members}
     partitions = [(topic_id(name), number) for name, count in TOPICS.items() for number in range(count)]
     for position, (topic, number) in enumerate(partitions):
@@ -156,7 +156,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
 
     @rule(rounds=st.integers(1, 8))
     def go_on(self, rounds: int) -> None:
-        """Everybody does what a client does, for a while."""
+        """Let every client run for `rounds` rounds."""
         for _ in range(rounds):
             for client in self.new.values():
                 client.beat()
@@ -167,7 +167,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
 
     @rule(duration_ms=st.sampled_from([1, 1000, 3000, CLASSIC_SESSION_MS, REBALANCE_MS, SESSION_MS]))
     def pass_time(self, duration_ms: int) -> None:
-        """Whoever was not heard of in time must assume that others have what it had."""
+        """Advance the time. A client that missed its timeout must assume that its partitions were reassigned."""
         self.rig.pass_ms(duration_ms)
         if duration_ms >= CLASSIC_SESSION_MS:
             for client in self.old.values():
@@ -183,7 +183,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
 
     @rule()
     def converge(self) -> None:
-        """When members do their part and nothing else happens, every partition is read."""
+        """Check that every partition gets an owner if the members keep running and nothing else happens."""
         self.pass_time(SESSION_MS)
         self.go_on(20)
         if not self.new and not self.old:

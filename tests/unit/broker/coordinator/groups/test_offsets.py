@@ -1,4 +1,4 @@
-"""Committed offsets of one partition: who may commit what, what is read back, and when it goes."""
+"""Committed offsets in one shard: commit validation, fetching, deletion and expiry."""
 
 from contextlib import suppress
 from typing import Any
@@ -28,14 +28,14 @@ def refused(bench: Bench, group_id: str, **fields: Any) -> ErrorCode:
     return caught.value.code
 
 
-def test_what_was_committed_is_read_back_and_all_else_is_minus_one() -> None:
+def test_committed_offsets_are_fetched_and_others_are_minus_one() -> None:
     bench = Bench()
     assert bench.commit("readers", 7, partition=1, metadata="here") is COMMITTED
     assert bench.fetch("readers", 0, 1, 2) == [(-1, ""), (7, "here"), (-1, "")]
     assert bench.fetch("nobody", 1) == [(-1, "")]
 
 
-def test_records_are_kafkas_own() -> None:
+def test_offset_records_use_kafkas_format() -> None:
     """Consoles and lag exporters read the topic: key version 1, value version 3."""
     bench = Bench()
     bench.commit("readers", 7, partition=1, metadata="here", leader_epoch=4)
@@ -49,8 +49,8 @@ def test_records_are_kafkas_own() -> None:
     )
 
 
-def test_a_time_of_ones_own_is_kept_and_minus_one_is_now() -> None:
-    """OffsetCommit 1."""
+def test_an_explicit_commit_timestamp_is_kept_and_minus_one_means_now() -> None:
+    """Only OffsetCommit version 1 has this field."""
     bench = Bench()
     bench.commit("readers", 1, version=1, commit_timestamp=WALL_MS - 5)
     bench.commit("readers", 1, version=1)
@@ -59,13 +59,13 @@ def test_a_time_of_ones_own_is_kept_and_minus_one_is_now() -> None:
 
 
 @pytest.mark.parametrize("fields", [{}, {"member_id": "somebody"}, {"group_instance_id": "i", "member_id": ""}])
-def test_without_a_generation_anybody_commits_in_a_group_without_members(fields: dict[str, Any]) -> None:
+def test_a_commit_without_a_generation_is_accepted_for_an_empty_group(fields: dict[str, Any]) -> None:
     bench = Bench()
     assert bench.commit("readers", 1, **fields) is COMMITTED
 
 
-def test_a_generation_of_a_group_that_nobody_knows_is_told_by_version() -> None:
-    """Old clients rejoin after ILLEGAL_GENERATION; from 9 on the group is named as what is missing."""
+def test_the_error_for_a_generation_of_an_unknown_group_depends_on_the_version() -> None:
+    """Old clients rejoin after ILLEGAL_GENERATION. From version 9 the error says that the group is missing."""
     bench = Bench()
     assert refused(bench, "readers", generation_id_or_member_epoch=3, version=8) is ErrorCode.ILLEGAL_GENERATION
     assert refused(bench, "readers", generation_id_or_member_epoch=3, version=9) is ErrorCode.GROUP_ID_NOT_FOUND
@@ -90,20 +90,20 @@ def test_metadata_has_a_limit_in_units_of_utf_16() -> None:
     assert bench.fetch("readers", 0) == [(1, "é" * 10)]
 
 
-def test_metadata_that_no_record_can_hold_is_too_large_whatever_is_configured() -> None:
+def test_metadata_too_large_for_a_record_is_rejected_regardless_of_config() -> None:
     bench = Bench(config=GroupConfig(offset_metadata_bytes_max=100_000))
     assert bench.commit("readers", 1, metadata="x" * 32_767) is COMMITTED
     assert bench.commit("readers", 1, metadata="x" * 32_768) is ErrorCode.OFFSET_METADATA_TOO_LARGE
 
 
-def test_one_commit_is_one_batch_or_none() -> None:
+def test_a_commit_that_does_not_fit_in_one_batch_is_rejected() -> None:
     bench = Bench(config=GroupConfig(batch_bytes_max=200))
     assert refused(bench, "readers", metadata="x" * 200) is ErrorCode.INVALID_COMMIT_OFFSET_SIZE
     assert bench.fetch("readers", 0) == [(-1, "")]
 
 
-def test_there_is_room_for_so_many_offsets_and_groups() -> None:
-    """A full partition still takes commits of what it has."""
+def test_the_numbers_of_offsets_and_groups_are_limited() -> None:
+    """A full shard still accepts updates to existing offsets."""
     bench = Bench(config=GroupConfig(offsets_max=2, groups_max=2))
     bench.commit("readers", 1)
     bench.commit("readers", 1, partition=1)
