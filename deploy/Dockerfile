@@ -3,12 +3,12 @@
 #     docker build -f deploy/Dockerfile -t blumfeld .
 #     docker run --rm -p 127.0.0.1:9092:9092 blumfeld
 #
-# It takes the variables, files and volumes that the images of Apache Kafka, Confluent and Bitnami take: see
-# docs/deployment.md. Without any, the node is a cluster of its own for clients of this machine. With arguments it is any
-# `blumfeld` command; docker-compose.yml beside this file makes three nodes of it.
+# The image accepts the variables, files and volumes of the Apache Kafka, Confluent and Bitnami images: see
+# docs/deployment.md. Without any, it runs a single-node cluster for clients on this machine. With arguments, it runs
+# that `blumfeld` command. docker-compose.yml in this directory runs three nodes.
 #
-# BASE is a Debian with Python and its headers in /usr/local. BLUMFELD_COMPILE=0 builds faster and without a compiler,
-# and the node then needs more processor time (docs/adr/0005-compiled.md).
+# BASE is a Debian image with Python and its headers in /usr/local. BLUMFELD_COMPILE=0 builds faster and needs no
+# compiler, but the node then uses more CPU (docs/adr/0005-compiled.md).
 ARG BASE=python:3.11-slim
 FROM ${BASE} AS build
 
@@ -20,13 +20,13 @@ COPY . /usr/src/blumfeld
 RUN python -m pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --root /installed \
         -c /usr/src/blumfeld/constraints.txt '/usr/src/blumfeld[re2]'
 
-# The base stays whole: OpenSSL finds the certificate authorities, and scanners find the list of packages.
+# Keep the whole base image, so that OpenSSL finds the CA certificates and scanners find the package list.
 FROM ${BASE}
 
-# The base has no bytecode of the standard library, and the node's user cannot write any: each start would compile it.
+# The base image has no bytecode for the standard library, and the node's user cannot write any, so precompile it.
 RUN python -c "import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path('stdlib'), quiet=2, workers=0)"
-# The data folders of this image and of Kafka's images. A new volume gets the owner of its folder. Group 0 is for
-# platforms that choose a user of their own.
+# Create the data directories of this image and of Kafka's images. A new volume inherits its directory's owner.
+# Group 0 is for platforms that assign their own user id.
 RUN mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \
         /bitnami/kafka/data \
     && chown -R 1000:0 /var/lib/blumfeld /var/lib/kafka /bitnami
@@ -40,7 +40,7 @@ WORKDIR /var/lib/blumfeld
 VOLUME /var/lib/blumfeld
 EXPOSE 9092
 
-# Not readiness: Swarm ends an unhealthy container, and a node may need long to catch up.
+# This does not check readiness: Swarm kills an unhealthy container, and a node may take a long time to catch up.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=5 \
     CMD ["blumfeld-health", "--serving"]
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # base-image.sh IMAGE PYTHON
 #
-# Makes a stand-in for python:3.11-slim without any registry, for `docker build --build-arg BASE=IMAGE`: the essential
-# packages of this Debian machine with apt and the certificate authorities, and this machine's Python with its headers.
+# Builds a substitute for python:3.11-slim without a registry, for `docker build --build-arg BASE=IMAGE`. It contains this
+# Debian machine's essential packages, apt, the CA certificates, and this machine's Python with its headers.
 # PYTHON is an interpreter that has pip.
 set -euo pipefail
 IMAGE=$1
@@ -12,7 +12,7 @@ ROOT=$(mktemp -d)
 trap 'rm -rf "$ROOT"' EXIT
 chmod 755 "$ROOT"
 
-# Debian's merged layout, so that a library is found under both of its names.
+# Use Debian's merged /usr layout, so that a library is found under both of its paths.
 mkdir -p "$ROOT"/usr/{bin,sbin,lib,lib64} "$ROOT"/usr/local/{bin,include,lib} "$ROOT"/{dev,proc,sys}
 mkdir -p "$ROOT"/var/lib/dpkg/{alternatives,info,updates}
 for folder in bin sbin lib lib64; do
@@ -44,7 +44,7 @@ if command -v strip >/dev/null; then
   strip --strip-unneeded "$ROOT"/usr/local/lib/libpython* "$LIBRARY"/lib-dynload/*.so 2>/dev/null || true
 fi
 
-# Debian's packages: the essential ones, those with libraries of Python, and all that they depend on.
+# Debian packages: the essential ones, those with libraries that Python needs, and all their dependencies.
 wanted() {
   echo apt ca-certificates libstdc++6 mawk
   dpkg-query -W -f '${Essential} ${Package}\n' | awk '$1 == "yes" { print $2 }'
@@ -61,7 +61,7 @@ mapfile -t PACKAGES < <(wanted | xargs apt-cache depends --recurse --installed -
   for package in "${PACKAGES[@]}"; do
     echo /var/lib/dpkg/info/"$package"{,:*}.{list,triggers} | tr ' ' '\n'
   done
-  # What is made when packages are installed, and where this machine gets packages from.
+  # Files that are generated during package installation, and this machine's apt sources.
   echo /var/lib/dpkg/info/format /etc/nsswitch.conf | tr ' ' '\n'
   ls -d /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources 2>/dev/null || true
   grep -ls '^Acquire::' /etc/apt/apt.conf.d/* || true

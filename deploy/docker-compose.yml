@@ -3,14 +3,14 @@
 #
 #     docker compose -f deploy/docker-compose.yml up --build
 #
-# BASE and BLUMFELD_COMPILE are passed to the Dockerfile; PORT_1 to PORT_3 are other ports of this machine.
+# BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3 override the host ports.
 
 x-node: &node
   image: blumfeld
-  # Built once, for node-1: builds of one name at the same time would get into each other's way.
+  # Only node-1 builds the image, because concurrent builds of the same name would conflict.
   pull_policy: never
   restart: "no"
-  # A node hands its leaderships over before it stops.
+  # Gives a node time to hand over its leaderships before it stops.
   stop_grace_period: 30s
 
 services:

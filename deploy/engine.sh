@@ -1,4 +1,4 @@
-# A Docker engine of one's own in a folder, for machines that run none. To be sourced; needs root and a Debian with apt.
+# Runs a private Docker engine in a directory, on machines without one. Source this file; it needs root and Debian with apt.
 # shellcheck shell=bash
 
 # engine_start DIR: installs what is missing, starts the engine, points DOCKER_HOST at it.
@@ -38,7 +38,7 @@ engine_start() {
   return 1
 }
 
-# engine_stop DIR: ends the engine that engine_start began, if it did; a bridge and chains of iptables stay, unused.
+# engine_stop DIR: stops the engine if engine_start started one. An unused bridge and iptables chains remain.
 engine_stop() {
   local folder=$1 mount
   if [ -z "${ENGINE_PID:-}" ]; then
@@ -46,7 +46,7 @@ engine_stop() {
   fi
   kill "$ENGINE_PID" 2>/dev/null || true
   wait "$ENGINE_PID" 2>/dev/null || true
-  # The engine drops what it does not know from being forwarded, and leaves it so.
+  # The engine sets the FORWARD policy to DROP and does not restore it.
   if [[ $ENGINE_FORWARD == "-P FORWARD ACCEPT" ]]; then
     iptables -P FORWARD ACCEPT
   fi

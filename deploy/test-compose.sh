@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Three containers under load; one is killed and comes back; nothing that was acknowledged may be lost. Then compose files
-# that were written for other images of Kafka.
+# Runs three containers under load, kills and restarts one, and checks that no acknowledged record is lost. Then tests
+# compose files that were written for other Kafka images.
 #
-# Uses the Docker engine of this machine, or one of its own where none runs; and the image python:3.11-slim, or one made
-# from this machine where no registry answers. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
-# BLUMFELD_COMPILE=1 tests the compiled build, which takes minutes to make.
+# Uses this machine's Docker engine, or starts a private one. Uses the image python:3.11-slim, or builds a substitute
+# if no registry is reachable. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
+# BLUMFELD_COMPILE=1 tests the compiled build, which takes minutes to build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PYTHON=${PYTHON:-.venv/bin/python}
@@ -31,7 +31,7 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM
 
-# quietly LOG COMMAND...: show what a command wrote only when it fails.
+# quietly LOG COMMAND...: show a command's output only if it fails.
 quietly() {
   local log=$WORK/$1
   shift
@@ -92,7 +92,7 @@ for node in node-1 node-2 node-3; do
 done
 echo "$SECONDS s  three containers are healthy"
 
-# What clients say of broken connections is of interest only when the story ends badly.
+# The clients' messages about broken connections are shown only if the test fails.
 "$PYTHON" -m deploy.failover "127.0.0.1:$PORT_1,127.0.0.1:$PORT_2,127.0.0.1:$PORT_3" $COMPOSE 2>"$WORK/failover.log" || {
   tail -n 30 "$WORK/failover.log" >&2
   exit 1
