@@ -48,7 +48,7 @@ COMMIT_TIMEOUT_MS = 5000
 class CoordinatorReplicas(Replicas):
     def __init__(self, folder: Path, controller: ScriptedController) -> None:
         super().__init__(folder, controller)
-        #: Why nothing can be appended; None while it can.
+        #: The error code with which appends fail, or None if they succeed.
         self.refusal: ErrorCode | None = None
 
     def find(self, key: TopicIdPartition) -> Partition | None:
@@ -64,7 +64,7 @@ class CoordinatorReplicas(Replicas):
 
 
 class Rig:
-    """One broker that leads the only partition of the topic of groups, unless told otherwise."""
+    """One broker that by default leads the only partition of the offsets topic."""
 
     def __init__(
         self, folder: Path, *, replicas: tuple[int, ...] = (1, 2, 3), config: GroupConfig | None = None
@@ -105,17 +105,17 @@ class Rig:
         self.created.append(OFFSETS)
         self.controller.image = cluster_image(self.topics)
 
-    # What happens.
+    # Events.
 
     async def start(self) -> "Rig":
-        """Lead, load and serve."""
+        """Become the leader, load the partition and start serving."""
         self.show(self.controller.image)
         await self.loaded()
         self.committed()
         return self
 
     def show(self, image: MetadataImage) -> None:
-        """The replicas and then the coordinator act on an image."""
+        """Apply a metadata image to the replicas and then to the coordinator."""
         self.controller.image = image
         topic = image.topic(OFFSETS)
         if topic is not None:
@@ -131,18 +131,18 @@ class Rig:
         await self.spawner.join()
 
     def committed(self, *, behind: int = 0) -> None:
-        """Every follower has everything but the last so many records; what waits for that goes on."""
+        """Advance every follower to `behind` records before the log end, and run the callbacks that this triggers."""
         if len(self.topics[OFFSETS][0].replicas) > 1:
             commit(self.partition, behind=behind)
         self.clock.advance(0)
 
     async def pass_time(self, by_ms: int, step_ms: int = 100) -> None:
-        """As it passes in an event loop that is not held up."""
+        """Advance the time in small steps, as in an event loop that does not stall."""
         for _ in range(by_ms // step_ms):
             self.clock.advance(step_ms)
             await turn()
 
-    # What is asked.
+    # Requests.
 
     def call(self, request: Request[Any], version: int) -> Any:
         route = self.table[request.api.key]
@@ -150,7 +150,7 @@ class Rig:
         return route.handle(request, RequestContext(version, "test", "PLAINTEXT", "10.0.0.9:5000"))
 
     def ask(self, request: Request[Any], version: int) -> Any:
-        """The response of a handler that has one at once."""
+        """Return the response of a handler that responds immediately."""
         answer = self.call(request, version)
         assert isinstance(answer, Response)
         return answer
@@ -173,12 +173,12 @@ def fetch_of(group_id: str = "readers") -> OffsetFetchRequest:
 
 
 def code_of(response: Any) -> ErrorCode:
-    """Of an OffsetCommit."""
+    """Return the first partition's error code in an OffsetCommit response."""
     return ErrorCode(response.topics[0].partitions[0].error_code)
 
 
 def offset_of(response: Any) -> int:
-    """Of an OffsetFetch before version 8."""
+    """Return the first partition's offset in an OffsetFetch response before version 8."""
     assert response.error_code == ErrorCode.NONE
     offset: int = response.topics[0].partitions[0].committed_offset
     return offset

@@ -1,4 +1,4 @@
-"""Deadlines that move all the time come up in order, none too late and none twice."""
+"""Frequently rescheduled deadlines expire in order, on time and exactly once."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -14,7 +14,7 @@ steps = st.one_of(
 
 
 @given(st.lists(steps, max_size=80))
-def test_deadlines_behave_like_a_table_that_is_searched(history: list[tuple[str, str, int]]) -> None:
+def test_deadlines_match_a_dictionary_model(history: list[tuple[str, str, int]]) -> None:
     deadlines, table = Deadlines(), dict[str, int]()
     for step, key, at_ms in history:
         if step == "set":
@@ -34,8 +34,8 @@ def test_deadlines_behave_like_a_table_that_is_searched(history: list[tuple[str,
         assert len(deadlines) == len(table)
 
 
-def test_a_deadline_that_is_moved_for_ever_costs_no_memory() -> None:
-    """Also when it is moved to and fro."""
+def test_rescheduling_a_deadline_uses_bounded_memory() -> None:
+    """This also holds if the deadline moves back and forth."""
     deadlines = Deadlines()
     for turn in range(10_000):
         deadlines.set("member", 10_000 + turn if turn % 2 else 10_000 - turn)

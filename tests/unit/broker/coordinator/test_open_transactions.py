@@ -14,9 +14,9 @@ STEPS = st.one_of(
 
 
 @given(st.lists(STEPS, min_size=8, max_size=40))
-def test_the_value_of_a_key_is_its_last_write_that_counts_whatever_order_transactions_end_in(steps):
+def test_a_key_has_its_last_committed_write_in_any_order_of_transaction_ends(steps):
     waiting, current = OpenTransactions(), {}
-    #: Offset -> [key, the producer whose transaction is open, or whether the write counts].
+    #: Offset -> [key, the producer while its transaction is open, or afterwards whether the write was committed].
     log = {}
     for offset, (action, producer_id, key) in enumerate([*steps, *(("abort", each, None) for each in (1, 2, 3))]):
         if action == "write" and producer_id is None:

@@ -1,4 +1,4 @@
-"""Where a group lives, and what is left of a log."""
+"""Mapping groups to partitions, and folding a log into the latest value of each key."""
 
 import pytest
 from hypothesis import given, settings
@@ -28,14 +28,14 @@ from cluster.records.record import (
         ("a", 47),
         ("console-consumer-1", 24),
         ("grüße", 23),
-        # Its hash is the lowest int, which has no absolute value.
+        # This name hashes to the minimum int32, which has no absolute value.
         ("polygenelubricants", 0),
-        # A pair of surrogates counts as two characters.
+        # A surrogate pair counts as two characters.
         ("\N{GRINNING FACE}", 49),
     ],
 )
-def test_a_group_lives_where_kafka_puts_it(group: str, partition: int) -> None:
-    """The numbers are those of `Utils.abs(group.hashCode()) % 50`."""
+def test_a_group_maps_to_the_same_partition_as_in_kafka(group: str, partition: int) -> None:
+    """The expected values come from `Utils.abs(group.hashCode()) % 50`."""
     assert partition_for(group, 50) == partition
 
 
@@ -53,7 +53,7 @@ def left(fold: LogFold, size: int = 100) -> list[tuple[bytes, bytes]]:
     return [record for records in fold.slices(size) for record in records]
 
 
-def test_the_latest_value_of_each_key_is_left_where_it_was_written() -> None:
+def test_the_latest_value_of_each_key_is_kept_in_log_order() -> None:
     fold = LogFold()
     fold.add(batch((b"a", b"1"), (b"b", b"2")) + batch((b"c", b"3"), (b"a", b"4"), base_offset=2))
     fold.add(batch((b"b", None), (b"d", None), base_offset=4))
@@ -61,7 +61,7 @@ def test_the_latest_value_of_each_key_is_left_where_it_was_written() -> None:
     assert fold.record_count == 6
 
 
-def test_slices_hold_everything_once() -> None:
+def test_slices_contain_each_record_once() -> None:
     fold = LogFold()
     fold.add(batch(*((b"%d" % number, b"") for number in range(10))))
     assert [len(list(records)) for records in fold.slices(4)] == [4, 4, 2]
@@ -85,7 +85,7 @@ def end(control_type: ControlType, producer: Producer = READERS) -> bytes:
     )
 
 
-def test_what_an_aborted_transaction_wrote_never_counts():
+def test_writes_of_an_aborted_transaction_are_dropped():
     fold = LogFold()
     fold.add(batch((b"offset", b"5")))
     fold.add(transactional((b"offset", b"99")) + end(ControlType.ABORT))
@@ -93,7 +93,7 @@ def test_what_an_aborted_transaction_wrote_never_counts():
     assert list(fold.open) == []
 
 
-def test_what_a_transaction_wrote_counts_when_it_is_committed():
+def test_writes_of_a_transaction_apply_on_commit():
     fold = LogFold()
     fold.add(batch((b"offset", b"5"), (b"gone", b"1")))
     fold.add(transactional((b"offset", b"99"), (b"gone", None)))
@@ -102,7 +102,7 @@ def test_what_a_transaction_wrote_counts_when_it_is_committed():
     assert left(fold) == [(b"offset", b"99")]
 
 
-def test_what_an_open_transaction_wrote_waits():
+def test_writes_of_an_open_transaction_stay_pending():
     fold = LogFold()
     fold.add(batch((b"offset", b"5")) + transactional((b"offset", b"98"), (b"offset", b"99")))
     assert left(fold) == [(b"offset", b"5")]
@@ -110,14 +110,14 @@ def test_what_an_open_transaction_wrote_waits():
 
 
 def test_a_later_epoch_of_the_producer_may_end_its_transaction():
-    """So a coordinator fences a producer whose time is up."""
+    """This is how a coordinator fences a producer that timed out."""
     fold = LogFold()
     fold.add(transactional((b"offset", b"99")) + end(ControlType.ABORT, Producer(7, 1)))
     assert list(fold.open) == []
 
 
-def test_a_value_counts_from_where_it_was_written():
-    """Not from where its transaction ended: what came in between is newer."""
+def test_a_transactional_write_is_ordered_by_its_own_offset():
+    """The offset of the marker is irrelevant: a write between the value and its marker is newer."""
     others = Producer(8, 0)
     fold = LogFold()
     fold.add(transactional((b"a", b"1"), (b"b", b"1"), (b"c", b"1")) + batch((b"a", b"2"), (b"b", None)))
@@ -126,7 +126,7 @@ def test_a_value_counts_from_where_it_was_written():
     assert list(fold.open) == []
 
 
-def test_a_record_without_a_key_is_no_record_of_a_coordinator() -> None:
+def test_a_record_without_a_key_is_corrupt() -> None:
     with pytest.raises(KafkaError) as caught:
         LogFold().add(batch((None, b"")))
     assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
@@ -141,7 +141,7 @@ RECORDS = st.lists(
 
 @settings(max_examples=50, deadline=None)
 @given(RECORDS, st.sampled_from((CompressionType.NONE, CompressionType.LZ4)))
-def test_records_are_read_as_everybody_reads_them(
+def test_the_fold_decodes_records_like_the_standard_decoder(
     written: list[tuple[bytes, bytes | None, int]], compression: CompressionType
 ) -> None:
     records = [NewRecord(key, value, timestamp, (("name", b"text"),)) for key, value, timestamp in written]
@@ -159,7 +159,7 @@ def test_records_are_read_as_everybody_reads_them(
 
 @settings(max_examples=200, deadline=None)
 @given(st.binary(max_size=60), st.integers(0, 2**31 - 1))
-def test_noise_behind_a_header_is_an_error_and_ends(noise: bytes, record_count: int) -> None:
+def test_garbage_after_a_header_raises_an_error_or_terminates(noise: bytes, record_count: int) -> None:
     header = parse_header(build_batch([NewRecord(b"k", b"v", 0)]))
     data = bytes(assemble(header._replace(record_count=record_count), noise))
     fold = LogFold()

@@ -1,4 +1,4 @@
-"""The coordinator on its partition: loading, writing, the high watermark, and what happens when it cannot work."""
+"""The coordinator runtime: loading, writing, waiting for the high watermark, and failures."""
 
 from pathlib import Path
 
@@ -46,7 +46,7 @@ def join_of(session_timeout_ms: int = 10_000) -> JoinGroupRequest:
 
 
 def stable_group(rig: Rig) -> None:
-    """One member, which has its assignment."""
+    """Create a stable group with one member."""
     joined = rig.ask(join_of(), 3)
     sync = SyncGroupRequest(group_id="readers", generation_id=joined.generation_id, member_id=joined.member_id)
     assert rig.ask(sync, 3).error_code == NONE
@@ -61,7 +61,7 @@ def state(rig: Rig) -> str:
 
 
 @on_loop
-async def test_an_answer_leaves_when_its_records_are_committed(tmp_path: Path) -> None:
+async def test_a_response_is_sent_when_its_records_are_committed(tmp_path: Path) -> None:
     rig = await Rig(tmp_path).start()
     waiting = rig.ask_later(commit_of(5), 7)
     assert waiting.responses == []
@@ -71,8 +71,8 @@ async def test_an_answer_leaves_when_its_records_are_committed(tmp_path: Path) -
 
 
 @on_loop
-async def test_stable_offsets_are_told_once_every_replica_in_sync_says_to_follow(tmp_path: Path) -> None:
-    """A coordinator that is cut off may have a successor, and copiers go on where they are told."""
+async def test_stable_offsets_are_returned_after_the_isr_confirms_the_leadership(tmp_path: Path) -> None:
+    """An isolated coordinator may have a successor, and transactional consumers resume from the returned offsets."""
     rig = await Rig(tmp_path).start()
     rig.ask_later(commit_of(5), 8)
     rig.committed()
@@ -90,8 +90,8 @@ async def test_stable_offsets_are_told_once_every_replica_in_sync_says_to_follow
 
 
 @on_loop
-async def test_what_is_read_is_committed_too(tmp_path: Path) -> None:
-    """Nobody learns what a failover could take back."""
+async def test_reads_wait_until_earlier_writes_are_committed(tmp_path: Path) -> None:
+    """Clients must not see state that a failover could undo."""
     rig = await Rig(tmp_path).start()
     rig.ask_later(commit_of(5), 7)
     reading = rig.ask_later(fetch_of(), 7)
@@ -101,7 +101,7 @@ async def test_what_is_read_is_committed_too(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_broker_alone_answers_at_once(tmp_path: Path) -> None:
+async def test_a_coordinator_without_followers_responds_immediately(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,)).start()
     assert code_of(rig.ask(commit_of(5), 7)) is NONE
     assert offset_of(rig.ask(fetch_of(), 7)) == 5
@@ -116,7 +116,7 @@ async def test_one_event_is_one_batch(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_while_it_loads_clients_wait_and_heartbeats_are_fine(tmp_path: Path) -> None:
+async def test_while_loading_requests_are_deferred_and_heartbeats_succeed(tmp_path: Path) -> None:
     rig = Rig(tmp_path)
     rig.show(rig.controller.image)
     assert code_of(rig.ask(commit_of(5), 7)) is LOADING
@@ -128,7 +128,7 @@ async def test_while_it_loads_clients_wait_and_heartbeats_are_fine(tmp_path: Pat
 
 
 @on_loop
-async def test_it_serves_when_everything_that_it_loaded_is_committed(tmp_path: Path) -> None:
+async def test_serving_starts_when_the_loaded_records_are_committed(tmp_path: Path) -> None:
     rig = await Rig(tmp_path).start()
     rig.ask_later(commit_of(5), 7)
     rig.lead(epoch=6)
@@ -139,7 +139,7 @@ async def test_it_serves_when_everything_that_it_loaded_is_committed(tmp_path: P
 
 
 @on_loop
-async def test_who_waits_is_refused_when_the_leadership_goes(tmp_path: Path) -> None:
+async def test_pending_requests_fail_when_leadership_is_lost(tmp_path: Path) -> None:
     rig = await Rig(tmp_path).start()
     waiting = rig.ask_later(commit_of(5), 7)
     rig.lead(leader=2, epoch=6)
@@ -149,8 +149,8 @@ async def test_who_waits_is_refused_when_the_leadership_goes(tmp_path: Path) -> 
 
 
 @on_loop
-async def test_a_new_leader_epoch_is_a_new_life(tmp_path: Path) -> None:
-    """Members keep their places; a join that was under way is refused and comes again."""
+async def test_a_new_leader_epoch_reloads_the_shard(tmp_path: Path) -> None:
+    """Members stay in the group. A pending join is rejected and retried."""
     rig = await Rig(tmp_path, replicas=(1,)).start()
     stable_group(rig)
     second = rig.ask_later(join_of(), 3)
@@ -162,7 +162,7 @@ async def test_a_new_leader_epoch_is_a_new_life(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_an_answer_waits_for_the_high_watermark_no_longer_than_it_may(tmp_path: Path) -> None:
+async def test_waiting_for_the_high_watermark_times_out(tmp_path: Path) -> None:
     rig = await Rig(tmp_path).start()
     waiting = rig.ask_later(commit_of(5), 7)
     await rig.pass_time(COMMIT_TIMEOUT_MS + 1000)
@@ -172,10 +172,8 @@ async def test_an_answer_waits_for_the_high_watermark_no_longer_than_it_may(tmp_
 
 
 @on_loop
-async def test_room_for_answers_is_taken_by_those_that_wait_now(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """However an answer went (committed, out of time, refused with its leadership), its place is free again."""
+async def test_only_pending_responses_count_toward_the_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A response frees its slot when it is committed, times out, or fails because leadership was lost."""
     monkeypatch.setattr(runtime, "_REPLIES_MAX", 3)
     rig = await Rig(tmp_path).start()
     for epoch in range(6, 30, 2):
@@ -197,8 +195,8 @@ async def test_room_for_answers_is_taken_by_those_that_wait_now(
 
 
 @on_loop
-async def test_nothing_changes_while_nothing_can_be_written(tmp_path: Path) -> None:
-    """What is committed can be read all the same, and groups can be looked at: that is when people do."""
+async def test_writes_are_rejected_while_the_log_is_unwritable(tmp_path: Path) -> None:
+    """Committed offsets can still be read and groups described, which operators need during an outage."""
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)
     rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
@@ -211,8 +209,10 @@ async def test_nothing_changes_while_nothing_can_be_written(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_a_new_coordinator_that_cannot_write_tells_what_is_committed(tmp_path: Path) -> None:
-    """And nothing before it knows that it is: a client that hears of no offset begins from anywhere."""
+async def test_a_new_coordinator_that_cannot_write_serves_committed_offsets(tmp_path: Path) -> None:
+    """It serves no offsets until it knows that they are committed, because a client that gets none resets its
+    position.
+    """
     rig = await Rig(tmp_path).start()
     rig.ask_later(commit_of(5), 7)
     rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
@@ -225,7 +225,7 @@ async def test_a_new_coordinator_that_cannot_write_tells_what_is_committed(tmp_p
 
 
 @on_loop
-async def test_sessions_stand_still_while_nothing_can_be_written(tmp_path: Path) -> None:
+async def test_sessions_do_not_expire_while_the_log_is_unwritable(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,)).start()
     stable_group(rig)
     rig.replicas.refusal = ErrorCode.KAFKA_STORAGE_ERROR
@@ -239,7 +239,7 @@ async def test_sessions_stand_still_while_nothing_can_be_written(tmp_path: Path)
 
 @on_loop
 async def test_sessions_stand_still_while_an_assignment_is_not_replicated(tmp_path: Path) -> None:
-    """A member cannot send heartbeats while it waits, and what it is told must be true when it hears it."""
+    """A member cannot heartbeat while it waits, and its assignment must still be valid when it arrives."""
     config = GroupConfig(initial_rebalance_delay_ms=0, session_timeout_ms_min=COMMIT_TIMEOUT_MS - 1000)
     rig = await Rig(tmp_path, config=config).start()
     joining = rig.ask_later(join_of(COMMIT_TIMEOUT_MS - 1000), 3)
@@ -258,8 +258,8 @@ async def test_sessions_stand_still_while_an_assignment_is_not_replicated(tmp_pa
 
 
 @on_loop
-async def test_sessions_end_while_everything_is_slow_but_goes_on(tmp_path: Path) -> None:
-    """There is always somebody who waits then."""
+async def test_sessions_expire_while_replication_is_slow_but_progressing(tmp_path: Path) -> None:
+    """In this situation some response is always pending."""
     rig = await Rig(tmp_path).start()
     joining = rig.ask_later(join_of(), 3)
     rig.committed()
@@ -274,7 +274,7 @@ async def test_sessions_end_while_everything_is_slow_but_goes_on(tmp_path: Path)
 
 
 @on_loop
-async def test_a_held_up_event_loop_ends_no_session(tmp_path: Path) -> None:
+async def test_an_event_loop_stall_expires_no_session(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,)).start()
     stable_group(rig)
     rig.clock.advance(60_000)
@@ -284,7 +284,7 @@ async def test_a_held_up_event_loop_ends_no_session(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_deleted_topic_is_forgotten_when_that_can_be_written(tmp_path: Path) -> None:
+async def test_offsets_of_a_deleted_topic_are_removed_once_the_log_is_writable(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)
     rig.replicas.refusal = ErrorCode.NOT_ENOUGH_REPLICAS
@@ -298,8 +298,8 @@ async def test_a_deleted_topic_is_forgotten_when_that_can_be_written(tmp_path: P
 
 
 @on_loop
-async def test_a_batch_that_cannot_be_written_is_undone_by_loading_again(tmp_path: Path) -> None:
-    """The shard knows more than its log then; the log is right."""
+async def test_a_failed_write_is_undone_by_reloading(tmp_path: Path) -> None:
+    """After the failure the shard is ahead of its log, and the log is authoritative."""
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)
     assert code_of(rig.ask(commit_of(6, metadata="x" * 3000), 7)) is NOT_AVAILABLE
@@ -311,7 +311,7 @@ async def test_a_batch_that_cannot_be_written_is_undone_by_loading_again(tmp_pat
 
 
 @on_loop
-async def test_what_does_not_fit_a_batch_is_refused_before(tmp_path: Path) -> None:
+async def test_a_commit_too_large_for_a_batch_is_rejected_before_it_is_applied(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,), config=GroupConfig(batch_bytes_max=2000)).start()
     assert code_of(rig.ask(commit_of(6, metadata="x" * 3000), 7)) is ErrorCode.INVALID_COMMIT_OFFSET_SIZE
     assert offset_of(rig.ask(fetch_of(), 7)) == -1
@@ -333,8 +333,8 @@ async def test_a_log_of_many_slices_is_loaded_whole(tmp_path: Path) -> None:
     ("control_type", "expected"), [(ControlType.ABORT, 5), (ControlType.COMMIT, 99)], ids=["aborted", "committed"]
 )
 @on_loop
-async def test_offsets_of_transactions_in_a_log_count_as_these_ended(tmp_path, control_type, expected):
-    """Whoever wrote the log: Apache Kafka, or a later release."""
+async def test_loaded_transactional_offsets_follow_their_markers(tmp_path, control_type, expected):
+    """The log may have been written by Apache Kafka or by a later release."""
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)
     write(rig, offset_in_transaction(99))
@@ -346,8 +346,8 @@ async def test_offsets_of_transactions_in_a_log_count_as_these_ended(tmp_path, c
 
 
 @on_loop
-async def test_a_transaction_that_others_end_is_heard_of(tmp_path):
-    """Its marker comes from the coordinator of the transaction, maybe on another broker."""
+async def test_a_marker_appended_by_another_writer_is_applied(tmp_path):
+    """The marker comes from the transaction coordinator, which may be on another broker."""
     rig = await Rig(tmp_path).start()
     rig.ask_later(commit_of(5), 7)
     write(rig, offset_in_transaction(99))
@@ -362,8 +362,8 @@ async def test_a_transaction_that_others_end_is_heard_of(tmp_path):
 
 @pytest.mark.parametrize("turns", range(5))
 @on_loop
-async def test_a_transaction_that_ends_while_its_offsets_are_loaded_is_heard_of(tmp_path, turns):
-    """In whatever step of loading that is."""
+async def test_a_marker_appended_during_loading_is_applied(tmp_path, turns):
+    """This holds at every step of loading."""
     rig = await Rig(tmp_path, replicas=(1,)).start()
     write(rig, offset_in_transaction(98))
     rig.lead(epoch=6)
@@ -378,7 +378,7 @@ async def test_a_transaction_that_ends_while_its_offsets_are_loaded_is_heard_of(
 
 
 def write(rig, batch):
-    """Into the log, past the coordinator of groups."""
+    """Append to the log directly, bypassing the group coordinator."""
     rig.replicas.append_as_coordinator(rig.partition, batch, rig.clock.wall_ms())
 
 

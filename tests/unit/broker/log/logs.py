@@ -1,4 +1,4 @@
-"""Logs to test with: a log directory that is stopped, killed and damaged, and batches to put into it."""
+"""Helpers for log tests: a log directory that can be stopped, killed and restarted, and batch builders."""
 
 from pathlib import Path
 
@@ -36,7 +36,7 @@ def open_directory(root: Path) -> LogDir:
 
 
 class Broker:
-    """The only log of a log directory, over several lives of the process."""
+    """A log directory with a single log, across restarts of the process."""
 
     def __init__(self, root: Path, config: LogConfig = SMALL) -> None:
         self.root = root
@@ -66,7 +66,7 @@ class Broker:
         self.directory.abandon()
 
     def start(self) -> PartitionLog:
-        """Raises the LogCorrupt for which the log was refused."""
+        """Open the directory and return the log. Raises LogCorrupt if the log was rejected."""
         self.directory = open_directory(self.root)
         self.directory.load(lambda _: self.config)
         if PARTITION in self.directory.corrupt:
@@ -81,7 +81,7 @@ class Broker:
 def plain(
     *values: bytes, timestamp: int = NOW, key: bytes | None = None, codec: CompressionType = CompressionType.NONE
 ) -> bytearray:
-    """A batch with one record for each value."""
+    """Return a batch with one record per value."""
     return build_batch([NewRecord(key, value, timestamp) for value in values], compression=codec)
 
 
@@ -113,7 +113,7 @@ def records_of(data: bytes) -> list[Record]:
 
 
 def read_bytes(log: PartitionLog, max_bytes: int = 1 << 20, limit_offset: int | None = None) -> bytes:
-    """Every batch of the log, read as a consumer reads them."""
+    """Return every batch of the log, read as a consumer reads them."""
     pieces: list[bytes] = []
     offset = log.log_start_offset
     while True:
@@ -126,12 +126,12 @@ def read_bytes(log: PartitionLog, max_bytes: int = 1 << 20, limit_offset: int | 
 
 
 def read_values(log: PartitionLog, max_bytes: int = 1 << 20, limit_offset: int | None = None) -> list[bytes | None]:
-    """The value of every record, control records included."""
+    """Return the value of every record, including control records."""
     return [record.value for record in records_of(read_bytes(log, max_bytes, limit_offset))]
 
 
 def assert_derived_state_is_a_rebuild(broker: Broker) -> None:
-    """Indexes, epochs and producer states are what the batches alone give."""
+    """Assert that indexes, epochs and producer state equal a rebuild from the batches."""
     log = broker.log
     data = read_bytes(log)
     epochs: list[tuple[int, int]] = []
@@ -161,7 +161,7 @@ def assert_derived_state_is_a_rebuild(broker: Broker) -> None:
 
 
 def state_of(log: PartitionLog) -> tuple[object, ...]:
-    """All that a start makes of what is on the disk."""
+    """Return all state that startup derives from the files."""
     active = log._segments.active
     offsets, times = active._entries_in_memory()
     return (

@@ -1,4 +1,4 @@
-"""The small text files are Kafka's to the byte, and anything else is refused."""
+"""Checkpoint and metadata files match Kafka's format byte for byte, and other content is rejected."""
 
 from collections.abc import Callable
 from functools import partial
@@ -72,19 +72,19 @@ PARSERS: list[Callable[[bytes], object]] = [
         b"0\n1\n1 -5\n",
     ],
 )
-def test_what_is_not_the_format_is_refused(parser: Callable[[bytes], object], content: bytes) -> None:
+def test_malformed_content_is_rejected(parser: Callable[[bytes], object], content: bytes) -> None:
     with pytest.raises(ValueError):
         parser(content)
 
 
 @pytest.mark.parametrize("entries", [[(3, 0), (3, 5)], [(4, 0), (3, 5)], [(1, 5), (2, 5)], [(1, 5), (2, 4)]])
-def test_epochs_that_do_not_grow_are_refused(entries: list[tuple[int, int]]) -> None:
+def test_non_increasing_epochs_are_rejected(entries: list[tuple[int, int]]) -> None:
     with pytest.raises(ValueError):
         checkpoints.parse_epochs(checkpoints.render_epochs(entries))
 
 
 @given(st.integers(1, 40))
-def test_a_checkpoint_that_is_cut_off_is_refused(cut: int) -> None:
+def test_a_truncated_checkpoint_is_rejected(cut: int) -> None:
     content = checkpoints.render_offsets({TopicPartition("topic", n): 1_000 + n for n in range(3)})
     with pytest.raises(ValueError):
         checkpoints.parse_offsets(content[:-cut])
@@ -97,14 +97,14 @@ def test_segment_files_are_named_by_twenty_digits() -> None:
         assert names.parse_segment_file(other) is None
 
 
-def test_the_partition_is_behind_the_last_dash_of_a_folder() -> None:
+def test_the_partition_number_follows_the_last_dash_of_a_directory_name() -> None:
     for partition in (TopicPartition("a", 0), TopicPartition("a-1", 2), TopicPartition("__x.y", 120)):
         assert names.parse_partition_folder(names.partition_folder(partition)) == partition
     for other in ("a", "a-", "-1", "a-01", "a-b", "..-1", "a b-1", "a-1.0123-delete", "a-1/b-2"):
         assert names.parse_partition_folder(other) is None
 
 
-def test_a_deleted_folder_fits_a_file_system_and_is_no_partition() -> None:
+def test_a_deleted_directory_name_fits_255_bytes_and_is_not_a_partition() -> None:
     folder = names.deleted_folder(TopicPartition("t" * 249, 11), UUID)
     assert len(folder) == 255
     assert folder.endswith("-11.000102030405060708090a0b0c0d0e0f-delete")

@@ -1,4 +1,4 @@
-"""A clean stop costs what changed since the last flush, however many logs there are."""
+"""The cost of a clean stop depends on the changes since the last flush, not on the number of logs."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -26,7 +26,7 @@ from tests.unit.broker.log.logs import (
 
 
 class CountingDisk(HostDisk):
-    """Counts how often files and folders are brought to the medium, by path."""
+    """Counts the syncs of each file and directory."""
 
     def __init__(self, root: str) -> None:
         super().__init__(root)
@@ -60,12 +60,12 @@ def start(root: Path) -> tuple[LogDir, CountingDisk]:
 
 
 def within(disk: CountingDisk, partitions: Sequence[TopicPartition]) -> int:
-    """Syncs of anything in the folders of these."""
+    """Return the number of syncs within the directories of `partitions`."""
     folders = {str(partition) for partition in partitions}
     return sum(count for path, count in disk.syncs.items() if path.partition("/")[0] in folders)
 
 
-def test_logs_without_a_record_cost_a_stop_nothing(tmp_path: Path) -> None:
+def test_empty_logs_are_not_synced_at_a_stop(tmp_path: Path) -> None:
     directory, disk = start(tmp_path)
     partitions = [TopicPartition("t", number) for number in range(20)]
     for partition in partitions:
@@ -88,7 +88,7 @@ def test_only_logs_that_changed_are_synced_at_a_stop(tmp_path: Path) -> None:
     directory.close({}, 1)
     directory, disk = start(tmp_path)
     for partition in partitions:
-        # A new leader that wrote nothing leaves nothing to be kept.
+        # A new leader epoch without records needs no sync.
         directory.logs[partition].start_epoch(1)
     directory.logs[partitions[3]].append_as_leader(idempotent(7, 10, b"value"), 1, NOW)
     directory.close({}, 2)
@@ -101,8 +101,8 @@ def test_only_logs_that_changed_are_synced_at_a_stop(tmp_path: Path) -> None:
     directory.abandon()
 
 
-def test_a_cut_is_on_the_disk_before_a_stop_counts_as_clean(tmp_path: Path) -> None:
-    """Or a power cut after the stop would bring back what was cut off, and the start would take it for the log."""
+def test_a_truncation_is_synced_before_a_stop_counts_as_clean(tmp_path: Path) -> None:
+    """Otherwise a power loss after the stop could restore the truncated records, and startup would accept them."""
     broker = Broker(tmp_path)
     for value in (b"a", b"b", b"c"):
         broker.log.append_as_leader(plain(value), 0, NOW)
@@ -114,8 +114,8 @@ def test_a_cut_is_on_the_disk_before_a_stop_counts_as_clean(tmp_path: Path) -> N
     assert disk.syncs[log_file] == 1
 
 
-def test_what_a_power_cut_brought_back_behind_the_end_of_a_clean_stop_is_checked(tmp_path: Path) -> None:
-    """A process cut it off and was killed; the next one stopped cleanly, and had no reason to sync this log."""
+def test_data_that_a_power_loss_restores_after_a_clean_stop_is_checked(tmp_path: Path) -> None:
+    """One process truncated the data and was killed. The next stopped cleanly and had no reason to sync this log."""
     broker = Broker(tmp_path)
     for value in (b"a", b"b", b"c"):
         broker.log.append_as_leader(plain(value), 0, NOW)
@@ -128,8 +128,8 @@ def test_what_a_power_cut_brought_back_behind_the_end_of_a_clean_stop_is_checked
     assert read_values(broker.start()) == [b"a", b"b"]
 
 
-def test_a_snapshot_that_a_power_cut_brought_back_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
-    """It is of producers whose batches were cut off, and the log may end there again, with others'."""
+def test_a_stale_snapshot_restored_by_a_power_loss_is_ignored(tmp_path: Path) -> None:
+    """The snapshot describes truncated batches, and the log may reach the same offset again with other producers."""
     broker = Broker(tmp_path)
     for sequence in range(3):
         broker.log.append_as_leader(idempotent(7, sequence, b"cut off"), 0, NOW)
@@ -148,8 +148,8 @@ def test_a_snapshot_that_a_power_cut_brought_back_is_not_taken_for_a_new_one(tmp
     assert (producers.next_sequence(7, 0), producers.next_sequence(8, 0)) == (1, 2)
 
 
-def test_a_snapshot_that_comes_back_after_a_kill_and_a_clean_stop_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
-    """Who cut the log off was killed before that was on the disk, and who came next had no reason to sync it."""
+def test_a_stale_snapshot_restored_after_a_kill_and_a_clean_stop_is_ignored(tmp_path: Path) -> None:
+    """The process that truncated the log was killed before syncing, and the next process had no reason to sync it."""
     broker = Broker(tmp_path, LogConfig())
     for sequence in range(3):
         broker.log.append_as_leader(idempotent(7, sequence, b"cut off"), 0, NOW)
@@ -169,7 +169,7 @@ def test_a_snapshot_that_comes_back_after_a_kill_and_a_clean_stop_is_not_taken_f
     assert (producers.next_sequence(7, 0), producers.next_sequence(8, 0)) == (1, 2)
 
 
-def test_a_start_after_a_kill_leaves_the_next_stop_nothing_to_do_for_idle_logs(tmp_path: Path) -> None:
+def test_idle_logs_need_no_sync_at_the_stop_after_an_unclean_start(tmp_path: Path) -> None:
     directory, _ = start(tmp_path)
     partitions = [TopicPartition("t", number) for number in range(20)]
     for partition in partitions:
@@ -184,7 +184,7 @@ def test_a_start_after_a_kill_leaves_the_next_stop_nothing_to_do_for_idle_logs(t
     assert within(disk, partitions) == 0
 
 
-def test_the_epoch_of_a_first_record_is_kept_though_its_leader_began_long_before(tmp_path: Path) -> None:
+def test_an_epoch_is_persisted_with_its_first_record_even_if_it_began_earlier(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.log.start_epoch(4)
@@ -195,8 +195,8 @@ def test_the_epoch_of_a_first_record_is_kept_though_its_leader_began_long_before
     assert broker.start().epochs.entries == [(0, 0), (4, 1)]
 
 
-def test_an_empty_log_that_does_not_say_whose_it_is_makes_room(tmp_path: Path) -> None:
-    """Its folder may have reached the disk before a power cut, and the file that names its topic may not."""
+def test_an_empty_log_without_a_topic_id_is_discarded(tmp_path: Path) -> None:
+    """Before a power loss, the directory may have reached the disk without the file that holds its topic id."""
     broker = Broker(tmp_path)
     broker.kill()
     (broker.folder / "partition.metadata").write_bytes(b"")
@@ -207,7 +207,7 @@ def test_an_empty_log_that_does_not_say_whose_it_is_makes_room(tmp_path: Path) -
     directory.abandon()
 
 
-def test_a_log_with_records_stays_though_it_does_not_say_whose_it_is(tmp_path: Path) -> None:
+def test_a_log_with_records_but_without_a_topic_id_is_kept(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.kill()
@@ -215,7 +215,7 @@ def test_a_log_with_records_stays_though_it_does_not_say_whose_it_is(tmp_path: P
     assert read_values(broker.start()) == [b"a"]
 
 
-def test_a_start_after_a_kill_waits_for_the_disk_only_where_it_has_something_to_check(tmp_path: Path) -> None:
+def test_an_unclean_start_syncs_only_logs_that_need_recovery(tmp_path: Path) -> None:
     directory, _ = start(tmp_path)
     partitions = [TopicPartition("t", number) for number in range(20)]
     for partition in partitions:
@@ -232,7 +232,7 @@ def test_a_start_after_a_kill_waits_for_the_disk_only_where_it_has_something_to_
     directory.abandon()
 
 
-def test_a_short_log_without_producers_needs_no_snapshot_of_them(tmp_path: Path) -> None:
+def test_a_short_log_without_producers_needs_no_producer_snapshot(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.stop()
@@ -245,7 +245,7 @@ def test_a_short_log_without_producers_needs_no_snapshot_of_them(tmp_path: Path)
 
 
 class ReadingDisk(HostDisk):
-    """Remembers which files were opened."""
+    """Records which files were opened."""
 
     def __init__(self, root: str) -> None:
         super().__init__(root)
@@ -273,7 +273,7 @@ def test_a_start_after_a_clean_stop_opens_no_file_of_any_log(tmp_path: Path) -> 
 
 
 def older_release(root: Path) -> None:
-    """It stops cleanly, and knows nothing of the summaries that are there."""
+    """Simulate a clean stop by an older release, which leaves the existing summaries unchanged."""
     before = (root / ".blumfeld-logs").read_bytes()
     directory, _ = start(root)
     directory.logs[PARTITION].append_as_leader(plain(b"b"), 0, NOW)
@@ -309,8 +309,8 @@ def test_summaries_that_do_not_fit_the_files_count_for_nothing(tmp_path: Path, c
     assert_derived_state_is_a_rebuild(broker)
 
 
-def test_segments_that_were_removed_by_hand_are_no_part_of_the_log(tmp_path: Path) -> None:
-    """Some make room for others so, while the node is stopped."""
+def test_segments_removed_by_hand_are_dropped_from_the_log(tmp_path: Path) -> None:
+    """Some operators free disk space this way while the node is stopped."""
     broker = Broker(tmp_path)
     for number in range(20):
         broker.log.append_as_leader(plain(b"%02d" % number * 30), 0, NOW)

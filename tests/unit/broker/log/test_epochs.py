@@ -1,11 +1,11 @@
-"""The epochs of a log answer where two logs part (KIP-101, KIP-279)."""
+"""The leader epoch cache finds the offset at which two logs diverge (KIP-101, KIP-279)."""
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.log.epochs import EpochEnd, LeaderEpochs
 
-#: The leader epoch of each offset of a log, never falling.
+#: The leader epoch of each offset of a log, in non-decreasing order.
 logs = st.lists(st.integers(0, 6), max_size=30).map(sorted)
 
 
@@ -18,7 +18,7 @@ def epochs_of(log: list[int]) -> LeaderEpochs:
 
 
 @given(log=logs, asked=st.integers(0, 8))
-def test_the_end_of_an_epoch_is_behind_its_last_record(log: list[int], asked: int) -> None:
+def test_an_epoch_ends_after_its_last_record(log: list[int], asked: int) -> None:
     answer = epochs_of(log).end_offset_for(asked, len(log))
     if not log or asked > log[-1]:
         assert answer == EpochEnd(-1, -1)
@@ -28,14 +28,14 @@ def test_the_end_of_an_epoch_is_behind_its_last_record(log: list[int], asked: in
 
 
 @given(log=logs, end=st.integers(0, 30))
-def test_cutting_the_end_leaves_the_epochs_of_what_is_left(log: list[int], end: int) -> None:
+def test_truncating_the_end_keeps_the_epochs_of_the_remaining_records(log: list[int], end: int) -> None:
     epochs = epochs_of(log)
     epochs.truncate_from_end(end)
     assert epochs.entries == epochs_of(log[:end]).entries
 
 
 @given(log=logs.filter(len), data=st.data())
-def test_cutting_the_start_keeps_the_epoch_of_every_offset_left(log: list[int], data: st.DataObject) -> None:
+def test_truncating_the_start_keeps_the_epochs_of_the_remaining_records(log: list[int], data: st.DataObject) -> None:
     start = data.draw(st.integers(0, len(log) - 1))
     epochs = epochs_of(log)
     epochs.truncate_from_start(start)
@@ -44,7 +44,7 @@ def test_cutting_the_start_keeps_the_epoch_of_every_offset_left(log: list[int], 
 
 
 class History:
-    """Two replicas through a succession of leaders; a record is (epoch, offset), which one leader alone can write."""
+    """Two replicas under a series of leaders. A record is (epoch, offset), which only one leader can write."""
 
     def __init__(self, rounds: list[tuple[int, int, int]]) -> None:
         self.logs: list[list[tuple[int, int]]] = [[], []]
@@ -64,8 +64,10 @@ class History:
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 4), st.integers(0, 4)), min_size=1, max_size=9))
-def test_asking_until_the_epochs_agree_cuts_exactly_what_the_leader_lacks(rounds: list[tuple[int, int, int]]) -> None:
-    """KIP-279: also after elections that followed each other faster than replication."""
+def test_repeated_epoch_queries_truncate_exactly_the_records_that_the_leader_lacks(
+    rounds: list[tuple[int, int, int]],
+) -> None:
+    """KIP-279: this also holds if elections happen faster than replication."""
     history = History(rounds)
     leader_log, follower_log = history.logs[history.leader], history.logs[1 - history.leader]
     leader = epochs_of([epoch for epoch, _ in leader_log])
@@ -96,7 +98,7 @@ def test_an_epoch_keeps_its_first_start() -> None:
     assert epochs.version == version
 
 
-def test_every_change_is_counted() -> None:
+def test_every_change_increments_the_version() -> None:
     epochs = LeaderEpochs([(1, 0), (2, 5), (3, 9)])
     seen = {epochs.version}
     epochs.truncate_from_end(9)

@@ -1,4 +1,4 @@
-"""Records on their way from the disk to a socket."""
+"""Sending records from a file to a socket."""
 
 import errno
 from pathlib import Path
@@ -11,7 +11,7 @@ from cluster.seams import Buffer
 from tests.unit.broker.log.logs import NOW, Broker, plain
 
 
-def test_records_that_were_cut_off_are_not_sent(tmp_path: Path) -> None:
+def test_truncated_records_are_not_sent(tmp_path: Path) -> None:
     log = Broker(tmp_path, LogConfig()).log
     log.append_as_leader(plain(b"x" * 100_000), 0, NOW)
     found = log.read_to_send(0, 1 << 20, 1, min_one_batch=True).data
@@ -24,7 +24,7 @@ def test_records_that_were_cut_off_are_not_sent(tmp_path: Path) -> None:
             take(1000)
 
 
-def test_a_disk_that_fails_while_records_are_sent_is_told_of(tmp_path: Path) -> None:
+def test_a_disk_failure_while_sending_records_is_reported(tmp_path: Path) -> None:
     error = OSError(errno.EIO, "input/output error")
 
     class Failing:
@@ -39,7 +39,7 @@ def test_a_disk_that_fails_while_records_are_sent_is_told_of(tmp_path: Path) -> 
 
     failures: list[OSError] = []
     records = UnreadRecords(Failing(), Broker(tmp_path).log, failures.append)
-    # It may be the socket that failed.
+    # The error may have come from the socket.
     assert records.send(1) == 0
     assert failures == []
     with pytest.raises(OSError, match="input/output"):

@@ -1,4 +1,4 @@
-"""A full disk refuses an append and spoils nothing: what is in the log stays, and goes on when there is space."""
+"""A full disk fails an append without corrupting the log, and appends resume when there is space."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def append(log: PartitionLog, value: bytes) -> None:
 
 @pytest.mark.parametrize("clean", [True, False])
 def test_a_roll_that_finds_the_disk_full_leaves_no_segment_behind(clean: bool) -> None:
-    """Later appends may fit into the old segment; an empty one in their midst would cut the log at the next start."""
+    """Later appends may fit in the old segment. An empty segment within its range would truncate the log at startup."""
     medium = Medium(seed=1)
     directory = open_directory(medium)
     log = directory.create_partition(PARTITION, TOPIC_ID, SMALL)
@@ -45,8 +45,8 @@ def test_a_roll_that_finds_the_disk_full_leaves_no_segment_behind(clean: bool) -
     assert read_values(again.logs[PARTITION]) == values
 
 
-def test_a_stop_on_a_disk_with_little_room_is_a_clean_one() -> None:
-    """What sums up the logs for the next start is larger than all else that a stop writes, and can be done without."""
+def test_a_stop_on_a_nearly_full_disk_is_clean() -> None:
+    """The log summaries are the largest file that a stop writes, and they are optional."""
     medium = Medium(seed=1)
     directory = open_directory(medium)
     append(directory.create_partition(PARTITION, TOPIC_ID, SMALL), b"value")

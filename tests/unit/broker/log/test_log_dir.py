@@ -1,4 +1,4 @@
-"""A log directory belongs to one node of one cluster, knows how it was left, and keeps its partitions apart."""
+"""A log directory belongs to one node of one cluster, records clean shutdowns, and keeps its partitions separate."""
 
 import shutil
 from pathlib import Path
@@ -32,7 +32,7 @@ def load(root: Path) -> LogDir:
     return directory
 
 
-def test_a_directory_keeps_the_id_it_was_given_first(tmp_path: Path) -> None:
+def test_a_directory_keeps_its_first_id(tmp_path: Path) -> None:
     open_directory(tmp_path).abandon()
     directory = open_log_dir(HostDisk(str(tmp_path)), cluster_id=CLUSTER, node_id=1, new_directory_id=OTHER_ID)
     assert directory.meta.directory_id == DIRECTORY_ID
@@ -57,7 +57,7 @@ def test_a_directory_in_use_is_refused_and_left_as_it_was(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("content", [None, b"", b"node.id=1\n", b"\xff"])
-def test_partitions_without_a_readable_owner_are_refused(tmp_path: Path, content: bytes | None) -> None:
+def test_partitions_without_readable_meta_properties_are_rejected(tmp_path: Path, content: bytes | None) -> None:
     Broker(tmp_path).stop()
     path = tmp_path / "meta.properties"
     path.unlink()
@@ -67,7 +67,7 @@ def test_partitions_without_a_readable_owner_are_refused(tmp_path: Path, content
         open_directory(tmp_path)
 
 
-def test_a_clean_stop_is_believed_once(tmp_path: Path) -> None:
+def test_a_clean_shutdown_file_is_valid_for_one_start(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.stop(broker_epoch=17)
     first = load(tmp_path)
@@ -104,7 +104,7 @@ def test_checkpoints_survive_a_stop(tmp_path: Path) -> None:
     assert directory.high_watermarks == {PARTITION: 3}
 
 
-def test_partitions_are_found_by_their_folders_and_other_names_left_alone(tmp_path: Path) -> None:
+def test_partitions_are_found_by_directory_name_and_other_entries_are_ignored(tmp_path: Path) -> None:
     directory = open_directory(tmp_path)
     partitions = [TopicPartition("a", 0), TopicPartition("a-1", 2), TopicPartition("a", 12)]
     for number, partition in enumerate(partitions):
@@ -119,7 +119,7 @@ def test_partitions_are_found_by_their_folders_and_other_names_left_alone(tmp_pa
     }
 
 
-def test_a_deleted_partition_is_gone_at_once_and_its_folder_later(tmp_path: Path) -> None:
+def test_a_deleted_partition_is_gone_immediately_and_its_directory_later(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     folder = broker.directory.delete_partition(PARTITION, TOPIC_ID)
@@ -134,7 +134,7 @@ def test_a_deleted_partition_is_gone_at_once_and_its_folder_later(tmp_path: Path
 
 
 def test_a_deleted_partition_is_no_lost_one_for_the_next_start(tmp_path: Path) -> None:
-    """A topic that is made again under its name would find its log damaged."""
+    """Otherwise the log of a topic recreated under the same name would be considered corrupt."""
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.flush()
@@ -145,7 +145,7 @@ def test_a_deleted_partition_is_no_lost_one_for_the_next_start(tmp_path: Path) -
 
 
 def test_a_recovery_point_on_disk_claims_no_more_than_was_flushed(tmp_path: Path) -> None:
-    """What it claims is taken for damaged, not for torn, when it is missing after a power cut."""
+    """Data below the recovery point that is missing after a power loss counts as corruption, not as a torn write."""
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"flushed"), 0, NOW)
     broker.flush()
@@ -173,7 +173,7 @@ def test_a_recreated_partition_inherits_nothing(tmp_path: Path) -> None:
     assert (log.log_start_offset, log.topic_id, read_values(log)) == (0, OTHER_ID, [b"new"])
 
 
-def test_a_flush_that_a_deletion_overtakes_is_no_disk_failure(tmp_path: Path) -> None:
+def test_a_deletion_during_a_flush_is_not_a_disk_failure(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     for _ in range(30):
         broker.log.append_as_leader(plain(b"x"), 0, NOW)
@@ -218,8 +218,8 @@ def test_a_log_of_many_segments_is_read_through_few_files(tmp_path: Path) -> Non
         assert found.offset == number
 
 
-def test_a_folder_that_is_gone_is_not_an_empty_log(tmp_path: Path) -> None:
-    """An empty log in its place could be elected, and the records of all replicas would go."""
+def test_a_missing_directory_is_not_treated_as_an_empty_log(tmp_path: Path) -> None:
+    """A replica with an empty log could be elected, and all other replicas would truncate their records."""
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"x"), 0, NOW)
     broker.stop()
@@ -232,8 +232,8 @@ def test_a_folder_that_is_gone_is_not_an_empty_log(tmp_path: Path) -> None:
     assert PARTITION not in directory.corrupt
 
 
-def test_a_log_that_is_distrusted_is_read_as_a_whole_by_the_next_start(tmp_path: Path) -> None:
-    """Also after a clean stop, and also below the recovery point."""
+def test_a_suspect_log_is_fully_checked_at_the_next_start(tmp_path: Path) -> None:
+    """This applies even after a clean stop and below the recovery point."""
     broker = Broker(tmp_path)
     for _ in range(20):
         broker.log.append_as_leader(plain(b"x" * 50), 0, NOW)

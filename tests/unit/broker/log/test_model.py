@@ -1,6 +1,6 @@
-"""A log against a list: any sequence of appends, reads, truncations, stops and crashes.
+"""A log must match a list model after any sequence of appends, reads, truncations, stops and crashes.
 
-The list knows which batches are there, which of them are durable, and what each producer sent last.
+The model tracks which batches exist, which are durable, and what each producer sent last.
 """
 
 import random
@@ -34,7 +34,7 @@ class LogAgainstList(RuleBasedStateMachine):
         self.broker = Broker(self.scratch / "0")
         self.lives = 0
         self.epoch = 0
-        #: (value of each record) of every batch.
+        #: The record values of each batch.
         self.batches: list[list[bytes]] = []
         self.durable = 0
         self.sequence = 0
@@ -54,7 +54,7 @@ class LogAgainstList(RuleBasedStateMachine):
     def end_of(self, count: int) -> int:
         return sum(map(len, self.batches[:count]))
 
-    # --- What happens to it
+    # --- Rules
 
     @rule(records=values, delta=st.integers(0, 50))
     def append(self, records: list[bytes], delta: int) -> None:
@@ -108,7 +108,7 @@ class LogAgainstList(RuleBasedStateMachine):
 
     @rule()
     def start_with_a_summary_and_without(self) -> None:
-        """What a clean stop sums up is what the files of the log say."""
+        """Check that the summary written by a clean stop matches the log's files."""
         self.broker.stop()
         summed_up = state_of(self.broker.start())
         self.broker.stop()
@@ -118,7 +118,7 @@ class LogAgainstList(RuleBasedStateMachine):
 
     @rule(seed=st.integers(0, 1 << 30))
     def lose_power(self, seed: int) -> None:
-        """The directory as it is, less an arbitrary part of what was not synced, and noise where that was."""
+        """Simulate a power loss: drop a random part of the unsynced data or replace it with garbage."""
         chance = random.Random(seed)
         self.broker.kill()
         self.lives += 1
@@ -161,7 +161,7 @@ class LogAgainstList(RuleBasedStateMachine):
     def bytes_below(path: Path, offset: int) -> int:
         return sum(header.size for _, header in iterate_batches(path.read_bytes()) if header.base_offset < offset)
 
-    # --- What always holds
+    # --- Invariants
 
     @rule(max_bytes=st.integers(1, 900), data=st.data())
     def read_somewhere(self, max_bytes: int, data: st.DataObject) -> None:

@@ -1,4 +1,4 @@
-"""What earlier releases wrote answers as if it had been written today."""
+"""Logs written by earlier releases behave like logs written by this release."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -18,13 +18,13 @@ HOUR = 3_600_000
 
 
 def unsaid(data: bytearray, base_offset: int) -> bytearray:
-    """The batch as a producer sent it that leaves the largest timestamp to the broker."""
+    """Return the batch with max_timestamp -1, as sent by a producer that leaves this field to the broker."""
     return assemble(parse_header(data)._replace(max_timestamp=-1, base_offset=base_offset), data[HEADER_SIZE:])
 
 
 @pytest.fixture
 def broker(tmp_path: Path) -> Broker:
-    """Forty records, one a minute, two of them in each batch; none of these says when its last record was made."""
+    """Return a log of forty records, one per minute and two per batch. No batch has a max_timestamp."""
     broker = Broker(tmp_path, replace(SMALL, retention_ms=HOUR))
     for offset in range(0, 40, 2):
         records = [NewRecord(None, b"x" * 50, NOW + 60_000 * number) for number in (offset, offset + 1)]
@@ -46,8 +46,8 @@ def test_every_record_is_found_by_its_time(broker: Broker) -> None:
 
 
 @pytest.mark.parametrize("entries", [0, 1])
-def test_also_where_the_time_index_was_made_from_what_the_batches_say(broker: Broker, entries: int) -> None:
-    """One that knows only of the first batch is what another producer's batch among them leaves."""
+def test_records_are_found_by_time_with_an_incomplete_time_index(broker: Broker, entries: int) -> None:
+    """An index with a single entry results if one batch from another producer does have a max_timestamp."""
     broker.stop()
     for path in broker.files(".timeindex"):
         path.write_bytes(path.read_bytes()[: entries * TIME_ENTRY.size])
@@ -55,13 +55,13 @@ def test_also_where_the_time_index_was_made_from_what_the_batches_say(broker: Br
     assert found_by_time(broker) == list(range(40))
 
 
-def test_retention_lets_go_of_them(broker: Broker) -> None:
+def test_retention_deletes_batches_without_a_max_timestamp(broker: Broker) -> None:
     assert broker.log.delete_old_segments(NOW + HOUR, 40) == 0
     assert broker.log.delete_old_segments(NOW + HOUR + 20 * 60_000, 40) > 0
     assert 10 < broker.log.log_start_offset <= 20
 
 
-def test_their_producer_is_not_forgotten_at_once(tmp_path: Path) -> None:
+def test_the_producer_of_a_batch_without_a_max_timestamp_does_not_expire_immediately(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_follower(unsaid(idempotent(7, 0, b"x"), 0))
     assert broker.log.expire_producers(NOW + 1000) == 0
@@ -69,7 +69,7 @@ def test_their_producer_is_not_forgotten_at_once(tmp_path: Path) -> None:
 
 
 def compacted_earlier(tmp_path: Path) -> Broker:
-    """Each segment ends in a batch without records, where nothing else was left at its end."""
+    """Return a log as an earlier release compacted it, with an empty batch at the end of each segment."""
     broker = Broker(tmp_path, compacted.config())
     for base_offset in (0, 10, 20):
         for offset in (base_offset, base_offset + 9):
@@ -85,7 +85,7 @@ def compacted_earlier(tmp_path: Path) -> Broker:
     return broker
 
 
-def test_batches_without_records_go_though_nothing_new_is_to_be_compacted(tmp_path: Path) -> None:
+def test_old_empty_batches_are_dropped_even_without_new_records_to_compact(tmp_path: Path) -> None:
     broker = compacted_earlier(tmp_path)
     for stop in (broker.stop, broker.kill):
         stop()
@@ -102,8 +102,8 @@ def test_batches_without_records_go_though_nothing_new_is_to_be_compacted(tmp_pa
     assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=31) is None
 
 
-def test_a_compacted_segment_that_waited_for_its_place_is_put_there(tmp_path: Path) -> None:
-    """Its name did not say which segments it replaces: those up to its own end."""
+def test_an_old_style_swap_file_is_installed_at_startup(tmp_path: Path) -> None:
+    """The old file name does not say which segments the file replaces. It replaces those up to its own end offset."""
     broker = compacted_earlier(tmp_path)
     first, second = (path.read_bytes() for path in broker.files(".log")[:2])
     broker.kill()

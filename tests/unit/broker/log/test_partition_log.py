@@ -1,4 +1,4 @@
-"""What a partition's log appends, it gives back; what it refuses, it does not keep."""
+"""A partition log returns the batches that it appended and keeps nothing of the batches that it rejected."""
 
 import resource
 from dataclasses import replace
@@ -43,7 +43,7 @@ def fill(broker: Broker, batches: int, epoch: int = 0) -> list[bytes]:
 # --- Append and read
 
 
-def test_offsets_are_assigned_one_after_the_other(broker: Broker) -> None:
+def test_offsets_are_assigned_consecutively(broker: Broker) -> None:
     first = broker.log.append_as_leader(plain(b"a", b"b"), 0, NOW)
     second = broker.log.append_as_leader(plain(b"c"), 0, NOW)
     assert (first.base_offset, first.last_offset, first.duplicate) == (0, 1, False)
@@ -52,7 +52,7 @@ def test_offsets_are_assigned_one_after_the_other(broker: Broker) -> None:
     assert [record.offset for record in records_of(read_bytes(broker.log))] == [0, 1, 2]
 
 
-def test_what_is_read_is_what_was_stamped_into_the_callers_buffer(broker: Broker) -> None:
+def test_reads_match_the_callers_buffer_as_updated_by_the_append(broker: Broker) -> None:
     data = plain(b"a", b"b")
     broker.log.append_as_leader(data, 7, NOW)
     assert broker.log.read(0, 1_000).data == bytes(data)
@@ -82,7 +82,7 @@ def test_a_read_starts_with_the_batch_that_holds_the_offset(broker: Broker) -> N
         assert (piece.base_offset, piece.next_offset) == (base, 5)
 
 
-def test_a_read_never_reaches_its_limit(broker: Broker) -> None:
+def test_a_read_stops_before_its_limit_offset(broker: Broker) -> None:
     for _ in range(4):
         broker.log.append_as_leader(plain(b"a", b"b"), 0, NOW)
     ends = [broker.log.read(0, 1_000, limit).next_offset for limit in range(9)]
@@ -101,7 +101,7 @@ def test_a_batch_larger_than_the_read_comes_alone_or_not_at_all(broker: Broker) 
     broker.log.append_as_leader(plain(b"y"), 0, NOW)
     broker.kill()
     broker.start()
-    for read in range(2):  # out of the index first, then where the first read stopped
+    for read in range(2):  # first through the index, then from the position cached by the first read
         assert broker.log.read(0, 50).next_offset == 1, read
         assert broker.log.read(0, 50, min_one_batch=False).data == b""
 
@@ -127,7 +127,7 @@ def test_a_refused_batch_leaves_no_trace(broker: Broker) -> None:
     assert read_values(broker.log)[-1] == b"good"
 
 
-def test_append_time_is_the_brokers(broker: Broker) -> None:
+def test_log_append_time_uses_the_brokers_clock(broker: Broker) -> None:
     broker.set_config(replace(SMALL, message_timestamp_type=TimestampType.LOG_APPEND_TIME))
     info = broker.log.append_as_leader(plain(b"a", timestamp=5), 0, NOW)
     assert info.log_append_time == NOW
@@ -136,7 +136,7 @@ def test_append_time_is_the_brokers(broker: Broker) -> None:
 
 @pytest.mark.parametrize("appender", ["leader", "follower"])
 def test_a_write_that_fails_half_way_leaves_the_log_as_it_was(tmp_path: Path, appender: str) -> None:
-    """A full disk shows as a short write first: a limit on the size of files does the same."""
+    """A full disk first causes a short write. A file size limit has the same effect."""
     broker = Broker(tmp_path, LogConfig())
     values = fill(broker, 10)
     size = broker.files(".log")[0].stat().st_size
@@ -217,7 +217,7 @@ def test_a_follower_spreads_one_message_over_its_own_segments(tmp_path: Path) ->
     assert_derived_state_is_a_rebuild(follower)
 
 
-def test_a_follower_refuses_damage_repeats_and_falling_epochs(broker: Broker) -> None:
+def test_a_follower_rejects_corruption_duplicates_and_decreasing_epochs(broker: Broker) -> None:
     fill(broker, 3, epoch=4)
 
     def stamped(offset: int, epoch: int) -> bytearray:
@@ -242,7 +242,7 @@ def test_a_follower_refuses_damage_repeats_and_falling_epochs(broker: Broker) ->
 
 
 def test_a_follower_goes_on_behind_gaps_of_any_size_and_knows_them_again(broker: Broker) -> None:
-    """Also on a topic that is not compacted now: it may have been."""
+    """This also applies to a topic that is not compacted, because it may have been compacted earlier."""
     for offset in (0, 10, (1 << 31) + 20, (1 << 33)):
         data = plain(b"%d" % offset, key=b"k")
         batch.stamp(data, offset, 0)
@@ -290,7 +290,7 @@ def test_a_leader_that_wrote_nothing_leaves_no_epoch_behind(broker: Broker) -> N
     assert broker.log.latest_epoch == 1
 
 
-def test_a_leader_of_an_older_epoch_is_a_programmers_error(broker: Broker) -> None:
+def test_appending_in_an_older_epoch_is_a_programming_error(broker: Broker) -> None:
     fill(broker, 1, epoch=4)
     with pytest.raises(AssertionError):
         broker.log.append_as_leader(plain(b"x"), 3, NOW)
@@ -300,7 +300,7 @@ def test_a_leader_of_an_older_epoch_is_a_programmers_error(broker: Broker) -> No
 
 
 @pytest.mark.parametrize("offset", [0, 1, 7, 20, 39, 40, 41])
-def test_truncation_leaves_the_prefix_and_the_log_goes_on_from_there(broker: Broker, offset: int) -> None:
+def test_truncation_keeps_the_prefix_and_appends_continue_from_there(broker: Broker, offset: int) -> None:
     values = fill(broker, 40, epoch=2)
     broker.log.append_as_leader(idempotent(5, 0, b"from a producer"), 3, NOW)
     values.append(b"from a producer")
@@ -330,7 +330,7 @@ def test_the_recovery_point_on_disk_falls_before_anything_is_cut(broker: Broker)
     assert (broker.root / "recovery-point-offset-checkpoint").read_text() == "0\n1\norders 0 4\n"
 
 
-def test_a_fresh_start_forgets_everything(broker: Broker) -> None:
+def test_a_full_truncation_clears_all_state(broker: Broker) -> None:
     fill(broker, 20, epoch=1)
     broker.log.append_as_leader(idempotent(5, 0, b"x"), 1, NOW)
     broker.log.truncate_fully_and_start_at(500)
@@ -346,7 +346,7 @@ def test_a_fresh_start_forgets_everything(broker: Broker) -> None:
 
 
 def test_a_timestamp_finds_the_first_record_at_or_after_it(broker: Broker) -> None:
-    """KIP-79: the record itself, also inside a batch."""
+    """KIP-79: the lookup finds the exact record, even inside a batch."""
     for number in range(30):
         broker.log.append_as_leader(plain(b"a", timestamp=NOW + 10 * number), 0, NOW + 1_000)
     data = bytearray(plain(b"b", timestamp=NOW + 400))
@@ -363,7 +363,7 @@ def test_a_timestamp_finds_the_first_record_at_or_after_it(broker: Broker) -> No
     assert broker.log.offset_for_timestamp(NOW + 401) is None
 
 
-def test_timestamps_that_go_back_and_forth_are_found_in_offset_order(broker: Broker) -> None:
+def test_out_of_order_timestamps_are_found_in_offset_order(broker: Broker) -> None:
     stamps = [NOW + delta for delta in (50, 10, 80, 20, 80, 95, 60, 5, 99, 30)] * 4
     for stamp in stamps:
         broker.log.append_as_leader(plain(b"x" * 40, timestamp=stamp), 0, NOW)
@@ -390,7 +390,7 @@ def test_an_empty_log_has_no_timestamps(broker: Broker) -> None:
     assert broker.log.earliest_offset().offset == broker.log.latest_offset(0).offset == 0
 
 
-def test_the_largest_timestamp_is_looked_for_above_the_log_start(broker: Broker) -> None:
+def test_the_max_timestamp_lookup_ignores_records_below_the_log_start(broker: Broker) -> None:
     broker.log.append_as_leader(plain(b"a", timestamp=NOW + 9), 0, NOW)
     broker.log.append_as_leader(plain(b"b", timestamp=NOW + 1), 0, NOW)
     broker.log.append_as_leader(plain(b"c", timestamp=NOW + 2), 0, NOW)
@@ -403,7 +403,7 @@ def test_the_largest_timestamp_is_looked_for_above_the_log_start(broker: Broker)
 # --- Producers and transactions
 
 
-def test_a_repeated_batch_is_answered_with_its_first_offsets(broker: Broker) -> None:
+def test_a_duplicate_batch_returns_its_original_offsets(broker: Broker) -> None:
     for sequence in range(0, 10, 2):
         broker.log.append_as_leader(idempotent(7, sequence, b"a", b"b"), 0, NOW)
     end = broker.log.log_end_offset
@@ -413,7 +413,7 @@ def test_a_repeated_batch_is_answered_with_its_first_offsets(broker: Broker) -> 
     assert broker.log.log_end_offset == end
 
 
-def test_a_follower_recognises_what_was_sent_to_the_leader(tmp_path: Path) -> None:
+def test_a_follower_detects_duplicates_of_batches_sent_to_the_leader(tmp_path: Path) -> None:
     leader, follower = Broker(tmp_path / "leader"), Broker(tmp_path / "follower")
     for sequence in range(5):
         leader.log.append_as_leader(idempotent(7, sequence, b"a"), 0, NOW)
@@ -421,7 +421,7 @@ def test_a_follower_recognises_what_was_sent_to_the_leader(tmp_path: Path) -> No
     assert follower.log.append_as_leader(idempotent(7, 0, b"a"), 1, NOW).duplicate
 
 
-def test_truncation_takes_the_producers_back_with_it(broker: Broker) -> None:
+def test_truncation_rolls_back_the_producer_state(broker: Broker) -> None:
     for sequence in range(30):
         broker.log.append_as_leader(idempotent(7, sequence, b"a"), 0, NOW)
     broker.log.truncate_to(12)
@@ -478,7 +478,9 @@ def test_a_marker_of_a_fenced_coordinator_or_producer_is_refused(broker: Broker)
 
 
 def test_offsets_of_a_fenced_producer_are_refused(broker: Broker) -> None:
-    """A coordinator of groups writes them on behalf of the producer, whose transaction another one has ended."""
+    """The group coordinator writes offsets for the producer, whose transaction the transaction coordinator has
+    ended.
+    """
     log = broker.log
     log.append_as_leader(marker(7, ControlType.ABORT, epoch=3), 0, NOW, origin=AppendOrigin.COORDINATOR)
     late = build_batch([NewRecord(b"k", b"v", NOW)], producer_id=7, producer_epoch=2, transactional=True)
@@ -511,7 +513,7 @@ def test_a_coordinator_appends_several_batches_at_once(broker: Broker) -> None:
 # --- Retention
 
 
-def test_old_segments_go_and_the_log_starts_behind_them(broker: Broker) -> None:
+def test_deleting_old_segments_advances_the_log_start(broker: Broker) -> None:
     fill(broker, 40)
     broker.set_config(replace(SMALL, retention_bytes=1_200, retention_ms=-1))
     removed = broker.log.delete_old_segments(NOW, high_watermark=40)
@@ -533,7 +535,7 @@ def test_nothing_above_the_high_watermark_is_deleted(broker: Broker) -> None:
     assert broker.log.log_start_offset <= 10
 
 
-def test_a_log_of_which_everything_is_old_goes_on_empty_where_it_was(broker: Broker) -> None:
+def test_a_fully_expired_log_continues_empty_at_its_end_offset(broker: Broker) -> None:
     fill(broker, 40)
     broker.set_config(replace(SMALL, retention_ms=1_000))
     broker.log.delete_old_segments(NOW + 10_000, high_watermark=40)
@@ -557,7 +559,7 @@ def test_the_log_start_only_moves_forward_and_not_beyond_the_end(broker: Broker)
 # --- Syncing
 
 
-def test_what_was_synced_is_durable_and_what_came_meanwhile_is_not(broker: Broker) -> None:
+def test_records_appended_during_a_sync_are_not_durable(broker: Broker) -> None:
     fill(broker, 5)
     plan = broker.log.flush_plan()
     fill(broker, 3)
@@ -565,7 +567,7 @@ def test_what_was_synced_is_durable_and_what_came_meanwhile_is_not(broker: Broke
     assert (broker.log.durable_end_offset, broker.log.unflushed_records) == (5, 3)
 
 
-def test_a_sync_that_a_truncation_overtook_counts_for_nothing(broker: Broker) -> None:
+def test_a_truncation_during_a_sync_invalidates_the_sync(broker: Broker) -> None:
     fill(broker, 10)
     plan = broker.log.flush_plan()
     broker.log.truncate_to(4)
@@ -574,7 +576,7 @@ def test_a_sync_that_a_truncation_overtook_counts_for_nothing(broker: Broker) ->
     assert broker.log.durable_end_offset == 0
 
 
-def test_a_plan_names_sealed_segments_their_indexes_and_the_folder_once(broker: Broker) -> None:
+def test_a_flush_plan_lists_sealed_segments_their_indexes_and_the_directory_once(broker: Broker) -> None:
     fill(broker, 20)
     plan = broker.log.flush_plan()
     assert len(plan.files) == broker.log.segment_count
@@ -586,7 +588,7 @@ def test_a_plan_names_sealed_segments_their_indexes_and_the_folder_once(broker: 
 
 
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:
-    """What was appended behind the plan went to the file that the plan syncs, but maybe after its sync."""
+    """Records appended after the plan was made are in a file that the plan syncs, but may have missed that sync."""
     fill(broker, 1)
     plan = broker.log.flush_plan()
     fill(broker, 20)

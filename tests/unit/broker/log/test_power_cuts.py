@@ -1,6 +1,6 @@
-"""After a power cut a log is what it was at some moment before: never old batches in the midst of new ones.
+"""After a power loss a log equals one of its earlier states. Truncated batches never reappear among newer batches.
 
-Nor does it tell of other aborted transactions than those whose markers it holds.
+The log also lists only those aborted transactions whose markers it contains.
 """
 
 import random
@@ -33,22 +33,22 @@ def start(medium: Medium) -> LogDir:
     directory.load(lambda _: SMALL)
     assert not directory.corrupt
     if PARTITION not in directory.logs:
-        # Of an empty log not even the folder has to outlive a power cut.
+        # Even the directory of an empty log may be lost in a power loss.
         directory.create_partition(PARTITION, TOPIC_ID, SMALL)
     return directory
 
 
 class Writer:
-    """Makes batches of one record each, all of them different; some are transactions that are aborted at once."""
+    """Builds distinct one-record batches. Some are transactions that are aborted immediately."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self._written = 0
-        #: Who aborted, by the value of the marker.
+        #: The producer id of each aborted transaction, by the value of its marker.
         self.aborted: dict[bytes, int] = {}
 
     def batches(self, count: int) -> tuple[list[bytearray], list[bytes]]:
-        """With the values of their records."""
+        """Return new batches and the values of their records."""
         batches: list[bytearray] = []
         while len(batches) < count:
             self._written += 1
@@ -69,7 +69,7 @@ def _value(batch: bytearray) -> bytes:
 
 
 def append_followed(log: PartitionLog, epoch: int, batches: list[bytearray]) -> None:
-    """What a leader of that epoch sent, in one piece."""
+    """Append `batches` as a follower, in one message from a leader of `epoch`."""
     end_offset, pieces = log.log_end_offset, bytearray()
     for number, batch in enumerate(batches):
         stamp(batch, end_offset + number, epoch)
@@ -83,7 +83,7 @@ def test_what_was_cut_off_never_comes_back_among_what_was_written_since(first_se
         rng = random.Random(seed)
         medium = Medium(seed)
         directory = start(medium)
-        #: What the log held at each moment since it was last on the disk, as a whole.
+        #: Every state of the log since it was last fully synced.
         moments: list[list[bytes]] = [[]]
         writer, epoch = Writer(rng), 0
         for _ in range(60):

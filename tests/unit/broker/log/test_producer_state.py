@@ -29,7 +29,7 @@ class Log:
         self.end = 0
 
     def append(self, batch: BatchHeader, *, verified: bool = True) -> str:
-        """What the producer hears: "ok", "duplicate" or the name of the error."""
+        """Append a batch and return "ok", "duplicate" or the name of the error."""
         if self.states.find_duplicate(batch) is not None:
             return "duplicate"
         try:
@@ -61,7 +61,7 @@ def test_sequences_must_follow_each_other() -> None:
     assert log.append(header(6)) == "ok"
 
 
-def test_the_last_five_batches_are_recognised_and_no_more() -> None:
+def test_only_the_last_five_batches_are_detected_as_duplicates() -> None:
     log = Log()
     for sequence in range(8):
         log.append(header(sequence))
@@ -95,12 +95,12 @@ def test_an_older_epoch_is_fenced_and_a_newer_one_starts_at_zero() -> None:
     assert log.append(header(1, epoch=3)) == "INVALID_PRODUCER_EPOCH"
 
 
-def test_a_producer_that_nothing_is_known_of_may_start_anywhere() -> None:
+def test_an_unknown_producer_may_start_at_any_sequence() -> None:
     """KIP-360."""
     assert Log().append(header(123)) == "ok"
 
 
-def test_idle_producers_are_forgotten_unless_their_transaction_is_open() -> None:
+def test_idle_producers_expire_unless_their_transaction_is_open() -> None:
     log = Log()
     log.append(header(0, pid=1))
     log.append(header(0, pid=2, transactional=True))
@@ -109,7 +109,7 @@ def test_idle_producers_are_forgotten_unless_their_transaction_is_open() -> None
     assert list(log.states.entries) == [2]
 
 
-def test_the_longest_idle_producer_makes_room(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_longest_idle_producer_is_evicted_at_capacity(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(producer_state, "PRODUCERS_MAX", 3)
     log = Log()
     log.append(header(0, pid=1, transactional=True))
@@ -120,8 +120,8 @@ def test_the_longest_idle_producer_makes_room(monkeypatch: pytest.MonkeyPatch) -
     assert sorted(log.states.entries) == [1, 2, 4]
 
 
-def test_a_transaction_needs_its_coordinators_word_once() -> None:
-    """KIP-890: a late batch must not open a transaction that nobody will end."""
+def test_a_transaction_must_be_verified_once() -> None:
+    """KIP-890: a late batch must not open a hanging transaction."""
     log = Log()
     assert log.append(header(0, transactional=True), verified=False) == "INVALID_TXN_STATE"
     assert log.append(header(0, transactional=True)) == "ok"
@@ -160,10 +160,8 @@ def test_the_first_unstable_offset_is_that_of_the_oldest_undecided_transaction()
         (2, 5, "ok"),
     ],
 )
-def test_a_marker_of_transactions_version_2_has_an_epoch_above_that_of_the_data(
-    version: int, epoch: int, code: str
-) -> None:
-    """KIP-1228: that of the transaction before, sent twice, must not end the next one."""
+def test_a_version_2_marker_needs_a_higher_epoch_than_the_data(version: int, epoch: int, code: str) -> None:
+    """KIP-1228: a duplicate marker of the previous transaction must not end the next transaction."""
     log = Log()
     log.append(header(0, epoch=4, transactional=True))
     assert log.check_marker(epoch, version) == code
@@ -172,21 +170,21 @@ def test_a_marker_of_transactions_version_2_has_an_epoch_above_that_of_the_data(
     assert log.check_marker(4, version) == "INVALID_PRODUCER_EPOCH"
 
 
-def test_the_last_epoch_of_a_producer_ends_with_itself() -> None:
+def test_a_marker_at_the_maximum_epoch_needs_no_bump() -> None:
     log = Log()
     log.append(header(0, epoch=0x7FFF, transactional=True))
     assert log.check_marker(0x7FFF, 2) == "ok"
 
 
-def test_a_transaction_is_open_in_its_epoch_alone() -> None:
+def test_a_transaction_is_open_only_in_its_own_epoch() -> None:
     log = Log()
     log.append(header(0, epoch=4, transactional=True))
     assert [log.states.is_in_transaction(7, epoch) for epoch in (3, 4, 5)] == [False, True, False]
     assert log.append(header(0, epoch=5, transactional=True), verified=False) == "INVALID_TXN_STATE"
 
 
-def test_a_marker_makes_the_answer_of_a_coordinator_void() -> None:
-    """KIP-890: the answer may be about the transaction that ended meanwhile."""
+def test_a_marker_invalidates_a_pending_verification() -> None:
+    """KIP-890: the coordinator's response may refer to the transaction that has just ended."""
     log = Log()
     log.states.expect_transaction(7)
     log.append(header(0, pid=8, transactional=True))
@@ -209,7 +207,7 @@ def test_a_marker_without_an_open_transaction_ends_none_and_still_fences() -> No
         st.tuples(st.integers(0, 3), st.integers(0, 2), st.integers(0, 12), st.integers(1, 3)), min_size=1, max_size=60
     )
 )
-def test_accepted_sequences_are_dense_and_epochs_never_fall(attempts: list[tuple[int, int, int, int]]) -> None:
+def test_accepted_sequences_are_contiguous_and_epochs_never_decrease(attempts: list[tuple[int, int, int, int]]) -> None:
     log = Log()
     accepted: dict[int, list[tuple[int, int, int]]] = {}
     for pid, epoch, sequence, count in attempts:
@@ -224,7 +222,7 @@ def test_accepted_sequences_are_dense_and_epochs_never_fall(attempts: list[tuple
 # --- Snapshots
 
 
-def test_a_snapshot_keeps_the_batches_that_may_come_again_the_epochs_and_the_open_transactions() -> None:
+def test_a_snapshot_keeps_recent_batches_epochs_and_open_transactions() -> None:
     log = Log()
     for sequence in range(WINDOW + 2):
         log.append(header(sequence, pid=1))
@@ -236,7 +234,7 @@ def test_a_snapshot_keeps_the_batches_that_may_come_again_the_epochs_and_the_ope
     assert render_snapshot(restored) == render_snapshot(log.states)
 
 
-def test_of_producers_that_were_idle_for_long_a_snapshot_keeps_the_last_batch() -> None:
+def test_a_snapshot_keeps_only_the_last_batch_of_the_longest_idle_producers() -> None:
     log = Log()
     for pid in range(WINDOWS_MAX + 1):
         for sequence in (0, 1):
@@ -245,7 +243,7 @@ def test_of_producers_that_were_idle_for_long_a_snapshot_keeps_the_last_batch() 
     assert [len(entry.batches) for entry in restored.entries.values()] == [1] + [2] * WINDOWS_MAX
 
 
-def test_the_bytes_of_a_snapshot_are_kafkas() -> None:
+def test_a_snapshot_uses_kafkas_format() -> None:
     states = ProducerStates()
     states.update(header(5, 2), 100)
     content = render_snapshot(states)

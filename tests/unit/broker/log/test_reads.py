@@ -1,4 +1,4 @@
-"""What is remembered of where batches stand is forgotten when they stand elsewhere, or nowhere any more."""
+"""Cached batch positions are invalidated when batches move or are removed."""
 
 import random
 from pathlib import Path
@@ -14,14 +14,14 @@ from cluster.seams import Buffer
 from tests.unit.broker.log.cleaner.compacted import clean, config, keyed
 from tests.unit.broker.log.logs import NOW, SMALL, Broker, plain, read_values
 
-#: What a log goes through; mostly it grows.
+#: Events that happen to a log, weighted toward appends.
 EVENTS = ["append"] * 6 + ["truncate", "truncate", "roll", "delete", "compact", "restart", "begin anew"]
 
 
 def read_everywhere(log: PartitionLog) -> None:
-    """Each offset gives the batch that a reader without any memory finds.
+    """Assert that each offset returns the same batch as an uncached read.
 
-    Backwards first: a read that goes on from the one before it would set right what is remembered wrongly.
+    Read backwards first, because a sequential read would repair a stale cache entry.
     """
     end_offset = log.log_end_offset
     offsets = range(log.log_start_offset, end_offset)
@@ -34,7 +34,7 @@ def read_everywhere(log: PartitionLog) -> None:
             data = data.read(len(data))
         expected = cold.read(offset, len(data), end_offset, end_offset, min_one_batch=True)
         assert data == expected.data, offset
-        # They may go on at either end of a gap.
+        # The two readers may continue at either end of a gap.
         assert log.read(next_offset, 1).data == log.read(expected.next_offset, 1).data, offset
 
 
@@ -47,11 +47,11 @@ def _few_records_may_stay_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("rolls", [False, True])
 @pytest.mark.parametrize("kept", [3, 0])
 def test_reads_stay_right_after_a_truncation(tmp_path: Path, first_cut: int, rolls: bool, kept: int) -> None:
-    """A segment of which nothing is kept is written to again; behind any other a new one begins."""
+    """A segment that is truncated to empty is reused. After any other truncation a new segment begins."""
     broker = Broker(tmp_path)
     for number in range(8):
         broker.log.append_as_leader(plain(b"%d" % number), 0, NOW)
-    # Behind a truncation the positions of what is left are found by walking, and remembered for the next read.
+    # After a truncation, the positions of the remaining batches are found by scanning and are cached.
     broker.log.truncate_to(first_cut)
     read_everywhere(broker.log)
     broker.log.truncate_to(kept)
@@ -98,7 +98,7 @@ def test_reads_stay_right_whatever_happens_to_the_log(tmp_path: Path, seed: int)
 
 
 @pytest.mark.skipif(not reader.__file__.endswith(".py"), reason="a compiled module has its constants built in")
-def test_what_was_written_by_this_process_stays_on_the_disk_until_it_is_sent(tmp_path: Path) -> None:
+def test_batches_written_by_this_process_are_sent_directly_from_the_file(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     for _ in range(TAIL_BATCHES_MAX + 100):
         broker.log.append_as_leader(plain(b"x"), 0, NOW)
@@ -111,13 +111,13 @@ def test_what_was_written_by_this_process_stays_on_the_disk_until_it_is_sent(tmp
     # In a sealed segment, and among the last batches.
     assert stays(0)
     assert stays(end_offset - 3)
-    # What another process wrote has to be checked first.
+    # Batches written by an earlier process must be read and checked first.
     broker.stop()
     broker.start()
     assert not stays(0)
 
 
-def test_what_a_leader_keeps_for_its_followers_is_gone_with_the_batch(tmp_path: Path) -> None:
+def test_truncation_removes_a_batch_from_the_leaders_tail_cache(tmp_path: Path) -> None:
     broker, later = Broker(tmp_path / "first"), Broker(tmp_path / "later")
     for log, value in ((broker.log, b"mine"), (later.log, b"yours")):
         log.append_as_leader(plain(b"both"), 0, NOW)

@@ -1,4 +1,4 @@
-"""After any stop a log is a prefix of what it was, at least as long as what was on disk, or it is refused."""
+"""After any stop, a log recovers to a prefix that includes all synced data, or is rejected as corrupt."""
 
 import shutil
 from collections.abc import Callable
@@ -37,7 +37,7 @@ TINY = LogConfig(segment_bytes=300, index_interval_bytes=100)
 
 
 def three_segments(root: Path) -> Broker:
-    """Ten batches of two epochs, some of a producer, over three segments."""
+    """Return a log of three segments with ten batches in two epochs, some from an idempotent producer."""
     broker = Broker(root, TINY)
     for number in range(10):
         data = plain(b"v%d" % number, timestamp=NOW + number)
@@ -56,7 +56,7 @@ class Damaged:
         self.scratch = scratch
 
     def start(self, damage: Callable[[Path], None]) -> Broker:
-        """Raises LogCorrupt when the log is refused. Whoever gets a broker must kill it."""
+        """Start a damaged copy, which the caller must kill. Raises LogCorrupt if the log is rejected."""
         target = self.scratch / "copy"
         if target.exists():
             shutil.rmtree(target)
@@ -76,7 +76,7 @@ def same_records(records: list[Record], prefix_of: list[Record]) -> bool:
     return records == prefix_of[: len(records)]
 
 
-def test_a_log_cut_at_any_byte_above_the_recovery_point_is_the_longest_whole_prefix(tmp_path: Path) -> None:
+def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     whole = read_bytes(broker.log)
     records = records_of(whole)
@@ -137,7 +137,7 @@ def flip(name: str, position: int, mask: int) -> Callable[[Path], None]:
 def test_every_flipped_byte_below_the_recovery_point_is_refused_at_start_or_when_read(
     tmp_path: Path, stop: str
 ) -> None:
-    """Never a wrong byte, whichever segment it is in, and nothing is cut."""
+    """In every segment, corrupt data is never served and never truncated."""
     broker = three_segments(tmp_path / "log")
     if stop == "clean":
         broker.stop()
@@ -151,7 +151,7 @@ def test_every_flipped_byte_below_the_recovery_point_is_refused_at_start_or_when
 
 
 def served_or_none(damaged: Damaged, damage: Callable[[Path], None]) -> bytes | None:
-    """Everything the damaged log gives out, or None when it was refused, at the start or by a read."""
+    """Return all data that the damaged log serves, or None if startup or a read rejected the log."""
     try:
         copy = damaged.start(damage)
     except LogCorrupt:
@@ -165,7 +165,7 @@ def served_or_none(damaged: Damaged, damage: Callable[[Path], None]) -> bytes | 
 
 
 def test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix(tmp_path: Path) -> None:
-    """The leader epoch alone may be wrong there: no checksum covers it, and nothing else knows it yet."""
+    """Only the leader epoch may be wrong: no checksum covers it, and it is not yet stored anywhere else."""
     broker = three_segments(tmp_path / "log")
     records = records_of(read_bytes(broker.log))
     broker.kill()
@@ -178,7 +178,7 @@ def test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix(tmp_path: 
 
 
 @pytest.mark.parametrize("suffix", [".index", ".timeindex", ".snapshot"])
-def test_every_flipped_byte_of_a_derived_file_changes_nothing_that_is_read(tmp_path: Path, suffix: str) -> None:
+def test_a_flipped_byte_in_a_derived_file_does_not_affect_reads(tmp_path: Path, suffix: str) -> None:
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     broker.stop()
@@ -202,7 +202,7 @@ def assert_serves(log: PartitionLog, values: list[bytes | None]) -> None:
 
 @pytest.mark.parametrize("suffix", ["index", ".timeindex", ".snapshot", "leader-epoch-checkpoint"])
 @pytest.mark.parametrize("damage", ["missing", "empty", "noise"])
-def test_derived_files_may_be_missing_empty_or_noise(tmp_path: Path, suffix: str, damage: str) -> None:
+def test_derived_files_may_be_missing_empty_or_garbage(tmp_path: Path, suffix: str, damage: str) -> None:
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     epochs = broker.log.epochs.entries
@@ -221,7 +221,7 @@ def test_derived_files_may_be_missing_empty_or_noise(tmp_path: Path, suffix: str
 
 @pytest.mark.parametrize("clean", [True, False])
 def test_whatever_a_producer_may_send_again_is_a_duplicate_after_a_start(tmp_path: Path, clean: bool) -> None:
-    """Also what lies before the segment that the start begins to read at."""
+    """This includes batches before the segment at which recovery starts."""
     broker = Broker(tmp_path)
     for sequence in range(WINDOW + 1):
         broker.log.append_as_leader(idempotent(7, sequence, b"v"), 1, NOW)
@@ -246,7 +246,7 @@ def test_an_unreadable_checkpoint_counts_as_absent(tmp_path: Path, name: str) ->
     assert read_values(broker.start())[-9:] == values[-9:]
 
 
-def test_zeros_behind_the_last_batch_are_the_end(tmp_path: Path) -> None:
+def test_zeros_after_the_last_batch_are_truncated(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     broker.flush()
@@ -259,7 +259,7 @@ def test_zeros_behind_the_last_batch_are_the_end(tmp_path: Path) -> None:
     assert path.stat().st_size == size
 
 
-def test_an_empty_new_segment_and_files_of_nobody_are_normal(tmp_path: Path) -> None:
+def test_an_empty_new_segment_and_stray_files_are_tolerated(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     broker.flush()
@@ -279,8 +279,8 @@ def test_an_empty_new_segment_and_files_of_nobody_are_normal(tmp_path: Path) -> 
     }
 
 
-def test_a_stale_segment_behind_a_torn_one_is_dropped(tmp_path: Path) -> None:
-    """Its names may come back with a power loss after a truncation removed them."""
+def test_a_stale_segment_after_a_torn_segment_is_dropped(tmp_path: Path) -> None:
+    """A power loss can restore the files that a truncation removed."""
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     stale = broker.files(".log")[-1]
@@ -313,8 +313,8 @@ def test_a_log_without_any_of_its_segments_is_refused(tmp_path: Path) -> None:
         broker.start()
 
 
-def test_what_is_known_of_a_corrupt_log_outlives_the_next_stop(tmp_path: Path) -> None:
-    """Else it would be cut at the second start, as if the damage were a torn tail."""
+def test_a_corrupt_log_is_still_rejected_after_another_restart(tmp_path: Path) -> None:
+    """Otherwise the second start would mistake the corruption for a torn tail and truncate it."""
     broker = three_segments(tmp_path / "log")
     broker.flush()
     broker.kill()
@@ -338,7 +338,7 @@ def test_a_tail_lost_below_the_log_start_leaves_an_empty_log_there(tmp_path: Pat
     assert log.append_as_leader(plain(b"next"), 3, NOW).base_offset == 9
 
 
-def test_a_clean_start_trusts_and_an_unclean_one_vouches_for_no_more_than_the_checkpoint(tmp_path: Path) -> None:
+def test_an_unclean_start_takes_its_recovery_point_from_the_checkpoint(tmp_path: Path) -> None:
     broker = Broker(tmp_path / "log", SMALL)
     for number in range(20):
         broker.log.append_as_leader(plain(b"%d" % number), 0, NOW)
@@ -351,7 +351,9 @@ def test_a_clean_start_trusts_and_an_unclean_one_vouches_for_no_more_than_the_ch
 
 
 def test_the_folder_of_a_log_that_was_never_flushed_is_synced_by_a_later_process(tmp_path: Path) -> None:
-    """The process that made the folder was killed: a power cut may take it still, with everything in it."""
+    """The process that created the directory was killed, so a power loss could still remove the directory and its
+    files.
+    """
     broker = Broker(tmp_path)
     broker.kill()
     log = broker.start()
@@ -359,7 +361,7 @@ def test_the_folder_of_a_log_that_was_never_flushed_is_synced_by_a_later_process
     assert f"{PARTITION}/partition.metadata" in log.flush_plan().paths
 
 
-def test_a_segment_made_since_the_last_flush_has_its_name_synced_by_a_later_process(tmp_path: Path) -> None:
+def test_a_later_process_syncs_the_directory_entry_of_an_unflushed_segment(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.flush()
@@ -372,7 +374,9 @@ def test_a_segment_made_since_the_last_flush_has_its_name_synced_by_a_later_proc
 
 @pytest.mark.parametrize("left_over", ["a batch", "zeros"])
 def test_what_a_power_cut_brings_back_behind_a_sealed_segment_is_cut_again(tmp_path: Path, left_over: str) -> None:
-    """The recovery point is where the next segment begins: nothing says that the cut before it reached the disk."""
+    """The recovery point is at the start of the next segment, but the earlier truncation may not have reached the
+    disk.
+    """
     broker = Broker(tmp_path / "log")
     for value in (b"v0", b"v1"):
         broker.log.append_as_leader(plain(value), 1, NOW)
@@ -396,7 +400,7 @@ def test_what_a_power_cut_brings_back_behind_a_sealed_segment_is_cut_again(tmp_p
 @pytest.mark.parametrize("loses_sectors", [False, True])
 @pytest.mark.parametrize("flushed", [0, 3])
 def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(flushed: int, loses_sectors: bool) -> None:
-    """The system says once that a sync failed; the next one succeeds, and reads show what no disk holds, or fail."""
+    """The OS reports a failed sync only once. The next sync succeeds, and reads return unwritten data or fail."""
     config = replace(SMALL, flush_messages=1)
     medium = Medium(seed=1)
 
@@ -430,7 +434,7 @@ def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(flu
     assert flushed <= len(acknowledged) < 20
 
 
-def test_a_log_is_good_up_to_the_first_batch_that_the_disk_cannot_read() -> None:
+def test_a_log_is_valid_up_to_the_first_unreadable_batch() -> None:
     medium = Medium(seed=1)
 
     def start() -> LogDir:
@@ -456,8 +460,8 @@ def test_a_log_is_good_up_to_the_first_batch_that_the_disk_cannot_read() -> None
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_an_aborted_transaction_is_known_for_as_long_as_its_records_stand_in_the_log(seed: int) -> None:
-    """After a kill the list of them is made anew. It must be on disk before nobody looks at its segment again."""
+def test_an_aborted_transaction_is_listed_as_long_as_its_records_are_in_the_log(seed: int) -> None:
+    """After a kill the transaction index is rebuilt. It must be synced before the recovery point passes its segment."""
     medium = Medium(seed=seed)
 
     def start() -> LogDir:

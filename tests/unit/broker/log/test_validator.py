@@ -1,4 +1,4 @@
-"""A leader refuses what some client could not read, and its log says of records what is true of them."""
+"""Batch validation: the leader rejects batches that some client could not read, and corrects inaccurate headers."""
 
 import gzip
 from collections.abc import Callable
@@ -23,12 +23,12 @@ APPEND_TIME = LogConfig(message_timestamp_type=TimestampType.LOG_APPEND_TIME)
 
 
 def with_header(data: bytearray, **fields: int) -> bytearray:
-    """The same records under a changed header and a valid checksum."""
+    """Return the same records with changed header fields and a valid checksum."""
     return assemble(parse_header(data)._replace(**fields), data[batch.HEADER_SIZE :])
 
 
 def with_payload(codec: int, record_count: int, payload: bytes) -> bytearray:
-    """Records as they are given, compressed already if they are, under a header that fits them."""
+    """Return a batch with a matching header around `payload`, which must already be compressed with `codec`."""
     fields = {"attributes": codec, "record_count": record_count, "last_offset_delta": record_count - 1}
     return assemble(parse_header(ONE)._replace(**fields), payload)
 
@@ -116,7 +116,7 @@ REFUSED: dict[str, tuple[Callable[[], bytearray], ErrorCode]] = {
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_refused(case: str) -> None:
+def test_an_invalid_batch_is_rejected(case: str) -> None:
     make, code = REFUSED[case]
     with pytest.raises(KafkaError) as caught:
         check_batches(make(), DEFAULT, NOW, AppendOrigin.CLIENT)
@@ -137,14 +137,14 @@ def test_a_good_batch_passes_untouched() -> None:
         assert checked.log_append_time == -1
 
 
-def test_the_largest_message_that_is_allowed_is_allowed() -> None:
+def test_a_batch_of_exactly_max_message_bytes_is_accepted() -> None:
     data = plain(b"x" * 1_000)
     check_batches(data, replace(DEFAULT, max_message_bytes=len(data)), NOW, AppendOrigin.CLIENT)
     with pytest.raises(KafkaError):
         check_batches(data, replace(DEFAULT, max_message_bytes=len(data) - 1), NOW, AppendOrigin.CLIENT)
 
 
-def test_whatever_java_reads_is_taken() -> None:
+def test_encodings_that_the_java_client_reads_are_accepted() -> None:
     both = RECORD + SECOND
     for codec, payload in (
         (0, both),
@@ -185,9 +185,7 @@ def test_timestamps_out_of_range_are_named_one_by_one() -> None:
 
 @pytest.mark.parametrize("codec", list(CompressionType))
 @pytest.mark.parametrize("config", [DEFAULT, COMPACTED])
-def test_the_largest_timestamp_is_that_of_the_records_whatever_the_producer_says(
-    config: LogConfig, codec: CompressionType
-) -> None:
+def test_max_timestamp_is_recomputed_from_the_records(config: LogConfig, codec: CompressionType) -> None:
     records = [NewRecord(b"k", b"v", NOW + delta) for delta in (0, 70, -5)]
     for said in (-1, NOW, NOW + 99_999_999):
         data = with_header(build_batch(records, compression=codec), max_timestamp=said)
@@ -198,7 +196,7 @@ def test_the_largest_timestamp_is_that_of_the_records_whatever_the_producer_says
         assert checksum_matches(checked.buffer, header)
 
 
-def test_a_record_too_far_ahead_is_named_whatever_the_header_says() -> None:
+def test_a_record_too_far_in_the_future_is_reported_regardless_of_the_header() -> None:
     records = [NewRecord(None, b"v", NOW), NewRecord(None, b"v", NOW + 7_200_000)]
     for said in (NOW, NOW + 7_200_000):
         with pytest.raises(RecordsRejected) as caught:
@@ -207,8 +205,8 @@ def test_a_record_too_far_ahead_is_named_whatever_the_header_says() -> None:
         assert [error.batch_index for error in caught.value.record_errors] == [1]
 
 
-def test_only_the_log_says_whose_timestamps_count() -> None:
-    """A producer that calls its timestamps append times is corrected, or refused where they would be."""
+def test_only_the_topic_config_sets_the_timestamp_type() -> None:
+    """A batch that claims LogAppendTime is corrected, or rejected if the topic uses LogAppendTime."""
     data = with_header(ONE, attributes=batch.LOG_APPEND_TIME_BIT, max_timestamp=5)
     header = check_batches(bytearray(data), DEFAULT, NOW, AppendOrigin.CLIENT).batches[0][1]
     assert header.timestamp_type is TimestampType.CREATE_TIME
@@ -219,7 +217,7 @@ def test_only_the_log_says_whose_timestamps_count() -> None:
     assert [error.batch_index for error in caught.value.record_errors] == [0]
 
 
-def test_a_producer_cannot_say_when_tombstones_go() -> None:
+def test_a_producer_cannot_set_the_delete_horizon() -> None:
     """The bit would turn the first timestamp into the time from which compaction drops them (KIP-534)."""
     data = with_header(plain(b"x", key=b"k"), attributes=batch.DELETE_HORIZON_BIT)
     assert not check_batches(data, COMPACTED, NOW, AppendOrigin.CLIENT).batches[0][1].has_delete_horizon
@@ -228,7 +226,7 @@ def test_a_producer_cannot_say_when_tombstones_go() -> None:
 @pytest.mark.parametrize(
     "config", [APPEND_TIME, replace(COMPACTED, message_timestamp_type=TimestampType.LOG_APPEND_TIME)]
 )
-def test_append_time_replaces_the_producers_whatever_that_was(config: LogConfig) -> None:
+def test_log_append_time_replaces_any_producer_timestamp(config: LogConfig) -> None:
     for timestamp in (-1, 5, NOW + 99_999_999):
         data = plain(b"x", b"y", key=b"k", timestamp=timestamp)
         checked = check_batches(data, config, NOW, AppendOrigin.CLIENT)
@@ -240,9 +238,7 @@ def test_append_time_replaces_the_producers_whatever_that_was(config: LogConfig)
 
 @pytest.mark.parametrize("target", list(CompressionType))
 @pytest.mark.parametrize("codec", list(CompressionType))
-def test_another_codec_is_exchanged_and_the_same_one_left_alone(
-    codec: CompressionType, target: CompressionType
-) -> None:
+def test_a_batch_is_recompressed_only_if_its_codec_differs(codec: CompressionType, target: CompressionType) -> None:
     data = plain(b"x" * 50, b"y", key=b"k", codec=codec)
     before = bytes(data)
     checked = check_batches(data, replace(DEFAULT, compression_type=target), NOW, AppendOrigin.CLIENT)
@@ -264,7 +260,7 @@ def test_a_batch_is_compressed_at_the_level_of_its_topic() -> None:
     assert sizes[0] > sizes[1]
 
 
-def test_a_batch_that_grows_too_large_without_its_codec_is_refused() -> None:
+def test_a_batch_that_is_too_large_after_decompression_is_rejected() -> None:
     config = LogConfig(compression_type=CompressionType.NONE, max_message_bytes=500)
     with pytest.raises(KafkaError) as caught:
         check_batches(plain(b"x" * 2_000, codec=CompressionType.ZSTD), config, NOW, AppendOrigin.CLIENT)

@@ -22,7 +22,7 @@ from tests.unit.controller.fakes import FakeNet, Spawner, run
 
 
 class Broker:
-    """A link and what it was told."""
+    """A controller link and the callbacks that it has made."""
 
     def __init__(
         self, controllers: Controllers, broker_id: int, life: int = 1, previous_epoch: int = -1, cluster_id: str = ""
@@ -66,7 +66,7 @@ class Broker:
 
 
 def story(scenario: Callable[[Controllers], Awaitable[None]], **keys: str) -> None:
-    """Run `scenario` on controllers that it starts itself; nothing may have failed in the background."""
+    """Run `scenario`, which starts the controllers itself, and assert that no background task failed."""
 
     async def main() -> None:
         controllers = Controllers(**keys)
@@ -125,7 +125,7 @@ def test_images_arrive_in_order_without_gaps() -> None:
     story(scenario)
 
 
-def test_a_created_topic_is_known_to_every_broker_when_the_answer_comes() -> None:
+def test_every_broker_knows_a_created_topic_before_the_response() -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         created = await brokers[0].create("t", 3)
@@ -137,7 +137,7 @@ def test_a_created_topic_is_known_to_every_broker_when_the_answer_comes() -> Non
     story(scenario)
 
 
-def test_a_broker_that_is_long_in_reading_an_update_keeps_its_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_broker_that_is_slow_to_decode_an_update_keeps_its_lease(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(controllers: Controllers) -> None:
         async def slowly(work, *arguments):
             await asyncio.sleep(3)
@@ -237,7 +237,7 @@ def test_only_the_broker_on_the_node_of_the_former_controller_is_probed_at_once(
         brokers = await _three(controllers)
         beside = await Broker(controllers, 100).start()
         assert await beside.link.wait_unfenced(5000)
-        # It reaches the controllers, but they do not reach it.
+        # This broker can reach the controllers, but they cannot reach it.
         del controllers.hub.nets[brokers[0].endpoint]
         await controllers.kill(100)
         await beside.kill()
@@ -265,7 +265,7 @@ def test_a_broker_that_dies_with_its_controller_is_fenced_soon_by_the_next_one()
     story(scenario)
 
 
-def test_a_controller_that_lost_its_leadership_sends_brokers_on() -> None:
+def test_a_deposed_controller_redirects_brokers() -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         controllers.group.elect(102)
@@ -277,7 +277,7 @@ def test_a_controller_that_lost_its_leadership_sends_brokers_on() -> None:
     story(scenario)
 
 
-def test_the_status_of_the_quorum_is_the_active_controllers() -> None:
+def test_the_quorum_status_comes_from_the_active_controller() -> None:
     async def scenario(controllers: Controllers) -> None:
         await controllers.start()
         broker = await Broker(controllers, 1).start()
@@ -323,7 +323,7 @@ def test_a_command_waits_for_a_controller_and_times_out_without_one() -> None:
     story(scenario)
 
 
-def test_a_broker_that_finds_no_controller_says_whom_it_asked(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_broker_that_finds_no_controller_logs_the_nodes_it_tried(caplog: pytest.LogCaptureFixture) -> None:
     def told() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
 
@@ -345,7 +345,7 @@ def test_a_broker_that_finds_no_controller_says_whom_it_asked(caplog: pytest.Log
     story(scenario)
 
 
-def test_many_commands_at_once_keep_the_window() -> None:
+def test_concurrent_commands_stay_within_the_window() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
         controllers.group.outcomes_to_lose = 100
@@ -369,7 +369,7 @@ def test_a_command_that_fails_as_a_whole_raises_its_code() -> None:
     story(scenario)
 
 
-def test_a_restarted_broker_is_let_in_before_the_lease_of_its_predecessor_ends() -> None:
+def test_a_restarted_broker_registers_before_its_previous_lease_expires() -> None:
     async def scenario(controllers: Controllers) -> None:
         (first, *others) = await _three(controllers)
         controllers.hub.mute(first.net)
@@ -382,7 +382,7 @@ def test_a_restarted_broker_is_let_in_before_the_lease_of_its_predecessor_ends()
     story(scenario)
 
 
-def test_a_second_broker_of_the_same_id_is_kept_out() -> None:
+def test_a_second_broker_with_the_same_id_is_rejected() -> None:
     async def scenario(controllers: Controllers) -> None:
         (first, *others) = await _three(controllers)
         second = Broker(controllers, 1, life=2)
@@ -456,7 +456,7 @@ def test_a_shutdown_does_not_wait_for_controllers_that_are_gone() -> None:
     story(scenario)
 
 
-def test_nobody_speaks_for_another_broker() -> None:
+def test_a_node_cannot_act_for_another_broker() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
         stranger = FakeNet(controllers.hub, "broker-2")

@@ -143,7 +143,7 @@ def test_a_group_outlives_its_last_offset_until_the_next_sweep() -> None:
 
 
 def test_offsets_expire_after_their_retention_and_their_group_with_them() -> None:
-    """KIP-211: without members the commit's own time counts."""
+    """KIP-211: in a group without members, retention starts at the commit time."""
     bench = Bench(config=GroupConfig(offsets_retention_ms=7 * DAY_MS, offsets_retention_check_interval_ms=DAY_MS))
     bench.commit("readers", 1)
     bench.pass_time(DAY_MS)
@@ -155,7 +155,7 @@ def test_offsets_expire_after_their_retention_and_their_group_with_them() -> Non
     assert facts(bench.replayed()) == facts(bench.shard)
 
 
-def test_an_old_client_says_itself_when_its_offsets_expire() -> None:
+def test_an_old_client_can_set_its_own_offset_retention() -> None:
     """OffsetCommit 2-4: retention_time_ms, kept in version 1 of the record."""
     bench = Bench(config=GroupConfig(offsets_retention_check_interval_ms=1000))
     bench.commit("readers", 1, version=3, retention_time_ms=2500)
@@ -166,7 +166,7 @@ def test_an_old_client_says_itself_when_its_offsets_expire() -> None:
     assert bench.fetch("readers", 0) == [(-1, "")]
 
 
-def test_offsets_go_with_their_topic() -> None:
+def test_offsets_are_deleted_with_their_topic() -> None:
     bench = Bench()
     bench.commit("readers", 1)
     bench.commit("readers", 2, topic="returns")
@@ -179,7 +179,7 @@ def test_offsets_go_with_their_topic() -> None:
     assert facts(bench.replayed()) == facts(bench.shard)
 
 
-def test_a_topic_that_went_while_nobody_led_is_noticed_on_loading() -> None:
+def test_a_topic_deleted_while_no_coordinator_was_active_is_detected_on_load() -> None:
     bench = Bench()
     bench.commit("readers", 1)
     bench.commit("readers", 2, topic="returns")
@@ -189,7 +189,7 @@ def test_a_topic_that_went_while_nobody_led_is_noticed_on_loading() -> None:
     assert tombstones == [(bench.records[1].key, None)]
 
 
-def test_an_offset_of_a_transaction_is_seen_when_that_is_committed():
+def test_a_transactional_offset_is_visible_after_the_commit():
     bench = Bench()
     bench.replay_open("readers", 99)
     assert bench.fetch("readers", 0) == [(-1, "")]
@@ -214,7 +214,7 @@ def test_a_later_commit_outlives_the_end_of_a_transaction():
     assert bench.fetch("readers", 0) == [(5, "")]
 
 
-def test_what_waits_for_the_end_of_a_transaction_goes_with_its_group():
+def test_pending_transactional_offsets_are_deleted_with_their_group():
     bench = Bench()
     bench.commit("readers", 5, partition=1)
     bench.replay_open("readers", 99)
@@ -224,7 +224,7 @@ def test_what_waits_for_the_end_of_a_transaction_goes_with_its_group():
 
 
 def test_what_an_open_transaction_may_change_is_not_stable():
-    """KIP-447: a consumer that takes over a partition waits for the transaction of the one before."""
+    """KIP-447: a consumer that takes over a partition waits for the previous owner's transaction."""
     bench = Bench()
     bench.commit("readers", 5)
     bench.commit("readers", 6, partition=1)
@@ -235,8 +235,8 @@ def test_what_an_open_transaction_may_change_is_not_stable():
     assert bench.fetch_stable("readers", 0, 1) == [99, 6]
 
 
-def test_a_producer_that_names_no_member_commits_for_any_group():
-    """TxnOffsetCommit 0-2 cannot name one."""
+def test_a_transactional_commit_without_a_member_id_is_accepted_for_any_group():
+    """TxnOffsetCommit versions 0-2 have no member id."""
     bench = Bench()
     member_id = member_of(bench, "readers")
     assert refused(bench, "readers") is ErrorCode.UNKNOWN_MEMBER_ID
@@ -253,8 +253,8 @@ def test_a_producer_that_names_no_member_commits_for_any_group():
         ("nobody", 1, True, ErrorCode.ILLEGAL_GENERATION),
     ],
 )
-def test_a_member_that_is_none_any_more_commits_in_no_transaction(group_id, generation_id, known_member, code):
-    """KIP-447: this fences a consumer that went on after a rebalance."""
+def test_a_transactional_commit_from_a_stale_member_is_rejected(group_id, generation_id, known_member, code):
+    """KIP-447: this fences a consumer that kept running after a rebalance."""
     bench = Bench()
     member_id = member_of(bench, "readers")
     with pytest.raises(KafkaError) as caught:
@@ -287,7 +287,7 @@ def test_an_offset_that_is_deleted_is_not_committed_by_an_older_transaction():
     assert bench.fetch("readers", 0) == [(-1, "")]
 
 
-def test_open_transactions_take_room():
+def test_pending_transactional_offsets_count_toward_the_limit():
     bench = Bench(config=GroupConfig(offsets_max=2))
     bench.commit("readers", 1)
     bench.commit_in_transaction("readers", 1, partition=1)
@@ -297,7 +297,7 @@ def test_open_transactions_take_room():
 
 
 def member_of(bench: Bench, group_id: str) -> str:
-    """Somebody who joined, and waits for its assignment."""
+    """Join a member, which then waits for its assignment, and return its id."""
     request = JoinGroupRequest(
         group_id=group_id,
         session_timeout_ms=10_000,
@@ -311,7 +311,7 @@ def member_of(bench: Bench, group_id: str) -> str:
     return member.member_id
 
 
-def test_a_group_of_offsets_takes_members_in_and_keeps_its_offsets() -> None:
+def test_an_offsets_only_group_accepts_members_and_keeps_its_offsets() -> None:
     bench = Bench()
     bench.commit("readers", 5)
     kept = Kept()
@@ -326,7 +326,7 @@ def test_a_group_of_offsets_takes_members_in_and_keeps_its_offsets() -> None:
     assert refused(bench, "readers") is ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_join_that_is_refused_makes_no_group() -> None:
+def test_a_rejected_join_creates_no_group() -> None:
     bench = Bench()
     request = JoinGroupRequest(group_id="readers", session_timeout_ms=10_000, member_id="who", protocol_type="consumer")
     with pytest.raises(KafkaError):
@@ -346,7 +346,7 @@ def test_groups_are_listed_by_state_and_type() -> None:
     assert listed({"stable"}, set()) == listed(set(), {"consumer"}) == listed({"empty"}, {"share"}) == []
 
 
-def test_everything_that_a_group_has_is_fetched_with_null() -> None:
+def test_a_null_topic_list_fetches_all_offsets_of_a_group() -> None:
     bench = Bench()
     bench.commit("readers", 5)
     bench.commit("readers", 6, topic="returns")
@@ -381,7 +381,7 @@ STEPS = st.lists(
 def test_a_replay_of_the_records_is_the_live_state_after_every_event(steps: list[tuple[object, ...]]) -> None:
     bench = Bench(config=GroupConfig(offsets_retention_ms=7 * DAY_MS, offsets_retention_check_interval_ms=DAY_MS))
     for step in steps:
-        # What is not there cannot be deleted.
+        # Deleting a missing offset or group raises an error.
         with suppress(KafkaError):
             match step:
                 case ("commit", str(group), (str(topic), int(partition)), int(offset)):

@@ -1,4 +1,4 @@
-"""Claims about how causes are told: bounded, and readable when the same happens to many."""
+"""The rebalance history is bounded, and stays readable when many members cause the same event."""
 
 from broker.coordinator.effects import Now
 from broker.coordinator.groups.rebalance_history import HISTORY_LINES_MAX, Cause, HistoryEntry, RebalanceHistory, news
@@ -10,7 +10,7 @@ def at(ms: int) -> Now:
     return Now(NOW.monotonic_ms + ms, NOW.wall_ms + ms)
 
 
-def test_fifty_members_that_come_one_by_one_are_one_line() -> None:
+def test_fifty_consecutive_joins_are_merged_into_one_line() -> None:
     happenings = RebalanceHistory()
     for number in range(50):
         happenings.record_cause(at(number * 1000), number, Cause("joined", f"m{number}"))
@@ -18,14 +18,14 @@ def test_fifty_members_that_come_one_by_one_are_one_line() -> None:
     assert list(happenings) == [HistoryEntry(at(49_000).wall_ms, 49, text)]
 
 
-def test_what_happens_to_members_far_apart_in_time_is_told_apart() -> None:
+def test_member_events_far_apart_in_time_get_separate_lines() -> None:
     happenings = RebalanceHistory()
     happenings.record_cause(NOW, 1, Cause("left", "one"))
     happenings.record_cause(at(600_000), 2, Cause("left", "two"))
     assert [each.text for each in happenings] == ["member one left", "member two left"]
 
 
-def test_what_happens_to_the_group_again_and_again_is_told_once() -> None:
+def test_a_repeated_group_event_is_recorded_once() -> None:
     happenings = RebalanceHistory()
     for number in range(3):
         happenings.record_cause(at(number * 600_000), number, Cause("topics changed"))
@@ -46,7 +46,7 @@ def test_only_the_latest_lines_are_kept() -> None:
     assert [each.generation for each in happenings] == list(range(2 * HISTORY_LINES_MAX, 3 * HISTORY_LINES_MAX))
 
 
-def test_a_group_that_changes_its_kind_remembers_what_happened_before() -> None:
+def test_the_history_survives_a_group_type_change() -> None:
     before, after = RebalanceHistory(), RebalanceHistory()
     before.record_cause(NOW, 1, Cause("joined", "one"))
     before.record_cause(NOW, 2, Cause("left", "two"))
@@ -55,7 +55,7 @@ def test_a_group_that_changes_its_kind_remembers_what_happened_before() -> None:
     assert [each.text for each in after] == ["member one joined", "member two left", "upgraded"]
 
 
-def test_many_causes_of_one_step_are_a_line() -> None:
+def test_causes_of_one_step_are_logged_in_one_line() -> None:
     causes = [Cause("left", name) for name in ("one", "two", "three")]
     assert news("g", "1 -> 2", []) == "group g: 1 -> 2"
     assert news("g", "1 -> 2", causes[:1]) == "group g: 1 -> 2: member one left"
@@ -63,8 +63,8 @@ def test_many_causes_of_one_step_are_a_line() -> None:
     assert news("g", "1 -> 2", causes) == "group g: 1 -> 2: member one left, and 2 others at the same time"
 
 
-def test_what_clients_say_cannot_leave_its_line() -> None:
-    """Names and reasons come from outside: they end in logs and on terminals."""
+def test_client_text_is_sanitized_and_truncated() -> None:
+    """Names and reasons are untrusted input that ends up in logs and on terminals."""
     cause = Cause("left: \x1b[31mbye\n", "one\r\ntwo" + "x" * 10_000)
     happenings = RebalanceHistory()
     happenings.record_cause(NOW, 1, cause)

@@ -34,7 +34,7 @@ def commit_of(offset: int, *, epoch: int = 0, group_id: str = "readers") -> TxnO
 
 
 def end(rig: Rig, *, epoch: int = 1, kind: ControlType = ControlType.COMMIT) -> None:
-    """The coordinator of the transaction writes its marker."""
+    """Write the transaction marker, as the transaction coordinator does."""
     marker = build_end_txn_marker(EndTxnMarker(kind, 1), producer_id=7, producer_epoch=epoch, timestamp=WALL_MS)
     rig.replicas.append_as_coordinator(rig.partition, marker, rig.clock.wall_ms())
 
@@ -47,12 +47,12 @@ def stable(rig: Rig) -> int | ErrorCode:
 
 
 async def alone(folder: Path) -> Rig:
-    """A coordinator that answers at once."""
+    """Return a started coordinator without followers, so that it responds immediately."""
     return await Rig(folder, replicas=(1,)).start()
 
 
 @on_loop
-async def test_offsets_join_the_transaction_once_and_count_when_it_is_committed(tmp_path: Path) -> None:
+async def test_offsets_are_added_to_the_transaction_once_and_apply_on_commit(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     first = rig.ask_later(commit_of(5), 5)
     assert stable(rig) == -1
@@ -80,10 +80,10 @@ async def test_offsets_join_the_transaction_once_and_count_when_it_is_committed(
     ],
 )
 @on_loop
-async def test_what_the_producer_did_not_announce_is_refused(
+async def test_a_commit_that_fails_verification_is_rejected(
     tmp_path: Path, version: int, code: ErrorCode, told: ErrorCode
 ) -> None:
-    """Before version 5 the coordinator of the transaction confirms only what it knows."""
+    """Before version 5 the transaction coordinator only verifies the partition and does not add it."""
     rig = await alone(tmp_path)
     asked = rig.ask_later(commit_of(5), version)
     assert not rig.txn_verifier.answer(code).join
@@ -92,7 +92,7 @@ async def test_what_the_producer_did_not_announce_is_refused(
 
 
 @on_loop
-async def test_a_fenced_producer_commits_nothing_also_when_it_is_fenced_while_it_waits(tmp_path: Path) -> None:
+async def test_a_producer_fenced_before_or_during_verification_commits_nothing(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     late = rig.ask_later(commit_of(5, epoch=0), 5)
     end(rig, epoch=2, kind=ControlType.ABORT)
@@ -106,7 +106,7 @@ async def test_a_fenced_producer_commits_nothing_also_when_it_is_fenced_while_it
 
 @pytest.mark.parametrize(("kind", "expected"), [(ControlType.COMMIT, 5), (ControlType.ABORT, -1)])
 @on_loop
-async def test_an_open_transaction_survives_its_coordinator_of_groups(
+async def test_an_open_transaction_survives_a_group_coordinator_failover(
     tmp_path: Path, kind: ControlType, expected: int
 ) -> None:
     rig = await alone(tmp_path)
@@ -123,7 +123,7 @@ async def test_an_open_transaction_survives_its_coordinator_of_groups(
 
 
 @on_loop
-async def test_a_coordinator_that_lost_its_partition_while_it_asked_writes_nothing(tmp_path: Path) -> None:
+async def test_a_coordinator_that_loses_its_partition_during_verification_writes_nothing(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     asked = rig.ask_later(commit_of(5), 5)
     rig.lead(leader=2, epoch=6)
@@ -133,6 +133,6 @@ async def test_a_coordinator_that_lost_its_partition_while_it_asked_writes_nothi
 
 
 @on_loop
-async def test_transactions_need_the_name_of_a_group(tmp_path: Path) -> None:
+async def test_a_transactional_commit_requires_a_group_id(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     assert code_of(rig.ask(commit_of(5, group_id=""), 5)) is ErrorCode.INVALID_GROUP_ID

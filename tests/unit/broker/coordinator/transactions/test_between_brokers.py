@@ -1,4 +1,4 @@
-"""What coordinators and leaders send each other about transactions: every field, and what each response leads to."""
+"""Transaction requests between coordinators and leaders: their fields, and the handling of each response."""
 
 import asyncio
 from types import SimpleNamespace
@@ -34,7 +34,9 @@ def image(coordinator=1, coordinator_epoch=5, leader_of_b=3):
 
 
 def fields_left_at_their_default(struct):
-    """A field that the sender forgets arrives as its default, and the receiver's own tests never notice."""
+    """Yield the fields that still have their default. The receiver's tests cannot detect a field that the sender
+    forgot.
+    """
     default = type(struct)()
     for name in struct.rows:
         value = getattr(struct, name)
@@ -69,7 +71,7 @@ class Brokers:
             await asyncio.sleep(0)
 
     async def respond_to_markers(self, codes=None):
-        """Respond to all requests in flight; returns the partitions that each broker was asked for."""
+        """Respond to all requests in flight, and return the partitions that were sent to each broker."""
         await self.settle()
         requests, self.in_flight, asked = self.in_flight, [], {}
         for broker_id, request, response in requests:
@@ -97,7 +99,7 @@ class Brokers:
 
 @pytest.mark.parametrize(("committed", "version"), [(True, 2), (False, 1)])
 @on_loop
-async def test_a_marker_carries_all_that_was_decided(committed, version):
+async def test_a_marker_carries_every_field_of_the_decision(committed, version):
     brokers = Brokers()
     brokers.markers.answer(DECIDED._replace(committed=committed, version=version))
     await brokers.settle()

@@ -1,4 +1,4 @@
-"""The transactions of one partition: what is written is what a successor finds, and what was decided is carried out."""
+"""A transaction shard: its state survives a failover, and every decision is completed."""
 
 from collections import Counter
 from dataclasses import replace
@@ -29,7 +29,7 @@ PARTITIONS = tuple(TopicPartition("t", number) for number in range(4))
 
 
 class Asker:
-    """Waits for one answer."""
+    """A waiter that stores one response or error code."""
 
     def __init__(self) -> None:
         self.response = None
@@ -45,7 +45,7 @@ class Asker:
 
 
 class Bin:
-    """Where decisions go."""
+    """Collects decisions in place of the marker sender."""
 
     def __init__(self) -> None:
         self.decided: list[Decided] = []
@@ -120,7 +120,7 @@ class Log:
         return self.ask(lambda asker: self.shard.end(self.now, request, version, asker))
 
     def complete(self) -> None:
-        """All markers of the latest decision are written."""
+        """Report that all markers of the latest decision are written."""
         assert self.ask(lambda asker: self.shard.complete(self.now, self.markers.decided[-1], asker)).code is None
 
     def advance(self, by_ms: int) -> None:
@@ -135,7 +135,7 @@ class Log:
         return self.ask(lambda asker: self.shard.describe(ID, asker)).response.transaction_state
 
 
-def test_a_commit_is_told_to_every_partition_and_counts_at_once():
+def test_a_commit_is_sent_to_every_partition_and_acknowledged_immediately():
     log = Log()
     producer = log.begin()
     assert log.join(producer, *PARTITIONS[:2]).response == "joined"
@@ -147,7 +147,7 @@ def test_a_commit_is_told_to_every_partition_and_counts_at_once():
     assert log.state == "CompleteCommit"
 
 
-def test_who_comes_while_the_markers_are_under_way_waits_for_them():
+def test_a_request_waits_while_markers_are_in_flight():
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -159,8 +159,10 @@ def test_who_comes_while_the_markers_are_under_way_waits_for_them():
     assert log.state == "Ongoing"
 
 
-def test_a_transaction_that_waits_for_its_beginning_can_be_aborted():
-    """librdkafka aborts while its partitions are on their way. An answer about the one before would be fatal to it."""
+def test_a_transaction_that_is_waiting_to_start_can_be_aborted():
+    """librdkafka can abort while partitions are being added. A response about the previous transaction would be
+    fatal.
+    """
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -172,8 +174,8 @@ def test_a_transaction_that_waits_for_its_beginning_can_be_aborted():
     assert [decided.committed for decided in log.markers.decided] == [True, False]
 
 
-def test_who_aborts_the_next_transaction_at_once_is_taken_for_nobody_else():
-    """It has nothing to abort, but cannot know that."""
+def test_an_immediate_abort_of_the_next_transaction_is_not_mistaken_for_a_retry():
+    """The producer has nothing to abort, but cannot know that."""
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -184,8 +186,8 @@ def test_who_aborts_the_next_transaction_at_once_is_taken_for_nobody_else():
     assert aborted.response.producer_epoch == 2
 
 
-def test_who_goes_on_under_another_id_waits_for_the_markers_too():
-    """The producer learnt it from the answer to its commit, as its epochs are used up."""
+def test_a_producer_with_a_new_id_also_waits_for_the_markers():
+    """The producer's epochs are exhausted, so it got a new id in the response to its commit."""
     log = Log()
     last = replace(initialized(None, None, TIMEOUT_MS, WALL_MS, lambda: 7), producer_epoch=2**15 - 2)
     log.records.append(transaction_record(ID, last, 2))
@@ -198,7 +200,7 @@ def test_who_goes_on_under_another_id_waits_for_the_markers_too():
     assert (following.response, log.state) == ("joined", "Ongoing")
 
 
-def test_nobody_waits_for_long():
+def test_waiting_for_markers_times_out_with_concurrent_transactions():
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -208,7 +210,7 @@ def test_nobody_waits_for_long():
     assert following.code is ErrorCode.CONCURRENT_TRANSACTIONS
 
 
-def test_a_new_producer_waits_until_what_was_open_is_aborted():
+def test_a_new_producer_waits_until_the_open_transaction_is_aborted():
     log = Log()
     zombie = log.begin()
     log.join(zombie, PARTITIONS[0])
@@ -268,7 +270,7 @@ def test_a_producer_that_asks_for_a_new_epoch_is_answered_as_by_kafka(steps, exp
 @pytest.mark.parametrize("version", [0, 2])
 @pytest.mark.parametrize("epoch", [0, 2**15 - 2], ids=["first epoch", "last epoch"])
 def test_a_producer_aborts_its_own_transaction_by_asking_for_a_new_epoch(epoch, version):
-    """The markers take so long that it has to repeat the request."""
+    """The markers take so long that the producer has to retry the request."""
     log = Log()
     known = replace(initialized(None, None, TIMEOUT_MS, WALL_MS, lambda: 7), producer_epoch=epoch)
     log.records.append(transaction_record(ID, known, 2))
@@ -286,7 +288,7 @@ def test_a_producer_aborts_its_own_transaction_by_asking_for_a_new_epoch(epoch, 
     assert log.join(renewed, PARTITIONS[0], version=version).response == "joined"
 
 
-def test_a_transaction_is_aborted_when_its_time_is_over_also_by_a_successor():
+def test_a_transaction_times_out_even_after_a_failover():
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -298,7 +300,7 @@ def test_a_transaction_is_aborted_when_its_time_is_over_also_by_a_successor():
     assert "30000 ms" in log.news[-1]
 
 
-def test_a_transaction_from_the_future_is_aborted_in_time():
+def test_a_transaction_with_a_future_start_time_still_times_out():
     """The clock of the next coordinator is five days behind."""
     log = Log()
     log.join(log.begin(), PARTITIONS[0])
@@ -308,7 +310,7 @@ def test_a_transaction_from_the_future_is_aborted_in_time():
     assert log.state == "PrepareAbort"
 
 
-def test_what_was_decided_is_carried_out_by_whoever_loads_the_log():
+def test_a_new_coordinator_completes_a_decided_transaction():
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -320,8 +322,8 @@ def test_what_was_decided_is_carried_out_by_whoever_loads_the_log():
     assert len(log.markers.decided) == 2
 
 
-def test_a_decision_is_told_again_until_its_markers_are_written():
-    """Who writes them does not hear of a decision whose replication took too long."""
+def test_a_decision_is_resent_until_its_markers_are_written():
+    """The marker sender does not receive a decision whose replication timed out."""
     log = Log()
     producer = log.begin()
     log.join(producer, PARTITIONS[0])
@@ -335,7 +337,7 @@ def test_a_decision_is_told_again_until_its_markers_are_written():
     assert len(log.markers.decided) == told
 
 
-def test_idle_ids_are_forgotten_and_open_transactions_never():
+def test_idle_ids_expire_but_open_transactions_do_not():
     log = Log(expiration_ms=10_000, expiration_check_interval_ms=1000, timeout_ms_max=10**9)
     log.init(timeout_ms=10**9)
     log.advance(11_000)
@@ -354,8 +356,10 @@ def test_a_timeout_that_is_not_allowed_is_refused():
 
 @pytest.mark.parametrize("level", [1, 2])
 @given(steps=st.lists(st.tuples(st.integers(0, 6), st.integers(0, 3)), max_size=40))
-def test_what_is_known_is_what_a_successor_reads_and_no_decision_is_taken_back(level, steps):
-    """Two producers with one id, in any order: at most one may write, and each transaction ends once and in one way."""
+def test_a_reload_matches_the_live_state_and_no_decision_is_reversed(level, steps):
+    """Two producers share an id and act in any order. At most one may write, and each transaction has a single
+    outcome.
+    """
     log = Log(level)
     producers = [log.begin(), log.begin()]
     outcomes: dict[Producer, bool] = {}

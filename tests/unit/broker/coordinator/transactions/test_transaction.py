@@ -1,4 +1,4 @@
-"""How a transaction changes: who may write, what comes again, and what happens when epochs are used up."""
+"""Transaction state transitions: fencing, retries and epoch exhaustion."""
 
 from dataclasses import replace
 
@@ -48,7 +48,7 @@ def open_transaction(epoch: int = 0, version: int = 2) -> Transaction:
     return joined(new(epoch), (A,), version, 10)
 
 
-def test_who_begins_fences_everybody_before_it():
+def test_a_new_producer_fences_all_earlier_producers():
     first = initialized(None, None, 5000, 1, lambda: 7)
     second = initialized(first, None, 6000, 2, no_id)
     assert (first.producer, second.producer) == (Producer(7, 0), Producer(7, 1))
@@ -57,17 +57,17 @@ def test_who_begins_fences_everybody_before_it():
     assert check_writer(second, second.producer) is second
 
 
-def test_who_goes_on_says_who_it_was_and_may_ask_twice():
+def test_a_producer_can_bump_its_own_epoch_and_retry_the_request():
     """KIP-360."""
     known = initialized(new(4), Producer(7, 4), 5000, 2, no_id)
     assert known.producer == Producer(7, 5)
     assert initialized(known, Producer(7, 4), 5000, 3, no_id).producer == Producer(7, 5)
-    # Somebody else began.
+    # Another producer has initialized the same transactional id.
     other = initialized(known, None, 5000, 4, no_id)
     assert code_of(initialized, other, Producer(7, 5), 5000, 5, no_id) is ErrorCode.PRODUCER_FENCED
 
 
-def test_who_was_replaced_does_not_end_the_transaction_of_its_successor():
+def test_a_fenced_producer_cannot_abort_its_successors_transaction():
     assert code_of(initialized, open_transaction(epoch=5), Producer(7, 4), 5000, 5, no_id) is ErrorCode.PRODUCER_FENCED
 
 
@@ -84,7 +84,7 @@ def test_an_open_transaction_is_aborted_before_another_producer_begins():
 
 @pytest.mark.parametrize("commit", [True, False])
 @pytest.mark.parametrize("version", [0, 2])
-def test_a_decision_stands_and_its_request_may_come_again(version, commit):
+def test_a_decision_is_final_and_its_request_can_be_retried(version, commit):
     producer = Producer(7, 0)
     decided = ended(open_transaction(version=version), producer, version, 11, no_id, commit=commit)
     assert decided.producer_epoch == (1 if version == 2 else 0)
@@ -97,8 +97,8 @@ def test_a_decision_stands_and_its_request_may_come_again(version, commit):
     assert code_of(ended, done, producer, version, 14, no_id, commit=not commit) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_what_is_sent_late_cannot_get_into_the_next_transaction():
-    """KIP-890: each end raises the epoch."""
+def test_a_late_write_cannot_enter_the_next_transaction():
+    """KIP-890: the end of each transaction bumps the epoch."""
     done = completed(ended(open_transaction(), Producer(7, 0), 2, 11, no_id, commit=True), 12)
     assert code_of(check_writer, done, Producer(7, 0)) is ErrorCode.PRODUCER_FENCED
     following = joined(check_writer(done, successor(done)), (B,), 2, 13)
@@ -106,8 +106,8 @@ def test_what_is_sent_late_cannot_get_into_the_next_transaction():
 
 
 @pytest.mark.parametrize("epoch", [0, LAST])
-def test_who_goes_on_before_the_markers_are_written_comes_too_early_and_is_not_fenced(epoch):
-    """The producer knows its next name from the answer to its decision. At the last epoch that is another id."""
+def test_a_producer_that_continues_before_the_markers_are_written_is_not_fenced(epoch):
+    """The producer gets its next id and epoch from the EndTxn response. After the last epoch, the id changes."""
     decided = ended(open_transaction(epoch), Producer(7, epoch), 2, 11, fresh_id, commit=True)
     following = successor(decided)
     assert code_of(check_writer, decided, following) is ErrorCode.CONCURRENT_TRANSACTIONS
@@ -116,14 +116,14 @@ def test_who_goes_on_before_the_markers_are_written_comes_too_early_and_is_not_f
     assert check_writer(completed(decided, 13), following).producer == following
 
 
-def test_nothing_can_be_aborted_by_the_second_protocol_only():
+def test_only_protocol_version_2_can_abort_an_empty_transaction():
     aborted = ended(new(3), Producer(7, 3), 2, 5, no_id, commit=False)
     assert (aborted.state, aborted.producer) == (State.COMPLETE_ABORT, Producer(7, 4))
     assert code_of(ended, new(3), Producer(7, 3), 2, 5, no_id, commit=True) is ErrorCode.INVALID_TXN_STATE
     assert code_of(ended, new(3), Producer(7, 3), 0, 5, no_id, commit=False) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_after_a_timeout_only_a_producer_of_the_second_protocol_may_abort():
+def test_only_protocol_version_2_can_abort_after_a_timeout():
     first = completed(timed_out(open_transaction(version=0), 99, no_id), 100)
     assert code_of(ended, first, Producer(7, 0), 0, 101, no_id, commit=False) is ErrorCode.PRODUCER_FENCED
     second = completed(timed_out(open_transaction(version=2), 99, no_id), 100)
@@ -132,7 +132,7 @@ def test_after_a_timeout_only_a_producer_of_the_second_protocol_may_abort():
     assert code_of(ended, second, Producer(7, 0), 2, 101, no_id, commit=True) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_a_producer_whose_epochs_are_used_up_goes_on_under_another_id():
+def test_a_producer_with_exhausted_epochs_gets_a_new_id():
     last = Producer(7, LAST)
     decided = ended(open_transaction(LAST), last, 2, 11, fresh_id, commit=True)
     assert decided.producer == Producer(7, LAST + 1), "the markers need an epoch as well"
@@ -149,19 +149,19 @@ def test_a_producer_whose_epochs_are_used_up_goes_on_under_another_id():
 
 @pytest.mark.parametrize("call", [lambda known, who: check_writer(known, who),
                                   lambda known, who: ended(known, who, 2, 5, no_id, commit=True)])  # fmt: skip
-def test_strangers_are_told_that_they_are(call):
+def test_an_unknown_producer_id_is_an_invalid_mapping(call):
     assert code_of(call, None, Producer(7, 0)) is ErrorCode.INVALID_PRODUCER_ID_MAPPING
     assert code_of(call, open_transaction(), Producer(8, 0)) is ErrorCode.INVALID_PRODUCER_ID_MAPPING
 
 
-def test_partitions_join_once():
+def test_adding_a_partition_is_idempotent():
     known = open_transaction()
     assert joined(known, (A,), 2, 99) is known
     wider = joined(known, (A, B), 2, 99)
     assert (wider.partitions, wider.started_ms) == ({A, B}, 10)
 
 
-def test_a_record_says_everything():
+def test_a_record_round_trips_every_field():
     known = replace(
         open_transaction(),
         state=State.PREPARE_ABORT,

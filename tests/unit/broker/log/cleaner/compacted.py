@@ -1,4 +1,4 @@
-"""Logs to compact: keyed batches, a whole cleaning at once, and what a consumer makes of the result."""
+"""Helpers for compaction tests: keyed batches, a synchronous cleaning, and a consumer's view of the result."""
 
 from dataclasses import replace
 
@@ -36,7 +36,7 @@ def keyed(
     sequence: int = -1,
     transactional: bool = False,
 ) -> bytearray:
-    """A batch with one record for each key and value."""
+    """Return a batch with one record per key and value."""
     return build_batch(
         [NewRecord(key, value, timestamp) for key, value in pairs],
         compression=codec,
@@ -48,7 +48,7 @@ def keyed(
 
 
 def carry_out(disk: Disk, step: Step) -> None:
-    """Do what a step waits for."""
+    """Perform the syncs that a cleaning step requests."""
     if step is None:
         return
     for file in step.files:
@@ -64,7 +64,7 @@ def carry_out(disk: Disk, step: Step) -> None:
 def clean(
     log: PartitionLog, now_ms: int = NOW, *, high_watermark: int | None = None, keys_max: int = 1000
 ) -> Cleaning | None:
-    """Compact what may be compacted; None when that is nothing."""
+    """Run a whole cleaning. Return None if there is nothing to compact."""
     end = log.log_end_offset if high_watermark is None else high_watermark
     log.on_high_watermark(end)
     dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=end)
@@ -81,7 +81,7 @@ def headers_of(log: PartitionLog) -> list[BatchHeader]:
 
 
 def visible_records(log: PartitionLog) -> list[Record]:
-    """What a consumer of committed records sees, by the list of aborted transactions that the log gives it."""
+    """Return the records that a read_committed consumer sees, using the log's list of aborted transactions."""
     data = read_bytes(log)
     coming = log.aborted_transactions(log.log_start_offset, log.log_end_offset)
     aborted: set[int] = set()
@@ -100,7 +100,7 @@ def visible_records(log: PartitionLog) -> list[Record]:
 
 
 def final_state(log: PartitionLog) -> dict[bytes, bytes]:
-    """The latest value of each key that was not deleted."""
+    """Return the latest value of each key that was not deleted."""
     state: dict[bytes, bytes | None] = {}
     for record in visible_records(log):
         assert record.key is not None

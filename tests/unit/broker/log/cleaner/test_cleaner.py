@@ -80,8 +80,8 @@ def test_a_batch_keeps_its_codec_and_its_producer(broker: Broker, codec: Compres
     assert batch.checksum_matches(read_bytes(broker.log), header)
 
 
-def test_a_batch_that_keeps_nothing_goes_unless_it_is_the_last_of_its_producer(broker: Broker) -> None:
-    """Some clients come to a batch without records and stay there."""
+def test_an_emptied_batch_is_dropped_unless_it_is_its_producers_last(broker: Broker) -> None:
+    """Some clients get stuck at a batch without records."""
     for sequence in range(3):
         data = keyed((b"k", b"%d" % sequence), producer_id=9, sequence=sequence)
         broker.log.append_as_leader(data, 0, NOW)
@@ -98,7 +98,7 @@ def test_a_batch_that_keeps_nothing_goes_unless_it_is_the_last_of_its_producer(b
     assert [(header.base_offset, header.record_count) for header in headers_of(broker.log)] == [(2, 0), (4, 1), (7, 1)]
 
 
-def test_where_a_whole_segment_was_superseded_nothing_is_left(broker: Broker) -> None:
+def test_a_fully_superseded_segment_leaves_no_batches(broker: Broker) -> None:
     for _ in range(60):
         write(broker, (b"k", b"x" * 40))
     segments = broker.log.segment_count
@@ -122,7 +122,7 @@ def test_where_a_whole_segment_was_superseded_nothing_is_left(broker: Broker) ->
 
 
 def write_keyless(broker: Broker) -> None:
-    """Records from before the topic was compacted, which the next cleaning drops."""
+    """Write records without keys, as from before the topic was compacted. The next cleaning drops them."""
     broker.set_config(config(cleanup_policy=frozenset({CleanupPolicy.DELETE})))
     broker.log.append_as_leader(plain(b"1", b"2"), 0, NOW)
     broker.set_config(config())
@@ -132,7 +132,7 @@ def shapes(broker: Broker) -> list[tuple[int, int, int]]:
     return [(header.base_offset, header.last_offset, header.record_count) for header in headers_of(broker.log)]
 
 
-def test_the_last_batch_of_a_log_says_where_it_ends_until_there_is_another(broker: Broker) -> None:
+def test_an_empty_last_batch_is_kept_until_another_batch_follows(broker: Broker) -> None:
     write_keyless(broker)
     broker.log.roll()
     clean(broker.log)
@@ -145,7 +145,9 @@ def test_the_last_batch_of_a_log_says_where_it_ends_until_there_is_another(broke
 
 
 def test_a_new_leader_ends_its_log_with_a_batch(broker: Broker) -> None:
-    """Followers come to its end by the batches that they read, and one that begins would wait for ever."""
+    """Followers advance only by the batches that they read, so a new follower would otherwise never reach the log
+    end.
+    """
     write(broker, (b"k", b"1"))
     write_keyless(broker)
     broker.log.roll()
@@ -170,8 +172,8 @@ def test_a_new_leader_ends_its_log_with_a_batch(broker: Broker) -> None:
     assert shapes(broker) == [(3, 3, 1), (4, 4, 1)]
 
 
-def test_a_retry_of_the_last_batch_is_known_after_cleaning_and_restart(broker: Broker) -> None:
-    """Producer state must be what it was before."""
+def test_a_retry_of_the_last_batch_is_a_duplicate_after_cleaning_and_restart(broker: Broker) -> None:
+    """Cleaning must not change the producer state."""
     data = keyed((b"k", b"1"), producer_id=9, sequence=0)
     again = bytearray(data)
     broker.log.append_as_leader(data, 0, NOW)
@@ -183,8 +185,8 @@ def test_a_retry_of_the_last_batch_is_known_after_cleaning_and_restart(broker: B
     assert log.append_as_leader(again, 0, NOW).duplicate
 
 
-def test_records_without_a_key_go(broker: Broker) -> None:
-    """They are from before the topic was compacted."""
+def test_records_without_a_key_are_dropped(broker: Broker) -> None:
+    """Such records were written before the topic was compacted."""
     broker.set_config(config(cleanup_policy=frozenset({CleanupPolicy.DELETE})))
     broker.log.append_as_leader(plain(b"1", b"2"), 0, NOW)
     broker.set_config(config())
@@ -194,7 +196,7 @@ def test_records_without_a_key_go(broker: Broker) -> None:
     assert offsets(broker) == [2]
 
 
-def test_segments_are_merged_as_far_as_they_fit_one(broker: Broker) -> None:
+def test_segments_are_merged_up_to_the_segment_size(broker: Broker) -> None:
     for number in range(60):
         write(broker, (b"%d" % (number % 20), b"x" * 20))
     broker.log.roll()
@@ -210,7 +212,7 @@ def test_segments_are_merged_as_far_as_they_fit_one(broker: Broker) -> None:
     assert final_state(broker.log) == state
 
 
-def test_what_the_map_has_no_room_for_waits_for_the_next_cleaning(broker: Broker) -> None:
+def test_keys_beyond_the_offset_maps_capacity_wait_for_the_next_cleaning(broker: Broker) -> None:
     for number in range(40):
         write(broker, (b"%d" % (number % 20), b"%d" % number))
     broker.log.roll()
@@ -226,7 +228,7 @@ def test_what_the_map_has_no_room_for_waits_for_the_next_cleaning(broker: Broker
     assert offsets(broker) == list(range(20, 40))
 
 
-def test_the_map_is_as_large_as_it_may_be() -> None:
+def test_the_offset_maps_capacity_follows_its_byte_size() -> None:
     latest = OffsetMap.of_size(3 * ENTRY_BYTES)
     for number in range(3):
         assert not latest.full
@@ -237,7 +239,7 @@ def test_the_map_is_as_large_as_it_may_be() -> None:
 # --- Tombstones
 
 
-def test_a_tombstone_goes_when_it_was_there_for_delete_retention_ms_after_a_cleaning(broker: Broker) -> None:
+def test_a_tombstone_is_dropped_delete_retention_ms_after_its_first_cleaning(broker: Broker) -> None:
     write(broker, (b"a", b"1"), (b"b", b"2"))
     write(broker, (b"a", None))
     broker.log.roll()
@@ -261,7 +263,7 @@ def test_a_tombstone_goes_when_it_was_there_for_delete_retention_ms_after_a_clea
 # --- Where cleaning ends
 
 
-def test_neither_the_active_segment_nor_what_is_not_committed_is_touched(broker: Broker) -> None:
+def test_the_active_segment_and_uncommitted_records_are_not_cleaned(broker: Broker) -> None:
     write(broker, (b"a", b"1"))
     broker.log.roll()
     write(broker, (b"a", b"2"))
@@ -287,7 +289,7 @@ def test_nothing_above_an_open_transaction_is_touched(broker: Broker) -> None:
     assert offsets(broker) == [0, 1, 2]
 
 
-def test_what_is_younger_than_the_compaction_lag_is_left_alone(broker: Broker) -> None:
+def test_records_younger_than_the_min_compaction_lag_are_not_cleaned(broker: Broker) -> None:
     """KIP-58."""
     broker.set_config(config(min_compaction_lag_ms=1000))
     write(broker, (b"a", b"1"))
@@ -299,7 +301,7 @@ def test_what_is_younger_than_the_compaction_lag_is_left_alone(broker: Broker) -
     assert broker.log.clean_end_offset == 1
 
 
-def test_a_log_is_due_by_its_share_of_dirt_or_by_age(broker: Broker) -> None:
+def test_a_log_is_due_by_dirty_ratio_or_by_age(broker: Broker) -> None:
     """KIP-354: a record older than max.compaction.lag.ms makes the whole log due."""
     write(broker, (b"a", b"1"), (b"b", b"2"), (b"c", b"3"))
     broker.log.roll()
@@ -318,7 +320,7 @@ def test_a_log_is_due_by_its_share_of_dirt_or_by_age(broker: Broker) -> None:
     assert dirty.is_due(late)
 
 
-def test_a_segment_is_sealed_in_time_for_the_maximal_lag(broker: Broker) -> None:
+def test_a_segment_rolls_in_time_for_the_max_compaction_lag(broker: Broker) -> None:
     broker.set_config(config(max_compaction_lag_ms=500))
     write(broker, (b"a", b"1"))
     write(broker, (b"a", b"2"), timestamp=NOW + 400)
@@ -336,7 +338,7 @@ def transaction(broker: Broker, kind: ControlType, sequence: int, *pairs: tuple[
     end_transaction(broker, 9, kind)
 
 
-def test_what_was_aborted_goes_and_hides_no_older_value(broker: Broker) -> None:
+def test_aborted_records_are_dropped_and_do_not_supersede_older_values(broker: Broker) -> None:
     write(broker, (b"a", b"1"))
     transaction(broker, ControlType.ABORT, 0, (b"a", b"aborted"))
     transaction(broker, ControlType.COMMIT, 1, (b"b", b"2"))
@@ -356,7 +358,7 @@ def test_a_marker_stays_until_its_batches_are_gone_and_then_for_delete_retention
     broker.log.append_as_leader(keyed((b"a", b"2"), producer_id=9, sequence=1), 0, NOW)
     broker.log.roll()
     clean(broker.log)
-    # Its batch is gone; the next cleaning finds that out and sets the horizon, a later one lets it go.
+    # The marker's batch is gone. The next cleaning sets the delete horizon, and a later cleaning drops the marker.
     assert offsets(broker) == [1, 2]
     for now_ms, kept in ((NOW + 10, [1, 3]), (NOW + 1009, [1, 4]), (NOW + 1010, [5])):
         write(broker, (b"a", b"3"))
@@ -365,7 +367,7 @@ def test_a_marker_stays_until_its_batches_are_gone_and_then_for_delete_retention
         assert offsets(broker) == kept
 
 
-def test_an_aborted_transaction_is_told_as_long_as_a_batch_of_it_is_there(broker: Broker) -> None:
+def test_an_aborted_transaction_is_listed_while_any_of_its_batches_remains(broker: Broker) -> None:
     transaction(broker, ControlType.ABORT, 0, (b"a", b"1"))
     broker.log.roll()
     write(broker, (b"b", b"1"))
@@ -380,10 +382,10 @@ def test_an_aborted_transaction_is_told_as_long_as_a_batch_of_it_is_there(broker
     assert not log.producers.is_in_transaction(9, 0)
 
 
-# --- While others work
+# --- Concurrent operations
 
 
-def test_a_cleaning_pauses_often_and_says_what_must_be_on_disk(broker: Broker) -> None:
+def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Broker) -> None:
     broker.set_config(config(segment_bytes=1 << 20))
     broker.log.append_as_leader(keyed(*((b"%d" % n, b"v") for n in range(5000))), 0, NOW)
     broker.log.roll()
@@ -426,7 +428,7 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
     assert not list(broker.folder.glob("*.swap")) + list(broker.folder.glob("*.cleaned"))
 
 
-def test_reads_go_on_between_all_steps(broker: Broker) -> None:
+def test_reads_work_between_all_cleaning_steps(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 3), b"%d" % number))
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
@@ -440,7 +442,7 @@ def test_reads_go_on_between_all_steps(broker: Broker) -> None:
         assert broker.log.read(offset, 1).next_offset > offset
 
 
-def test_damage_is_never_copied(broker: Broker) -> None:
+def test_corrupt_data_is_never_copied(broker: Broker) -> None:
     write(broker, (b"a", b"11111111"))
     broker.log.roll()
     path = broker.files(".log")[0]
@@ -464,7 +466,7 @@ def test_compaction_and_retention_work_on_one_log(tmp_path: Path) -> None:
     assert final_state(broker.log)[b"9"] == b"29"
 
 
-def test_a_cleaned_log_is_found_whole_after_any_stop(broker: Broker) -> None:
+def test_a_cleaned_log_is_intact_after_any_kind_of_stop(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 4), b"%d" % number))
     clean(broker.log)
@@ -475,7 +477,7 @@ def test_a_cleaned_log_is_found_whole_after_any_stop(broker: Broker) -> None:
     broker.start()
     assert (read_bytes(broker.log), broker.log.clean_end_offset) == (before, end)
     broker.stop()
-    # Settings are not known when logs are loaded: what was compacted is told by the directory itself.
+    # Topic configs are unknown while logs are loaded, so the directory itself records how far a log was compacted.
     broker.config = config(cleanup_policy=frozenset({CleanupPolicy.DELETE}))
     broker.start()
     assert read_bytes(broker.log) == before
@@ -486,13 +488,13 @@ def test_a_cleaned_log_is_found_whole_after_any_stop(broker: Broker) -> None:
 @pytest.mark.parametrize(
     "payload", [b"", b"\x01", b"\x50aaaaaaaaaaaaa", bytes(14), b"\x0e\x00\x00\x00\x40\x00\x00\x00"]
 )
-def test_records_that_are_none_are_refused(payload: bytes) -> None:
+def test_malformed_records_are_rejected(payload: bytes) -> None:
     with pytest.raises(KafkaError):
         list(iterate_keyed(payload, 1))
 
 
-def test_an_outlived_marker_stays_while_it_is_the_last_of_its_producer(broker: Broker) -> None:
-    """With transactions version 2 every marker is: its epoch is above that of the data."""
+def test_an_expired_marker_is_kept_while_it_is_its_producers_last_batch(broker: Broker) -> None:
+    """With transaction version 2 this applies to every marker, because its epoch is higher than the data's epoch."""
     broker.log.append_as_leader(
         keyed((b"a", b"1"), producer_id=9, sequence=0, transactional=True), 0, NOW, transaction_verified=True
     )
@@ -515,7 +517,7 @@ def test_an_outlived_marker_stays_while_it_is_the_last_of_its_producer(broker: B
     assert [each.producer_epoch for each in headers_of(broker.log) if each.is_control] == [2]
 
 
-def test_a_marker_that_kafkas_compaction_has_emptied_ends_nothing(broker: Broker) -> None:
+def test_a_marker_emptied_by_kafkas_compaction_ends_no_transaction(broker: Broker) -> None:
     full = marker(9, ControlType.COMMIT, epoch=1)
     broker.log.append_as_follower(empty_batch(batch.parse_header(full)._replace(leader_epoch=0)))
     broker.kill()

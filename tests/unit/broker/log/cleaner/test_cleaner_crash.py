@@ -1,4 +1,4 @@
-"""Compaction that is cut short at any change of the disk leaves each segment as it was or as it was to be."""
+"""A crash at any disk operation during compaction leaves each segment in either its old or its new state."""
 
 import random
 
@@ -15,12 +15,12 @@ from tests.sim.loop import Process, ProcessExit
 from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, NOW, PARTITION, TOPIC_ID, marker, read_bytes, records_of
 
-#: More than a cleaning of this log changes.
+#: An upper bound on the disk operations in one cleaning of this log.
 CHANGES_MAX = 400
 
 
 class Machine:
-    """A log directory on a medium that forgets."""
+    """A log directory on a simulated disk that can lose unsynced writes."""
 
     def __init__(self, seed: int) -> None:
         self.medium = Medium(seed)
@@ -38,7 +38,7 @@ class Machine:
         return disk, open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
 
     def restart(self, *, power_loss: bool, changes: int | None = None) -> PartitionLog:
-        """Raises ProcessExit when the start changes more than `changes` things."""
+        """Restart and load the log. Raises ProcessExit if startup makes more than `changes` disk changes."""
         assert self.disk.process is not None
         self.disk.process.alive = False
         if power_loss:
@@ -52,7 +52,7 @@ class Machine:
 
 
 def filled(machine: Machine) -> PartitionLog:
-    """Segments that a cleaning merges, with transactions, a producer and tombstones; all of it on disk."""
+    """Return a flushed log with mergeable segments, transactions, an idempotent producer and tombstones."""
     log = machine.directory.create_partition(PARTITION, TOPIC_ID, config())
     for round_ in range(2):
         for number in range(12):
@@ -122,7 +122,7 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
         assert not log.producers.is_in_transaction(9, 0)
         left = machine.disk.listdir(str(PARTITION))
         assert not [name for name in left if name.endswith((".swap", ".cleaned", ".deleted"))]
-        # It goes on where it was, and comes to the same end.
+        # Compaction resumes after the restart and reaches the same result.
         if rng.random() < 0.2:
             compact(log, machine)
             assert records(log) == new
@@ -132,7 +132,7 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
 
 
 @pytest.mark.parametrize("changes", range(1, 12))
-def test_a_start_that_is_cut_short_as_well_leaves_the_rest_to_the_next_one(changes: int) -> None:
+def test_a_crash_during_recovery_is_recovered_by_the_next_start(changes: int) -> None:
     finished = 0
     for before in range(1, CHANGES_MAX, 2):
         machine = Machine(before)

@@ -1,4 +1,4 @@
-"""A compacted log against a dictionary: whatever is written, cleaned and restarted, the state is the same."""
+"""A compacted log must match a dictionary model after any sequence of writes, cleanings and restarts."""
 
 import shutil
 import tempfile
@@ -66,7 +66,7 @@ class LogAgainstDictionary(RuleBasedStateMachine):
 
     @rule(producer=st.sampled_from((8, 9)), kind=st.sampled_from(ControlType), raises_epoch=st.booleans())
     def end_transaction(self, producer: int, kind: ControlType, raises_epoch: bool) -> None:
-        """By the second version of transactions each of them raises the epoch."""
+        """End a transaction. With transaction version 2, each marker bumps the epoch."""
         if self.open[producer]:
             if raises_epoch:
                 self.producer_epochs[producer] += 1
@@ -79,7 +79,7 @@ class LogAgainstDictionary(RuleBasedStateMachine):
 
     @rule(records=pairs, rolls=st.booleans())
     def append_what_is_cut_off_again(self, records: list[tuple[bytes, bytes | None]], rolls: bool) -> None:
-        """As a leader does whose successor never saw it."""
+        """Append and then truncate, as a leader does with records that its successor never received."""
         end_offset = self.broker.log.log_end_offset
         if rolls:
             self.broker.log.roll()
@@ -88,7 +88,7 @@ class LogAgainstDictionary(RuleBasedStateMachine):
 
     @rule()
     def lead(self) -> None:
-        """Whoever reads a leader's log from batch to batch comes to its end."""
+        """Become the leader, and check that the last batch ends at the log end offset."""
         self.epoch += 1
         self.broker.log.start_epoch(self.epoch)
         headers = headers_of(self.broker.log)
