@@ -6,7 +6,7 @@ from cluster.metadata.commands import Command, ElectionType, ElectLeaders
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.records import NO_LEADER, RecoveryState
 from cluster.metadata.results import ElectedLeader, LeadersElected
-from controller.decision import VoterMembership
+from controller.decision import LeaderEligibility
 from controller.elections import (
     RULE_ELR,
     RULE_ISR,
@@ -30,7 +30,7 @@ def _partition(
     )
 
 
-def _alive(*broker_ids: int) -> VoterMembership:
+def _alive(*broker_ids: int) -> LeaderEligibility:
     return lambda broker_id: None if broker_id in broker_ids else "fenced"
 
 
