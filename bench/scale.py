@@ -25,7 +25,7 @@ from typing import TypeVar
 from local import local_cluster
 from usage import cpu_s, memory_mb, processes_of
 
-from broker.api.discovery.metadata import _Answer
+from broker.api.discovery.metadata import _ResponseBuilder
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
@@ -473,7 +473,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     for what, asked in ((f"{topics} topics", None), ("one topic", [(names[0], Uuid(bytes(16)))])):
         response = clocked(
             f"metadata answer about {what}: make",
-            lambda asked=asked: _Answer(controller.machine.image, context, 1).response(request, asked),
+            lambda asked=asked: _ResponseBuilder(controller.machine.image, context, 1).response(request, asked),
         )
         encoded = clocked("  encode", lambda response=response: encode_message(response, 12))
         tell("  its size", f"{len(encoded) / 2**20:8.2f} MB")

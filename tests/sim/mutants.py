@@ -15,7 +15,7 @@ from typing import Any, Final
 import pytest
 
 from broker.api.produce.bursts import Burst
-from broker.api.produce.refused_batches import RefusedBatches, Way
+from broker.api.produce.refused_batches import ProducerPartition, RefusedBatches
 from broker.api.produce.verification_queue import VerificationQueue
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.groups.classic.group import ClassicGroup
@@ -24,7 +24,7 @@ from broker.coordinator.groups.consumer.group import ConsumerGroup
 from broker.coordinator.groups.consumer.rebalance import Rebalance
 from broker.coordinator.groups.offsets import CommittedOffset, OffsetRef, OffsetStore
 from broker.coordinator.open_transactions import Producer
-from broker.coordinator.runtime import Coordinator
+from broker.coordinator.runtime import _NO_PRODUCER, Coordinator
 from broker.coordinator.transactions import shard
 from broker.coordinator.transactions.markers import Markers
 from broker.coordinator.transactions.shard import Decided, TransactionShard
@@ -281,7 +281,7 @@ def batches_overtake_a_refused_one(patch: Patch) -> None:
 def nobody_waits_for_a_refused_batch_that_is_written(patch: Patch) -> None:
     right = RefusedBatches.check
 
-    def check(self: RefusedBatches, way: Way, header: BatchHeader, next_sequence: int | None) -> None:
+    def check(self: RefusedBatches, way: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
         known = self._first.get(way)
         if known is None or next_sequence in (None, known.sequence):
             right(self, way, header, next_sequence)
@@ -384,7 +384,7 @@ def answers_of_coordinators_do_not_wait_for_the_isr(patch: Patch) -> None:
     def carry_out(self: Coordinator[Any], led: Any, steps: Iterable[Effects]) -> None:
         for effects in steps:
             if effects.records:
-                self._append(led, effects.records)
+                self._append(led, effects.records, effects.transaction or _NO_PRODUCER)
             for reply in effects.replies:
                 reply.waiter.answer(reply.response)
 
