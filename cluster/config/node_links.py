@@ -3,6 +3,7 @@
 The keys are Kafka's. Connections to controllers use the settings of the first listener in `controller.listener.names`.
 Connections to brokers use those of the inter-broker listener. Differs from Kafka: `security.inter.broker.protocol=SSL`
 secures both kinds with the node's own `ssl.*` stores, regardless of the protocols that the listeners use for clients.
+An SSL listener with its own trust store keeps that store, unless the nodes have certificates named `node-N`.
 """
 
 from collections.abc import Mapping
@@ -41,6 +42,8 @@ class NodeLink:
     #: Whether the connecting node verifies the host name in the peer's certificate.
     verifies_host: bool = True
     login: NodeLogin | None = None
+    #: The settings to use instead if this node's certificate is not named `node-N`.
+    without_node_name: "NodeLink | None" = None
 
 
 def inter_broker_listener(properties: BrokerProperties, protocols: Mapping[str, str]) -> str:
@@ -66,7 +69,7 @@ def broker_link(properties: BrokerProperties, listener: str, listener_protocol: 
     follows_listener = LISTENER_KEY in properties.explicit and PROTOCOL_KEY not in properties.explicit
     protocol = listener_protocol if follows_listener else properties.string(PROTOCOL_KEY) or "PLAINTEXT"
     if (link := cluster_wide_link(properties)) is not None:
-        return link
+        return _respect_listener_trust(link, properties, listener, listener_protocol)
     if protocol not in ("PLAINTEXT", listener_protocol):
         if protocol == "SSL":
             raise _no_stores(f"{PROTOCOL_KEY}=SSL")
@@ -79,7 +82,18 @@ def broker_link(properties: BrokerProperties, listener: str, listener_protocol: 
 
 def controller_link(properties: BrokerProperties, listener: str, listener_protocol: str) -> NodeLink:
     """Return the security settings for connections to controllers, given their listener. Raises ConfigError."""
-    return cluster_wide_link(properties) or _link(properties, listener, listener_protocol, _CONTROLLER_MECHANISM_KEY)
+    if (link := cluster_wide_link(properties)) is not None:
+        return _respect_listener_trust(link, properties, listener, listener_protocol)
+    return _link(properties, listener, listener_protocol, _CONTROLLER_MECHANISM_KEY)
+
+
+def probe_link(properties: BrokerProperties) -> NodeLink:
+    """Return the settings with which a controller probes brokers.
+
+    Brokers accept probes in plaintext with their key, except those of earlier releases with `node-N` certificates.
+    """
+    link = cluster_wide_link(properties)
+    return NodeLink() if link is None else replace(link, without_node_name=NodeLink())
 
 
 def cluster_wide_link(properties: BrokerProperties) -> NodeLink | None:
@@ -92,10 +106,18 @@ def cluster_wide_link(properties: BrokerProperties) -> NodeLink | None:
     tls = TlsSettings(
         stores=stores,
         client_auth=ClientAuth.REQUIRED,
-        versions=frozenset({"TLSv1.2", "TLSv1.3"}),
+        versions=frozenset(properties.list("ssl.enabled.protocols")) or frozenset({"TLSv1.2", "TLSv1.3"}),
         principal_rules=principal_rules(properties),
     )
     return NodeLink(protocol="SSL", tls=tls, verifies_host=_verifies_host(properties))
+
+
+def _respect_listener_trust(link: NodeLink, properties: BrokerProperties, listener: str, protocol: str) -> NodeLink:
+    """Keep the node-wide trust store from admitting certificates that an SSL listener's own store excludes."""
+    own = properties.own_of_listener(listener)
+    if protocol != "SSL" or not {"ssl.truststore.location", "ssl.truststore.certificates"} & own.keys():
+        return link
+    return replace(link, without_node_name=_link(properties, listener, protocol, _BROKER_MECHANISM_KEY))
 
 
 def _link(properties: BrokerProperties, listener: str, protocol: str, mechanism_key: str) -> NodeLink:

@@ -24,7 +24,10 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
         if link.protocol != "PLAINTEXT":
             protection = _node_security(link)
         elif config.requires_node_key:
-            protection = "not encrypted; callers show a key that they get from the controllers"
+            protection = (
+                "not encrypted; callers show a key that they get from the controllers, but while a broker older than "
+                f"0.3.0 is in service, {_anyone(shared.bind.host)} may act as that broker"
+            )
         else:
             protection = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
         yield f"other nodes reach this broker {place}: {protection}"
@@ -44,6 +47,10 @@ def _client_security(listener: BoundListener) -> str:
 
 def _client_access(listener: BoundListener, has_authorizer: bool) -> str:
     needs_certificate = listener.tls is not None and listener.tls.client_auth is ClientAuth.REQUIRED
+    mechanisms = () if listener.sasl is None else listener.sasl.mechanisms.values()
+    if any(each.tokens is not None and each.tokens.keys is None for each in mechanisms):
+        who = "anyone with a trusted certificate" if needs_certificate else _anyone(listener.bind.host)
+        return f"unprotected: tokens need no signature, so {who} may log in as any user"
     if listener.sasl is not None or needs_certificate:
         return "ACLs decide what each user may do" if has_authorizer else "every user may do everything"
     anyone = _anyone(listener.bind.host)

@@ -64,6 +64,10 @@ class _Closing(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
+        self._timer = asyncio.get_running_loop().call_later(UNPROVEN_S, transport.close)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._timer.cancel()
 
     def data_received(self, data: bytes) -> None:
         self._complain(f"this port is for other nodes, and the client is none: its first bytes are {data[:8]!r}")
@@ -100,7 +104,8 @@ class LoopNet:
         self._connections: set[Http2Connection] = set()
         #: Unauthenticated incoming connections with their timeouts, oldest first.
         self._unauthenticated: dict[Http2Connection, asyncio.TimerHandle] = {}
-        self._handshakes = 0
+        #: The tasks that are setting up incoming connections, oldest first.
+        self._handshakes: dict[asyncio.Task[Any], None] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
     # Outgoing.
@@ -204,13 +209,17 @@ class LoopNet:
 
     async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
         """Serve a socket that a port has accepted from another node."""
-        if self._handshakes >= UNPROVEN_MAX:
-            connection.close()
-            return
+        if len(self._handshakes) >= UNPROVEN_MAX:
+            # Drop the oldest: if the newest were refused, stalled handshakes would lock all nodes out.
+            oldest = next(iter(self._handshakes))
+            del self._handshakes[oldest]
+            oldest.cancel()
+        task = asyncio.current_task()
+        assert task is not None, "called in a task"
         incoming = _Incoming(self, address, is_tls)
         protocol = incoming.connection = self._connection(incoming)
         is_connected = False
-        self._handshakes += 1
+        self._handshakes[task] = None
         try:
             if is_tls:
                 complain = partial(self._complain, address)
@@ -221,7 +230,7 @@ class LoopNet:
         except OSError:
             connection.close()
         finally:
-            self._handshakes -= 1
+            self._handshakes.pop(task, None)
             if not is_connected:
                 protocol.abort("it could not be set up")
 

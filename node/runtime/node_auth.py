@@ -7,7 +7,7 @@ The link's protocol determines what a caller must present:
     PLAINTEXT         nothing to a controller; the broker's key to a broker that restricts its clients
 
 As in Kafka, a principal from a login or from a certificate without node names must be authorized: it must be this
-node's own principal or have ClusterAction, unless at_endpoint is no authorizer.
+node's own principal or have ClusterAction, unless there is no authorizer.
 
 A broker's key is derived from its registration, so it changes at every start and is known only to nodes that can read
 the controllers' metadata. Controllers often lack credentials for the inter-broker listener, so the key is always
@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 from broker.security.authorizer import CLUSTER, Authorizer, access_rules
 from cluster.config.node import NodeConfig
-from cluster.config.node_links import NodeLink, cluster_wide_link
+from cluster.config.node_links import NodeLink, probe_link
 from cluster.ids import Endpoint
 from cluster.metadata.features import NODE_KEY_KNOWN_FROM
 from cluster.metadata.image import BrokerImage, MetadataImage
@@ -43,13 +43,12 @@ class _Link:
     """A `NodeLink` with its certificates and credentials loaded. The TLS and SASL modules are imported only if used."""
 
     def __init__(self, settings: NodeLink, config: NodeConfig) -> None:
+        self.tls = _load_tls(settings, config.node_id)
+        if self.tls is not None and settings.without_node_name is not None and not self.tls.names_nodes:
+            settings = settings.without_node_name
+            self.tls = _load_tls(settings, config.node_id)
         self.protocol = settings.protocol
-        self.tls: NodeTls | None = None
         self.sasl: NodeSasl | None = None
-        if settings.tls is not None:
-            from cluster.net import node_tls
-
-            self.tls = node_tls.NodeTls(settings, config.node_id)
         if settings.login is not None:
             from node.runtime import node_login
 
@@ -61,6 +60,14 @@ class _Link:
             log_in=None if self.sasl is None else self.sasl.log_in,
             key=key,
         )
+
+
+def _load_tls(settings: NodeLink, node_id: int) -> "NodeTls | None":
+    if settings.tls is None:
+        return None
+    from cluster.net import node_tls
+
+    return node_tls.NodeTls(settings, node_id)
 
 
 class NodeAuth:
@@ -75,7 +82,7 @@ class NodeAuth:
         self._is_broker = role == "broker"
         self._rules = access_rules(config.properties)
         self._to_controllers = _Link(config.controller_link, config)
-        to_brokers = config.broker_link if self._is_broker else cluster_wide_link(config.properties) or NodeLink()
+        to_brokers = config.broker_link if self._is_broker else probe_link(config.properties)
         self._to_brokers = self._to_controllers if to_brokers == config.controller_link else _Link(to_brokers, config)
         self._served = self._to_brokers if self._is_broker else self._to_controllers
 
@@ -105,13 +112,10 @@ class NodeAuth:
 
     # Checks used by `_Caller`.
 
-    def scram_source(self) -> MetadataImage:
-        """Return the metadata against which SCRAM logins are checked.
-
-        A controller uses an empty image, because its metadata may be stale until these very connections are
-        established.
-        """
-        return self.image() if self._is_broker else MetadataImage()
+    @property
+    def prefers_own_login(self) -> bool:
+        """Whether this node's configured password overrides the metadata, which on a controller may be stale."""
+        return not self._is_broker
 
     def is_own_key(self, key: str | None) -> bool:
         own = self.image().brokers.get(self._config.node_id) if self._is_broker else None
@@ -122,7 +126,7 @@ class NodeAuth:
         if self._rules is None:
             return True
         image = self.image()
-        # Before the metadata arrives at_endpoint are no ACLs, which must not be treated as "allow everyone".
+        # Before the metadata arrives there are no ACLs, which must not be treated as "allow everyone".
         rules = self._rules if image.cluster_id else self._rules._replace(open_by_default=False)
         subject = Authorizer(image.acls, rules).subject(principal, host)
         return subject.may(AclOperation.CLUSTER_ACTION, CLUSTER)
@@ -131,7 +135,7 @@ class NodeAuth:
         """Return whether a plaintext caller is accepted without a key.
 
         Brokers of earlier releases send no key. Such a broker is accepted while it is in service, and keyless probes
-        are accepted while any such broker is. This exposes nothing new, as that broker's own port is unprotected.
+        are accepted while any such broker is. That opens the inter-broker listener to anyone meanwhile.
         """
         if not self._is_broker or not self._config.requires_node_key:
             return True
@@ -185,8 +189,9 @@ class _Caller:
         await sasl.serve_login(
             stream,
             self._host,
-            self._auth.scram_source(),
+            self._auth.image(),
             lambda principal: self._on_authenticated(principal, sasl.principal),
+            prefers_own=self._auth.prefers_own_login,
         )
 
     def _on_authenticated(self, principal: str, own_principal: str | None) -> None:

@@ -53,9 +53,17 @@ class NodeSasl:
                 raise LoginFailed(str(error)) from None
 
     async def serve_login(
-        self, stream: Stream, host: str, image: MetadataImage, on_proven: Callable[[str], None]
+        self,
+        stream: Stream,
+        host: str,
+        image: MetadataImage,
+        on_proven: Callable[[str], None],
+        *,
+        prefers_own: bool = False,
     ) -> None:
         """Authenticate a caller at `host`. `on_proven` receives its principal before the final response is sent.
+
+        With `prefers_own`, this node's own SCRAM user is checked against its configuration rather than `image`.
 
         Raises StreamBroken, or LoginFailed with a message for the caller and, as its cause, a message for the log.
         """
@@ -63,7 +71,9 @@ class NodeSasl:
         if await stream.recv() != login.mechanism.encode():
             raise LoginFailed(f"this node expects the mechanism {login.mechanism} from other nodes")
         users = {**login.users, login.username: login.password}
-        exchange: Exchange = plain.PlainExchange(users) if self._scram is None else self._scram.server(image)
+        exchange: Exchange = (
+            plain.PlainExchange(users) if self._scram is None else self._scram.server(image, prefers_own)
+        )
         while True:
             token = await stream.recv()
             await asyncio.sleep(self._backoff.wait_ms(host, self._clock.now_ms()) / 1000)
@@ -100,9 +110,10 @@ class _Scram:
     def client(self) -> mechanisms.ScramExchange:
         return mechanisms.ScramExchange(self._mechanism, self._login.username, self._passwords, _nonce())
 
-    def server(self, image: MetadataImage) -> scram.ScramExchange:
+    def server(self, image: MetadataImage, prefers_own: bool) -> scram.ScramExchange:
         users = self._configured if not image.cluster_id else self._own_user()
-        return scram.ScramExchange(self._mechanism, _KnownUsers(image, users, self._decoy_key), _nonce)
+        known = _KnownUsers(image, users, self._decoy_key, self._login.username if prefers_own else None)
+        return scram.ScramExchange(self._mechanism, known, _nonce)
 
     def _own_user(self) -> dict[str, ScramCredential]:
         return {self._login.username: self._configured[self._login.username]}
@@ -111,12 +122,18 @@ class _Scram:
 class _KnownUsers:
     """Implements `scram.Credentials`. Looks up a user in the metadata first, then in `configured`."""
 
-    def __init__(self, image: MetadataImage, configured: dict[str, ScramCredential], decoy_key: bytes) -> None:
+    def __init__(
+        self, image: MetadataImage, configured: dict[str, ScramCredential], decoy_key: bytes, pinned: str | None
+    ) -> None:
+        #: A user that is looked up in `configured` only.
+        self._pinned = pinned
         self._image = image
         self._configured = configured
         self._decoy_key = decoy_key
 
     def scram_credential(self, user: str, mechanism: ScramMechanism) -> ScramCredential | None:
+        if user == self._pinned:
+            return self._configured[user]
         return self._image.scram_credentials.get((user, mechanism)) or self._configured.get(user)
 
     def decoy_key(self) -> bytes:

@@ -106,3 +106,25 @@ def test_a_broker_that_other_machines_cannot_reach_is_warned_of():
     values = {"advertised.listeners": "HOST://localhost:9092", "controller.quorum.voters": "1@a:9093,2@b:9093"}
     assert "cannot replicate from this one" in "".join(config("HOST INTERNAL", values).properties.warnings)
     assert "cannot replicate" not in "".join(config("HOST INTERNAL", values | {NAME: "INTERNAL"}).properties.warnings)
+
+
+def test_a_controller_listens_on_the_first_of_its_listener_names():
+    values = {
+        "listeners": "PLAINTEXT://10.0.0.1:9092,OLD://10.0.0.1:9093,NEW://10.0.0.1:9094",
+        "controller.listener.names": "NEW,OLD",
+        MAP: "OLD:PLAINTEXT,NEW:SSL",
+    }
+    found = config("PLAINTEXT", values)
+    assert (found.controller_bind.port, found.controller_link.protocol) == (9094, "SSL")
+
+
+def test_nodes_use_only_the_enabled_tls_versions():
+    found = config("PLAINTEXT", {PROTOCOL: "SSL", "ssl.enabled.protocols": "TLSv1.3"})
+    assert found.broker_link.tls.versions == found.controller_link.tls.versions == {"TLSv1.3"}
+
+
+def test_a_listener_that_accepts_unsigned_tokens_is_called_unprotected():
+    module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "
+    module += 'unsecuredValidatorPrincipalClaimName="sub";'
+    values = {"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.jaas.config": module, **AUTHORIZER}
+    assert "unprotected: tokens need no signature" in next(describe_ports(config("SASL_SSL", values)))

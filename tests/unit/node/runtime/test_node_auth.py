@@ -1,6 +1,7 @@
 """Who is accepted as a node, for each protocol between nodes, over real sockets."""
 
 import asyncio
+import ssl
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
@@ -103,7 +104,7 @@ class Cluster:
 
 
 @asynccontextmanager
-async def serving(values):
+async def serving(values, name="broker-1"):
     async def echo(_, request):
         return request
 
@@ -112,7 +113,7 @@ async def serving(values):
         await stream.recv()
 
     cluster = Cluster()
-    server = cluster.node("broker-1", values)
+    server = cluster.node(name, values)
     server.serve_call(ECHO, echo)
     server.serve_call(PROBE, echo)
     server.serve_stream(TALK, talk)
@@ -243,6 +244,96 @@ def test_where_certificates_name_nodes_the_name_must_be_the_callers():
             assert await cluster.refusal(cluster.node("broker-2", of("node-2"))) is None
             assert "of alice is not broker-2's" in await cluster.refusal(cluster.node("broker-2", of("alice")))
             assert "UNKNOWN_CA" in await cluster.refusal(cluster.node("broker-2", of("node-2", FOREIGN)))
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("server", ["broker-1", "controller-1"])
+def test_the_node_wide_trust_store_does_not_widen_that_of_an_ssl_listener(server):
+    def of(name, authority):
+        return {
+            **certificate(name, authority=authority),
+            "listener.security.protocol.map": "IN:SSL,CONTROLLER:SSL",
+            "security.inter.broker.protocol": "SSL",
+            "ssl.truststore.certificates": (AUTHORITY.pem + FOREIGN.pem).decode(),
+            "listener.name.in.ssl.truststore.certificates": AUTHORITY.pem.decode(),
+            "listener.name.controller.ssl.truststore.certificates": AUTHORITY.pem.decode(),
+        }
+
+    async def scenario():
+        async with serving(of("broker", AUTHORITY), server) as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", of("broker", AUTHORITY))) is None
+            assert "UNKNOWN_CA" in await cluster.refusal(cluster.node("broker-2", of("alice", FOREIGN)))
+
+    run(scenario)
+
+
+def test_certificates_named_after_nodes_use_the_node_wide_trust_store_beside_a_listener_for_clients():
+    def of(name, authority=AUTHORITY):
+        return certificate(name, (name, "127.0.0.1"), authority) | {
+            "listener.security.protocol.map": "IN:SSL",
+            "security.inter.broker.protocol": "SSL",
+            "listener.name.in.ssl.truststore.certificates": FOREIGN.pem.decode(),
+        }
+
+    async def scenario():
+        async with serving(of("node-1")) as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", of("node-2"))) is None
+            assert "UNKNOWN_CA" in await cluster.refusal(cluster.node("broker-2", of("node-2", FOREIGN)))
+
+    run(scenario)
+
+
+def test_a_controller_rejects_a_first_user_that_the_metadata_no_longer_has():
+    def of(user, password):
+        return login("SCRAM-SHA-512", user, password) | {
+            "listener.security.protocol.map": "IN:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+            "inter.broker.listener.name": "IN",
+            "blumfeld.first.users": "SCRAM-SHA-512=[name=admin,password=first]",
+        }
+
+    async def scenario():
+        async with serving(of("node", "secret"), "controller-1") as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", of("admin", "first")))
+            assert await cluster.refusal(cluster.node("broker-2", of("node", "secret"))) is None
+            cluster.image = replace(cluster.image, cluster_id="")
+            assert await cluster.refusal(cluster.node("broker-2", of("admin", "first"))) is None
+
+    run(scenario)
+
+
+def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
+    monkeypatch.setattr(loop_net, "UNPROVEN_MAX", 2)
+    hello = ssl.MemoryBIO()
+    context = ssl.create_default_context()
+    context.set_alpn_protocols(["h2"])
+    with suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="localhost").do_handshake()
+    first_bytes = hello.read()
+
+    async def scenario():
+        async with serving(SECURED["ssl"]) as cluster:
+            writers = []
+            for _ in range(3):
+                reader, writer = await asyncio.open_connection(cluster.endpoint.host, cluster.endpoint.port)
+                writer.write(first_bytes)
+                await reader.read(1)
+                writers.append(writer)
+            assert await cluster.refusal(cluster.node("broker-2", SECURED["ssl"])) is None
+            for writer in writers:
+                writer.close()
+
+    run(scenario)
+
+
+def test_a_silent_connection_to_a_node_port_is_closed(monkeypatch):
+    monkeypatch.setattr(loop_net, "UNPROVEN_S", 0.01)
+
+    async def scenario():
+        async with serving(SECURED["plain"]) as cluster:
+            reader, writer = await asyncio.open_connection(cluster.endpoint.host, cluster.endpoint.port)
+            assert await asyncio.wait_for(reader.read(), 60) == b""
+            writer.close()
 
     run(scenario)
 
