@@ -159,7 +159,7 @@ def test_the_fold_decodes_records_like_the_standard_decoder(
 
 @settings(max_examples=200, deadline=None)
 @given(st.binary(max_size=60), st.integers(0, 2**31 - 1))
-def test_garbage_after_a_header_raises_an_error_or_terminates(noise: bytes, record_count: int) -> None:
+def test_garbage_after_a_header_is_rejected_or_parsed_in_bounded_time(noise: bytes, record_count: int) -> None:
     header = parse_header(build_batch([NewRecord(b"k", b"v", 0)]))
     data = bytes(assemble(header._replace(record_count=record_count), noise))
     fold = LogFold()

@@ -116,7 +116,7 @@ async def test_one_event_is_one_batch(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_while_loading_requests_are_deferred_and_heartbeats_succeed(tmp_path: Path) -> None:
+async def test_while_loading_requests_get_load_in_progress_and_heartbeats_succeed(tmp_path: Path) -> None:
     rig = Rig(tmp_path)
     rig.show(rig.controller.image)
     assert code_of(rig.ask(commit_of(5), 7)) is LOADING

@@ -1,4 +1,4 @@
-"""Clients that ask for metadata while a broker dies are told who leads instead of it."""
+"""A client that requests metadata while a broker fails gets the new leader."""
 
 import asyncio
 from dataclasses import replace
@@ -42,7 +42,7 @@ class Case:
         )
 
     async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
-        """Whom a client is told of: brokers, and the leader."""
+        """Send a Metadata request and return the listed broker ids and the leader."""
         context = RequestContext(9, None, "PLAINTEXT", "here")
         answer = self.api.metadata(MetadataRequest(topics=topics), context)
         if not isinstance(answer, Encoded):
@@ -53,7 +53,7 @@ class Case:
         return [broker.node_id for broker in response.brokers], response.topics[0].partitions[0].leader_id
 
 
-def test_an_answer_waits_until_it_is_decided_who_leads_instead_of_a_dead_broker() -> None:
+def test_a_response_waits_until_a_dead_leader_is_replaced() -> None:
     async def main() -> None:
         case = Case()
         assert await case.ask() == ([1, 2, 3], 2)
@@ -69,7 +69,7 @@ def test_an_answer_waits_until_it_is_decided_who_leads_instead_of_a_dead_broker(
     run(main)
 
 
-def test_a_client_that_knows_of_a_death_first_is_told_of_the_new_leader() -> None:
+def test_a_client_that_detects_a_failure_first_gets_the_new_leader() -> None:
     async def main() -> None:
         case = Case()
         assert await case.ask() == ([1, 2, 3], 2)
@@ -84,7 +84,7 @@ def test_a_client_that_knows_of_a_death_first_is_told_of_the_new_leader() -> Non
     run(main)
 
 
-def test_a_client_that_connects_because_its_leader_died_is_told_of_the_new_leader() -> None:
+def test_a_client_that_connects_because_its_leader_died_gets_the_new_leader() -> None:
     async def main() -> None:
         case = Case()
         asking = asyncio.ensure_future(case.ask())
@@ -97,7 +97,7 @@ def test_a_client_that_connects_because_its_leader_died_is_told_of_the_new_leade
     run(main)
 
 
-def test_a_new_client_that_asks_two_things_at_once_is_told_of_the_new_leader_twice() -> None:
+def test_both_concurrent_requests_of_a_new_client_get_the_new_leader() -> None:
     async def main() -> None:
         case = Case()
         asking = asyncio.gather(case.ask(), case.ask([MetadataRequestTopic(name=name) for name in "tu"]))
@@ -119,7 +119,7 @@ def test_a_lone_broker_answers_a_new_client_at_once() -> None:
     run(main)
 
 
-def test_two_questions_of_a_client_that_knows_of_a_death_first_are_answered_alike() -> None:
+def test_both_requests_of_a_client_that_detects_a_failure_first_get_the_same_response() -> None:
     async def main() -> None:
         case = Case()
         assert await case.ask() == ([1, 2, 3], 2)
@@ -133,7 +133,7 @@ def test_two_questions_of_a_client_that_knows_of_a_death_first_are_answered_alik
     run(main)
 
 
-def test_a_client_that_asks_often_waits_for_signs_once_in_a_while() -> None:
+def test_a_frequently_polling_client_is_delayed_only_occasionally() -> None:
     async def main() -> None:
         case = Case()
         loop = asyncio.get_running_loop()
@@ -149,7 +149,7 @@ def test_a_client_that_asks_often_waits_for_signs_once_in_a_while() -> None:
 
 
 @pytest.mark.parametrize("returns", [True, False])
-def test_a_broker_that_lives_holds_no_answer_up_for_long(returns: bool) -> None:
+def test_a_suspected_but_live_broker_delays_a_response_only_briefly(returns: bool) -> None:
     async def main() -> None:
         case = Case()
         case.failover.on_stream_broken(2)
@@ -177,7 +177,7 @@ def test_a_broker_that_was_fenced_before_is_neither_waited_for_nor_listed() -> N
     run(main)
 
 
-def test_a_broker_that_comes_back_and_leaves_again_is_listed_for_as_long_again() -> None:
+def test_the_listing_period_restarts_when_a_broker_returns_and_leaves_again() -> None:
     async def main() -> None:
         case = Case()
         for offset in (2, 4):

@@ -1,4 +1,4 @@
-"""One client connection: order of responses, limits, and what it does with bytes that are no requests."""
+"""One client connection: response order, limits and malformed input."""
 
 import asyncio
 import logging
@@ -38,7 +38,7 @@ async def test_a_request_is_answered_with_its_correlation_id() -> None:
 
 
 @on_loop
-async def test_responses_leave_in_the_order_of_requests() -> None:
+async def test_responses_are_sent_in_request_order() -> None:
     client = Client()
     client.send(sync_group(1, "a") + heartbeat(2) + sync_group(3, "b") + heartbeat(4))
     assert client.handlers.seen == ["a", "g", "b", "g"]
@@ -52,7 +52,7 @@ async def test_responses_leave_in_the_order_of_requests() -> None:
 
 
 @on_loop
-async def test_responses_that_come_in_one_turn_leave_in_one_write() -> None:
+async def test_responses_of_one_loop_iteration_are_sent_in_one_write() -> None:
     client = Client()
     client.send(b"".join(sync_group(number) for number in range(10)))
     for held in client.handlers.held:
@@ -83,7 +83,7 @@ async def test_acks_0_has_no_response() -> None:
 
 
 @on_loop
-async def test_a_failed_acks_0_closes_the_connection_after_what_is_ready() -> None:
+async def test_a_failed_acks_0_closes_the_connection_after_sending_ready_responses() -> None:
     client = Client()
     client.send(heartbeat(1) + produce(2, acks=0, topic="broken") + heartbeat(3))
     assert client.answered == [1]
@@ -91,7 +91,7 @@ async def test_a_failed_acks_0_closes_the_connection_after_what_is_ready() -> No
     assert client.handlers.seen == ["g", "produce"]
 
 
-# Bytes.
+# Framing.
 
 
 @on_loop
@@ -125,7 +125,7 @@ async def test_the_payload_is_the_receive_buffer_itself() -> None:
 
 
 @on_loop
-async def test_a_long_frame_is_received_whole_and_what_follows_it_too() -> None:
+async def test_large_frames_and_the_requests_after_them_are_received_intact() -> None:
     client = Client(ConnectionLimits(request_bytes=1 << 20, queued_bytes=1 << 22))
     payloads = [bytes([number]) * (300_000 + number) for number in range(3)]
     client.send(b"".join(produce(number, payload) + heartbeat(10 + number) for number, payload in enumerate(payloads)))
@@ -134,14 +134,14 @@ async def test_a_long_frame_is_received_whole_and_what_follows_it_too() -> None:
 
 
 @on_loop
-async def test_an_announced_size_alone_costs_no_memory() -> None:
+async def test_a_size_prefix_alone_allocates_no_memory() -> None:
     client = Client()
     client.send(produce(1, bytes(1_000_000))[:100])
     assert len(client.connection.get_buffer(-1)) <= RECEIVE_SIZE
 
 
 @on_loop
-async def test_a_long_buffer_is_given_back() -> None:
+async def test_a_large_buffer_is_released() -> None:
     client = Client()
     client.send(produce(1, bytes(500_000)))
     client.connection.shrink()
@@ -155,7 +155,7 @@ async def test_a_long_buffer_is_given_back() -> None:
 
 
 @on_loop
-async def test_a_connection_costs_little_until_more_comes_and_again_when_it_is_idle() -> None:
+async def test_the_receive_buffer_is_small_at_first_and_shrinks_when_idle() -> None:
     client = Client()
     client.send(produce(1, b"small"))
     client.send(produce(2, bytes(IDLE_SIZE)))
@@ -183,7 +183,7 @@ async def test_requests_may_end_anywhere_around_the_end_of_an_idle_connection_s_
 
 @on_loop
 async def test_bytes_behind_a_request_are_let_pass() -> None:
-    """librdkafka's question about all topics has three bytes too many."""
+    """librdkafka's Metadata request for all topics has three trailing bytes."""
     client = Client()
     request = heartbeat(1) + b"\0\0\0"
     client.send((len(request) - 4).to_bytes(4, "big") + request[4:] + heartbeat(2))
@@ -198,14 +198,14 @@ async def test_a_null_client_id_is_legal() -> None:
 
 
 @on_loop
-async def test_a_handler_learns_who_asks() -> None:
+async def test_a_handler_gets_the_clients_request_context() -> None:
     client = Client()
     client.send(heartbeat(1, version=2))
     (context,) = client.handlers.contexts
     assert context == (2, "c", "PLAINTEXT", "10.0.0.9:50000", "User:ANONYMOUS", "10.0.0.9", None)
 
 
-# Strangers.
+# Invalid input.
 
 
 @pytest.mark.parametrize(
@@ -223,7 +223,7 @@ async def test_a_handler_learns_who_asks() -> None:
     ],
 )
 @on_loop
-async def test_bytes_that_are_no_request_close_the_connection_with_one_line(data: bytes, said: str) -> None:
+async def test_malformed_input_closes_the_connection_with_one_log_line(data: bytes, said: str) -> None:
     client = Client()
     client.send(data)
     assert client.transport.closed
@@ -233,7 +233,7 @@ async def test_bytes_that_are_no_request_close_the_connection_with_one_line(data
 
 
 @on_loop
-async def test_what_was_answered_before_garbage_still_leaves() -> None:
+async def test_responses_before_malformed_input_are_still_sent() -> None:
     client = Client()
     client.send(heartbeat(1) + b"\xff\xff\xff\xff" + heartbeat(2))
     assert client.answered == [1]
@@ -254,7 +254,7 @@ async def test_a_newer_api_versions_is_answered_in_version_0() -> None:
 
 
 @on_loop
-async def test_a_handler_that_raises_costs_its_client_the_connection_and_nobody_else(
+async def test_a_handler_exception_closes_only_its_own_connection(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     client = Client()
@@ -276,8 +276,8 @@ async def test_a_response_that_cannot_be_encoded_closes_the_connection(caplog: p
 
 @given(st.lists(st.binary(max_size=80), max_size=6))
 @settings(max_examples=60, deadline=None)
-def test_no_bytes_make_a_connection_raise(pieces: list[bytes]) -> None:
-    """Whatever comes, it waits for more or closes with a reason."""
+def test_arbitrary_input_never_raises_an_exception(pieces: list[bytes]) -> None:
+    """On any input, the connection either waits for more or closes with a reason."""
 
     async def main() -> None:
         client = Client()
@@ -294,7 +294,7 @@ def test_no_bytes_make_a_connection_raise(pieces: list[bytes]) -> None:
 
 
 @on_loop
-async def test_reading_stops_while_too_many_bytes_are_in_flight_and_goes_on_below() -> None:
+async def test_reading_pauses_while_too_many_bytes_are_in_flight() -> None:
     client = Client(ConnectionLimits(request_bytes=1 << 20, queued_bytes=200))
     client.send(b"".join(sync_group(number, "x" * 50) for number in range(10)))
     assert not client.transport.reading
@@ -336,7 +336,7 @@ async def test_a_client_that_does_not_read_is_not_served_further() -> None:
 
 
 @on_loop
-async def test_what_slow_clients_leave_lying_is_counted_until_they_take_it_or_go() -> None:
+async def test_unsent_bytes_are_counted_until_the_client_reads_them_or_disconnects() -> None:
     client = Client()
     client.handlers.fetched = bytes(10_000)
     counts = []
@@ -355,7 +355,7 @@ def _limit(client: Client, **limits: float) -> None:
 
 
 @on_loop
-async def test_who_has_read_too_much_is_answered_at_once_and_then_not_heard_for_a_while() -> None:
+async def test_a_client_over_its_fetch_quota_gets_its_response_and_is_then_muted() -> None:
     """KIP-219."""
     client = Client()
     _limit(client, consumer_byte_rate=1000)
@@ -372,7 +372,7 @@ async def test_who_has_read_too_much_is_answered_at_once_and_then_not_heard_for_
 
 
 @on_loop
-async def test_a_write_that_its_client_cannot_afford_waits_and_so_does_what_follows() -> None:
+async def test_a_produce_over_quota_waits_and_so_do_later_requests() -> None:
     client = Client()
     client.send(heartbeat(1))
     _limit(client, producer_byte_rate=1)
@@ -385,7 +385,7 @@ async def test_a_write_that_its_client_cannot_afford_waits_and_so_does_what_foll
 
 
 @on_loop
-async def test_responses_that_come_while_the_client_does_not_read_wait() -> None:
+async def test_responses_are_queued_while_the_client_does_not_read() -> None:
     client = Client()
     client.send(sync_group(1) + sync_group(2))
     client.connection.pause_writing()
@@ -398,7 +398,7 @@ async def test_responses_that_come_while_the_client_does_not_read_wait() -> None
 
 
 @on_loop
-async def test_records_leave_as_they_were_read() -> None:
+async def test_fetched_records_are_sent_unchanged() -> None:
     client = Client()
     client.handlers.fetched = bytes(range(256)) * 256
     client.send(fetch(1) + heartbeat(2))
@@ -407,11 +407,11 @@ async def test_records_leave_as_they_were_read() -> None:
     assert data.records == client.handlers.fetched
 
 
-# Ends.
+# Closing.
 
 
 class Stored:
-    """Bytes on a disk that may fail after some of them."""
+    """Simulated file data. Reads fail after `fails_after` bytes."""
 
     def __init__(self, data: bytes, fails_after: int = 1 << 30) -> None:
         self.data = data
@@ -432,7 +432,7 @@ class Stored:
 
 
 @on_loop
-async def test_where_no_socket_takes_files_they_are_read_as_the_client_reads() -> None:
+async def test_without_sendfile_files_are_read_at_the_clients_pace() -> None:
     client = Client()
     client.handlers.fetched = stored = Stored(b"r" * 1_000_000)
     client.transport.room = 300_000
@@ -446,7 +446,7 @@ async def test_where_no_socket_takes_files_they_are_read_as_the_client_reads() -
 
 
 @on_loop
-async def test_a_response_that_cannot_be_sent_to_its_end_closes_the_connection() -> None:
+async def test_a_failure_in_the_middle_of_a_response_closes_the_connection() -> None:
     client = Client()
     client.handlers.fetched = Stored(b"r" * 1_000_000, fails_after=500_000)
     client.send(fetch(1) + heartbeat(2))
@@ -457,7 +457,7 @@ async def test_a_response_that_cannot_be_sent_to_its_end_closes_the_connection()
 
 
 @on_loop
-async def test_a_client_that_is_gone_leaves_nothing_behind() -> None:
+async def test_a_disconnect_cancels_pending_requests() -> None:
     client = Client()
     client.send(sync_group(1) + list_groups(2))
     await turn()
@@ -472,7 +472,7 @@ async def test_a_client_that_is_gone_leaves_nothing_behind() -> None:
 
 
 @on_loop
-async def test_finishing_lets_requests_in_flight_be_answered_and_takes_no_more() -> None:
+async def test_finishing_completes_requests_in_flight_and_accepts_no_more() -> None:
     client = Client()
     client.send(sync_group(1))
     client.connection.finish()
@@ -492,7 +492,7 @@ async def test_finishing_an_idle_connection_closes_it() -> None:
 
 
 @on_loop
-async def test_a_connection_is_idle_while_it_waits_for_its_client_alone() -> None:
+async def test_a_connection_is_idle_only_without_pending_requests() -> None:
     client = Client()
     idle = [client.connection.idle]
     client.send(sync_group(1))
@@ -503,7 +503,7 @@ async def test_a_connection_is_idle_while_it_waits_for_its_client_alone() -> Non
 
 
 @on_loop
-async def test_a_connection_that_is_turned_away_reads_nothing() -> None:
+async def test_a_rejected_connection_reads_nothing() -> None:
     client = Client(full=True)
     assert client.transport.aborted
     client.connection.buffer_updated(0)

@@ -1,4 +1,4 @@
-"""The connections of a broker together: their number, idle ones, the log lines about them, and real sockets."""
+"""A broker's set of connections: limits, idle timeouts, logging and real sockets."""
 
 import asyncio
 import logging
@@ -30,7 +30,7 @@ from cluster.wire.messages.fetch import FetchResponse
 from tests.unit.broker.api.rig import LoopSpawner, StillClock
 from tests.unit.broker.network.wire_rig import Handlers, Transport, fetch, heartbeat, on_loop, sync_group
 
-#: Where the transport of a test comes from.
+#: The peer address of the test transports.
 HOST = "10.0.0.9"
 LIMITS = ConnectionLimits(request_bytes=1 << 20, queued_bytes=1 << 20)
 
@@ -43,7 +43,7 @@ def connections(clock: Clock, *, most: int = 100, idle_ms: int = 1000, **setting
 
 
 class Opened:
-    """One more connection of `owner`."""
+    """A new connection registered with `owner`."""
 
     def __init__(self, owner: Connections, clock: Clock, handlers: Handlers | None = None) -> None:
         self.transport = Transport()
@@ -65,7 +65,9 @@ class Opened:
 
 
 @on_loop
-async def test_one_connection_too_many_is_turned_away_and_others_stay(caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_connection_over_the_limit_is_rejected_and_the_others_stay_open(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     clock = StillClock()
     owner = connections(clock, most=2)
     first, second = Opened(owner, clock), Opened(owner, clock)
@@ -81,7 +83,7 @@ async def test_one_connection_too_many_is_turned_away_and_others_stay(caplog: py
 
 
 @on_loop
-async def test_a_handshake_has_the_place_of_the_connection_that_it_becomes() -> None:
+async def test_a_tls_handshake_reserves_the_slot_of_its_connection() -> None:
     clock = StillClock()
     owner = connections(clock, most=1, max_connection_creation_rate=2)
     assert owner.on_handshake("one", "PLAINTEXT", HOST)
@@ -97,7 +99,7 @@ async def test_a_handshake_has_the_place_of_the_connection_that_it_becomes() -> 
 
 
 @on_loop
-async def test_handshakes_that_one_address_leaves_open_keep_nobody_else_out() -> None:
+async def test_stalled_handshakes_from_one_address_do_not_block_other_addresses() -> None:
     owner = connections(StillClock(), most=3, max_connections_per_ip=2)
     assert [owner.on_handshake("slow", "SSL", "10.0.0.1") for _ in range(3)] == [True, True, False]
     assert owner.on_handshake("other", "SSL", "10.0.0.2")
@@ -105,7 +107,7 @@ async def test_handshakes_that_one_address_leaves_open_keep_nobody_else_out() ->
 
 @on_loop
 async def test_idle_connections_are_closed_and_waiting_ones_are_not() -> None:
-    """connections.max.idle.ms counts only while the client has nothing to wait for."""
+    """connections.max.idle.ms applies only while the client has no pending request."""
     clock = StillClock()
     owner = connections(clock, idle_ms=1000)
     owner.start()
@@ -120,7 +122,7 @@ async def test_idle_connections_are_closed_and_waiting_ones_are_not() -> None:
 
 
 @on_loop
-async def test_a_client_that_never_takes_its_responses_is_closed() -> None:
+async def test_a_client_that_never_reads_its_responses_is_disconnected() -> None:
     clock = StillClock()
     owner = connections(clock, idle_ms=1000)
     owner.start()
@@ -133,7 +135,7 @@ async def test_a_client_that_never_takes_its_responses_is_closed() -> None:
 
 
 @on_loop
-async def test_complaints_are_few_short_and_counted(caplog: pytest.LogCaptureFixture) -> None:
+async def test_warnings_are_rate_limited_truncated_and_counted(caplog: pytest.LogCaptureFixture) -> None:
     clock = StillClock()
     owner = connections(clock)
     with caplog.at_level(logging.WARNING):
@@ -147,7 +149,7 @@ async def test_complaints_are_few_short_and_counted(caplog: pytest.LogCaptureFix
 
 
 @on_loop
-async def test_what_a_client_sent_cannot_forge_a_line_of_the_log(caplog: pytest.LogCaptureFixture) -> None:
+async def test_client_input_cannot_forge_a_log_line(caplog: pytest.LogCaptureFixture) -> None:
     owner = connections(StillClock())
     with caplog.at_level(logging.WARNING):
         owner.complain("topic a\n[ERROR] root \x1b[31m")
@@ -155,7 +157,7 @@ async def test_what_a_client_sent_cannot_forge_a_line_of_the_log(caplog: pytest.
 
 
 @on_loop
-async def test_stopping_waits_for_answers_until_its_grace_is_over() -> None:
+async def test_stopping_waits_for_responses_until_the_grace_period_ends() -> None:
     clock = StillClock()
     owner = connections(clock)
     owner.start()
@@ -173,7 +175,7 @@ async def test_stopping_waits_for_answers_until_its_grace_is_over() -> None:
 
 @asynccontextmanager
 async def listening(handlers: Handlers) -> AsyncIterator[tuple[int, Connections]]:
-    """The port of a real listener, and who owns its connections."""
+    """Start a real listener and yield its port and its `Connections`."""
     clock = SystemClock()
     owner = connections(clock)
     served = ApiTable([handlers])
@@ -214,7 +216,7 @@ async def test_a_listener_serves_real_sockets() -> None:
 
 
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
-def test_records_go_from_the_disk_to_clients_that_read_slowly(
+def test_records_are_sent_from_disk_to_slow_clients(
     tmp_path: Path, new_loop: Callable[[], asyncio.AbstractEventLoop]
 ) -> None:
     content = random.Random(1).randbytes(9_000_000)

@@ -1,4 +1,4 @@
-"""A connection whose client has to log in: nothing before it, everything after it, and an end in time."""
+"""A SASL connection: requests before and after authentication, failures and timeouts."""
 
 import asyncio
 import struct
@@ -31,7 +31,7 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 
 class Guest(Client):
-    """The client of a listener where alice may log in by PLAIN, unless it has other `mechanisms`."""
+    """A client of a SASL listener. By default the listener accepts alice with PLAIN."""
 
     def __init__(self, backoff: LoginBackoff | None = None, session_ms: int = 0, mechanisms=None) -> None:
         self._patience = LoginBackoff(FAILURE_MS) if backoff is None else backoff
@@ -70,7 +70,7 @@ def alone(token: bytes) -> bytes:
 
 
 @on_loop
-async def test_who_logs_in_may_ask_for_everything_and_is_known() -> None:
+async def test_an_authenticated_client_is_served_under_its_principal() -> None:
     guest = Guest()
     guest.send(sent(ApiVersionsRequest(), 0, 0) + shake() + prove() + heartbeat(3))
     assert guest.answered == [0, 1, 2, 3]
@@ -79,7 +79,7 @@ async def test_who_logs_in_may_ask_for_everything_and_is_known() -> None:
 
 
 @on_loop
-async def test_before_the_login_nothing_else_is_answered() -> None:
+async def test_other_requests_are_rejected_before_authentication() -> None:
     for before in (b"", shake()):
         guest = Guest()
         guest.send(before + heartbeat(3) + shake() + prove())
@@ -91,7 +91,7 @@ async def test_before_the_login_nothing_else_is_answered() -> None:
 
 
 @on_loop
-async def test_before_the_login_requests_are_small() -> None:
+async def test_request_size_is_limited_before_authentication() -> None:
     guest = Guest()
     guest.send(prove(b"x" * 1000))
     assert guest.transport.closed
@@ -99,14 +99,14 @@ async def test_before_the_login_requests_are_small() -> None:
 
 
 @on_loop
-async def test_after_the_login_requests_may_be_long() -> None:
+async def test_large_requests_are_accepted_after_authentication() -> None:
     guest = Guest()
     guest.send(shake() + prove() + heartbeat(3, "g" * 5000))
     assert guest.answered == [1, 2, 3]
 
 
 @on_loop
-async def test_a_failure_is_told_late_and_ends_the_connection() -> None:
+async def test_a_failure_response_is_delayed_and_closes_the_connection() -> None:
     guest = Guest()
     guest.send(shake() + prove(WRONG) + prove())
     assert guest.answered == [1]
@@ -126,7 +126,7 @@ async def test_a_failure_is_told_late_and_ends_the_connection() -> None:
 
 
 @on_loop
-async def test_a_client_that_is_gone_hears_nothing_more() -> None:
+async def test_a_disconnect_cancels_the_delayed_failure_response() -> None:
     guest = Guest()
     guest.send(shake() + prove(WRONG))
     guest.lose()
@@ -134,7 +134,7 @@ async def test_a_client_that_is_gone_hears_nothing_more() -> None:
 
 
 @on_loop
-async def test_an_unknown_mechanism_is_refused_with_those_that_there_are() -> None:
+async def test_an_unknown_mechanism_is_rejected_with_the_enabled_mechanisms() -> None:
     guest = Guest()
     guest.send(shake(mechanism="GSSAPI"))
     await guest.after(FAILURE_MS)
@@ -144,7 +144,7 @@ async def test_an_unknown_mechanism_is_refused_with_those_that_there_are() -> No
 
 
 @on_loop
-async def test_who_does_not_log_in_does_not_stay() -> None:
+async def test_a_client_that_does_not_authenticate_in_time_is_disconnected() -> None:
     guest = Guest()
     guest.send(shake())
     await guest.after(LOGIN_MS_MAX)
@@ -152,11 +152,11 @@ async def test_who_does_not_log_in_does_not_stay() -> None:
     assert "nobody logged in within 60 s" in guest.owner.complaints[0]
 
 
-# As the first clients with SASL did it: tokens and nothing around them.
+# SaslHandshake version 0: raw tokens without a request header.
 
 
 @on_loop
-async def test_tokens_may_come_alone_after_the_first_version_of_the_handshake() -> None:
+async def test_raw_tokens_are_accepted_after_handshake_version_0() -> None:
     guest = Guest()
     guest.send(shake(0) + alone(RIGHT) + heartbeat(3))
     assert frames(guest.received)[1] == b"", "a welcome of no words"
@@ -165,7 +165,7 @@ async def test_tokens_may_come_alone_after_the_first_version_of_the_handshake() 
 
 @on_loop
 @pytest.mark.parametrize("token", [WRONG, b"", prove()[4:]])
-async def test_a_wrong_token_that_came_alone_has_no_answer(token: bytes) -> None:
+async def test_a_wrong_raw_token_gets_no_response(token: bytes) -> None:
     guest = Guest()
     guest.send(shake(0) + alone(token) + heartbeat(3))
     assert not guest.transport.closed
@@ -174,11 +174,11 @@ async def test_a_wrong_token_that_came_alone_has_no_answer(token: bytes) -> None
     assert guest.answered == [1]
 
 
-# Again, on the open connection.
+# Re-authentication.
 
 
 @on_loop
-async def test_a_session_ends_unless_the_client_logs_in_again() -> None:
+async def test_a_session_expires_unless_the_client_reauthenticates() -> None:
     """KIP-368."""
     guest = Guest(session_ms=5000)
     guest.send(shake() + prove())
@@ -201,14 +201,14 @@ async def test_a_session_ends_unless_the_client_logs_in_again() -> None:
 
 
 @on_loop
-async def test_a_token_that_nobody_asked_for_changes_nothing() -> None:
+async def test_an_unsolicited_token_changes_nothing() -> None:
     guest = Guest()
     guest.send(shake() + prove() + prove() + heartbeat(3))
     assert guest.answered == [1, 2, 2, 3]
 
 
 @on_loop
-async def test_a_login_that_fails_the_second_time_ends_the_connection() -> None:
+async def test_a_failed_reauthentication_closes_the_connection() -> None:
     for again in (prove(WRONG), shake(0)):
         guest = Guest()
         guest.send(shake() + prove())
@@ -217,11 +217,11 @@ async def test_a_login_that_fails_the_second_time_ends_the_connection() -> None:
         assert guest.transport.closed
 
 
-# A thousand wrong passwords.
+# Backoff after failed logins.
 
 
 @on_loop
-async def test_an_address_from_which_many_logins_fail_waits_and_is_let_in() -> None:
+async def test_an_address_with_many_failed_logins_is_delayed_but_can_log_in() -> None:
     backoff = LoginBackoff(FAILURE_MS)
     for _ in range(1000):
         backoff.on_failure("10.0.0.9", 1000)
@@ -238,18 +238,18 @@ async def test_an_address_from_which_many_logins_fail_waits_and_is_let_in() -> N
 
 
 @on_loop
-async def test_wrong_passwords_count_whatever_the_connection() -> None:
+async def test_failed_logins_are_counted_across_connections() -> None:
     backoff = LoginBackoff(FAILURE_MS)
     for _ in range(FREE_FAILURES + 1):
         Guest(backoff).send(shake() + prove(WRONG))
     assert backoff.wait_ms("10.0.0.9", 1000) == FAILURE_MS
 
 
-# Where nobody logs in.
+# Listeners without SASL.
 
 
 @on_loop
-async def test_on_a_listener_without_logins_they_are_out_of_place() -> None:
+async def test_sasl_requests_are_rejected_on_a_listener_without_sasl() -> None:
     client = Client()
     client.send(shake())
     assert decode_response(SaslHandshakeResponse, 1, frames(client.received)[0]).error_code == (

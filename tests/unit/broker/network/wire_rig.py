@@ -1,4 +1,4 @@
-"""A client connection without a socket: a transport that remembers, and handlers that answer when a test says so."""
+"""A client connection without a socket: a recording transport, and handlers whose responses the test controls."""
 
 import asyncio
 import functools
@@ -53,7 +53,7 @@ def on_loop(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
 
 
 class Transport:
-    """What a connection is given: remembers what was written, one item for each call."""
+    """A fake transport that records each write."""
 
     def __init__(self) -> None:
         self.written: list[bytes] = []
@@ -61,7 +61,7 @@ class Transport:
         self.closed = False
         self.aborted = False
         self.protocol: ClientConnection | None = None
-        #: Bytes from which it asks for a pause of writing.
+        #: The number of bytes after which the transport calls `pause_writing`.
         self.room = 1 << 30
 
     def get_extra_info(self, name: str) -> object:
@@ -124,7 +124,7 @@ class Owner:
 
 
 class Held(Later[SyncGroupResponse]):
-    """A SyncGroup that waits for the test."""
+    """A SyncGroup response that stays pending until the test calls `finish`."""
 
     def __init__(self, name: str) -> None:
         super().__init__()
@@ -139,7 +139,7 @@ class Held(Later[SyncGroupResponse]):
 
 
 class Handlers:
-    """One API for each kind of answer."""
+    """One handler for each way of responding."""
 
     def __init__(self) -> None:
         self.seen: list[str] = []
@@ -194,7 +194,7 @@ class Handlers:
 
 
 class Client:
-    """The other end: sends requests, and reads which responses came."""
+    """The client side of the connection: sends requests and reads the responses."""
 
     def __init__(
         self,
@@ -227,7 +227,9 @@ class Client:
         self.connection.connection_made(cast(asyncio.Transport, self.transport))
 
     def send(self, data: bytes) -> None:
-        """Let the connection receive `data`, in as many pieces as it has room for; what it does not read waits."""
+        """Feed `data` to the connection in pieces that fit its buffer. Data that it does not read is kept in
+        `unread`.
+        """
         while data and self.transport.reading and not self.transport.closed:
             room = self.connection.get_buffer(-1)
             size = min(len(room), len(data))
@@ -238,7 +240,7 @@ class Client:
         self.unread = data
 
     def lose(self) -> None:
-        """The client is gone."""
+        """Simulate a client disconnect."""
         self.connection.connection_lost(None)
 
     @property
@@ -247,12 +249,12 @@ class Client:
 
     @property
     def answered(self) -> list[int]:
-        """Correlation ids of the responses, in order."""
+        """The correlation ids of the responses, in order."""
         return [decode_correlation_id(frame) for frame in frames(self.received)]
 
 
 def frames(data: bytes) -> list[bytes]:
-    """The frames that `data` consists of."""
+    """Split `data` into frames."""
     found = []
     while data:
         size = int.from_bytes(data[:4], "big")

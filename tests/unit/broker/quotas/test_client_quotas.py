@@ -1,4 +1,4 @@
-"""Which quota holds for a client, who shares it, and how long somebody is silent who uses more."""
+"""Client quotas: which quota applies, which clients share it, and how long a client is throttled."""
 
 import pytest
 from hypothesis import given
@@ -13,7 +13,7 @@ KEY = "producer_byte_rate"
 
 
 def _entity(**names: str | None) -> QuotaEntity:
-    """None is the default of its kind."""
+    """Return a quota entity. A name of None means the default entity of that type."""
     return QuotaEntity(
         parts=tuple(
             QuotaPart(kind=kind.replace("_", "-"), name=name or "", is_default=name is None)
@@ -36,7 +36,7 @@ ORDER = [
 
 
 @given(st.sets(st.integers(0, len(ORDER) - 1), min_size=1))
-def test_of_all_quotas_that_fit_the_most_specific_one_holds(present):
+def test_the_most_specific_matching_quota_applies(present):
     of_all = ClientQuotas()
     of_all.follow({ORDER[index]: {KEY: index + 1.0} for index in present} | {_entity(user="bob"): {KEY: 99.0}})
     assert of_all.of("alice", "app", 0).produce.rate == min(present) + 1
@@ -51,7 +51,7 @@ def test_of_all_quotas_that_fit_the_most_specific_one_holds(present):
         (_entity(user=None, client_id=None), [("alice", "a")], [("alice", "b"), ("bob", "a")]),
     ],
 )
-def test_who_shares_a_quota(entity, together, apart):
+def test_the_quota_entity_determines_which_clients_share_a_bucket(entity, together, apart):
     of_all = ClientQuotas()
     of_all.follow({entity: {KEY: 1.0}})
     shares = {id(of_all.of(*client, 0).produce) for client in together}
@@ -59,7 +59,7 @@ def test_who_shares_a_quota(entity, together, apart):
     assert len(shares | {id(of_all.of(*client, 0).produce) for client in apart}) == 1 + len(apart)
 
 
-def test_without_quotas_nobody_is_limited():
+def test_without_quotas_no_client_is_limited():
     of_all = ClientQuotas()
     assert of_all.of("alice", "app", 0) is client_quotas.UNLIMITED
     of_all.follow({_entity(user="bob"): {KEY: 1.0}})
@@ -67,8 +67,8 @@ def test_without_quotas_nobody_is_limited():
 
 
 @given(uses=st.lists(st.integers(1, 5000), min_size=1, max_size=50), rate=st.integers(1, 5000))
-def test_whoever_is_silent_when_told_gets_the_rate(uses, rate):
-    """But for a moment at the beginning and the last use."""
+def test_a_client_that_honors_throttle_times_gets_its_rate(uses, rate):
+    """The tolerance covers the initial burst and the last request."""
     share, now_ms = TokenBucket(rate), 0.0
     for amount in uses:
         now_ms += share.use(amount, now_ms)
@@ -76,7 +76,7 @@ def test_whoever_is_silent_when_told_gets_the_rate(uses, rate):
     assert sum(uses) + rate >= rate * now_ms / 1000
 
 
-def test_what_is_owed_stays_when_limits_change():
+def test_a_deficit_survives_a_quota_change():
     of_all = ClientQuotas()
     of_all.follow({_entity(user="alice"): {KEY: 100.0}})
     share = of_all.of("alice", "", 0).produce
@@ -90,7 +90,7 @@ def test_what_is_owed_stays_when_limits_change():
     assert of_all.of("alice", "", 0).produce is None
 
 
-def test_shares_of_names_that_somebody_makes_up_are_forgotten_when_they_owe_nothing():
+def test_buckets_of_arbitrary_client_ids_are_evicted_when_they_have_no_deficit():
     of_all = ClientQuotas()
     of_all.follow({_entity(client_id=None): {KEY: 10.0}})
     debtor = of_all.of("u", "debtor", 0).produce
@@ -103,7 +103,7 @@ def test_shares_of_names_that_somebody_makes_up_are_forgotten_when_they_owe_noth
     assert of_all.generation > generation, "or two connections could have a share of their own each"
 
 
-def test_addresses_have_a_rate_of_connections():
+def test_a_connection_rate_quota_applies_per_address():
     of_all = ClientQuotas()
     of_all.follow({_entity(ip="10.0.0.1"): {"connection_creation_rate": 5.0}})
     assert (of_all.connections_a_second("10.0.0.1"), of_all.connections_a_second("10.0.0.2")) == (5.0, None)

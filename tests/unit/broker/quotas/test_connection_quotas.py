@@ -1,4 +1,4 @@
-"""Who may come, by how many there are and how fast they come."""
+"""Limits on the number and the creation rate of connections."""
 
 import pytest
 
@@ -14,7 +14,7 @@ ELSEWHERE = ConnectionSource("SSL", "10.0.0.3")
 
 
 def _connection_quotas(client_quotas: ClientQuotas | None = None, **settings: str) -> ConnectionQuotas:
-    """Keys are written with underscores; two of them are a dot and a listener's name."""
+    """Return quotas for `settings`, in whose keys underscores stand for dots."""
     given = {key.replace("_", "."): value for key, value in settings.items()}
     return ConnectionQuotas(BrokerProperties.of(given), client_quotas or ClientQuotas(), sockets_max=100)
 
@@ -26,7 +26,7 @@ def _come(admission: ConnectionQuotas, visitor: ConnectionSource, now_ms: int = 
     return may
 
 
-def test_an_address_may_have_so_many_connections_and_some_have_a_number_of_their_own():
+def test_connections_per_address_are_limited_with_overrides():
     admission = _connection_quotas(max_connections_per_ip="1", max_connections_per_ip_overrides="10.0.0.2:2")
     assert [_come(admission, HERE), _come(admission, HERE)] == [True, False]
     assert [_come(admission, THERE) for _ in range(3)] == [True, True, False]
@@ -34,24 +34,24 @@ def test_an_address_may_have_so_many_connections_and_some_have_a_number_of_their
     assert _come(admission, HERE)
 
 
-def test_a_listener_has_limits_beside_those_of_the_broker():
+def test_listener_limits_apply_in_addition_to_broker_limits():
     admission = _connection_quotas(max_connections="3", listener_name_ssl_max_connections="1")
     assert [_come(admission, ELSEWHERE) for _ in range(2)] == [True, False]
     assert [_come(admission, HERE) for _ in range(3)] == [True, True, False]
     assert "3 connections are open" in admission.refusal(HERE, 0)
 
 
-def test_what_the_system_leaves_to_clients_is_a_limit_whatever_is_configured():
+def test_the_system_socket_limit_applies_regardless_of_config():
     admission = _connection_quotas()
     assert sum(_come(admission, HERE) for _ in range(200)) == 100
 
 
-def test_connections_come_at_a_rate_after_the_first_second():
+def test_the_creation_rate_is_enforced_after_a_one_second_burst():
     admission = _connection_quotas(max_connection_creation_rate="10")
     assert sum(_come(admission, HERE, now_ms) for now_ms in range(0, 5000, 10)) == pytest.approx(60, abs=1)
 
 
-def test_an_address_has_a_rate_and_may_have_none_at_all():
+def test_an_address_can_have_its_own_rate_including_zero():
     client_quotas = ClientQuotas()
     rates = {HERE.host: 2.0, THERE.host: 0.0}
     client_quotas.follow(
@@ -66,7 +66,7 @@ def test_an_address_has_a_rate_and_may_have_none_at_all():
     assert _come(admission, ELSEWHERE)
 
 
-def test_numbers_of_single_addresses_are_read_or_refused():
+def test_per_address_overrides_are_parsed_or_rejected():
     assert connection_overrides("a:1, [::1]:2 ,") == {"a": 1, "::1": 2}
     for text in ("a", "a:", ":1", "a:x", "a:-1"):
         with pytest.raises(ConfigError, match="not address:number"):

@@ -1,4 +1,4 @@
-"""Making and removing partitions uses up a quota (KIP-599)."""
+"""Creating and deleting partitions counts toward the controller mutation quota (KIP-599)."""
 
 import pytest
 
@@ -29,7 +29,7 @@ CLIENT = QuotaEntity(parts=(QuotaPart(kind="client-id", name="test"),))
 
 
 def _limited(folder) -> Broker:
-    """One partition a second, and ten at once after a pause. The topic `a` has 15."""
+    """Return a broker that allows one partition per second with a burst of ten. Topic `a` has 15 partitions."""
     broker = Broker(folder, cluster_image({"a": [partition_image()] * 15}))
     broker.client_quotas.follow({CLIENT: {"controller_mutation_rate": 1.0}})
     return broker
@@ -42,12 +42,12 @@ def _new(*counts: int) -> CreateTopicsRequest:
 
 
 def _longer() -> CreatePartitionsRequest:
-    """One partition more."""
+    """Return a request that adds one partition to `a`."""
     return CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="a", count=16)])
 
 
 @on_loop
-async def test_topics_are_made_until_the_quota_is_used_up(tmp_path):
+async def test_topics_are_created_until_the_quota_is_exhausted(tmp_path):
     broker = _limited(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name="t0"), CreatedTopic(name="t1")))]
     response = await broker.await_answer(_new(8, 7, 1), 7)
@@ -59,7 +59,7 @@ async def test_topics_are_made_until_the_quota_is_used_up(tmp_path):
 
 
 @on_loop
-async def test_older_clients_are_served_and_then_silent(tmp_path):
+async def test_older_clients_are_served_and_then_throttled(tmp_path):
     broker = _limited(tmp_path)
     for name, throttle_time_ms in (("t0", 10_000), ("t0", 30_000)):
         broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name=name),))]
@@ -80,7 +80,7 @@ async def test_partitions_added_and_removed_count_as_well(tmp_path):
 
 
 @on_loop
-async def test_questions_about_topics_make_no_more_of_them(tmp_path):
+async def test_auto_creation_respects_the_quota(tmp_path):
     broker = _limited(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name="t0"),))]
     await broker.await_answer(_new(11), 7)
@@ -91,7 +91,7 @@ async def test_questions_about_topics_make_no_more_of_them(tmp_path):
 
 @pytest.mark.parametrize("version", [5, 7])
 @on_loop
-async def test_what_is_only_validated_costs_nothing(tmp_path, version):
+async def test_validate_only_uses_no_quota(tmp_path, version):
     broker = _limited(tmp_path)
     request = _new(1000)
     request.validate_only = True

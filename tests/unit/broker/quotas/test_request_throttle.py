@@ -1,4 +1,4 @@
-"""A client gets what its quota allows, however many connections it has, and hears how long it has to be silent."""
+"""A client is limited to its quota across all its connections, and responses report the throttle time."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def _records(size: int) -> FetchResponse:
 
 
 class Writer:
-    """Sends the next request whenever it may, as soon as it has the answer."""
+    """A producer that sends its next request as soon as it has a response and is not throttled."""
 
     size = 100_000
 
@@ -48,7 +48,7 @@ class Writer:
 
 
 class Reader(Writer):
-    """There is always as much to read as it asks for."""
+    """A consumer that always finds as much data as it requests."""
 
     def step(self, now_ms: int) -> None:
         allowance = self.throttle.of(self.context, now_ms)
@@ -62,7 +62,7 @@ class Reader(Writer):
 
 @pytest.mark.parametrize("connections", [1, 20])
 @pytest.mark.parametrize(("kind", "key"), [(Writer, "producer_byte_rate"), (Reader, "consumer_byte_rate")])
-def test_ten_seconds_bring_ten_times_the_rate_with_any_number_of_connections(kind, key, connections):
+def test_throughput_matches_the_quota_with_any_number_of_connections(kind, key, connections):
     of_all = _limited(**{key: RATE})
     clients = [kind(of_all) for _ in range(connections)]
     for now_ms in range(0, 10_000, 5):
@@ -71,7 +71,7 @@ def test_ten_seconds_bring_ten_times_the_rate_with_any_number_of_connections(kin
     assert sum(client.done for client in clients) == pytest.approx(10 * RATE, rel=0.05)
 
 
-def test_an_answer_says_how_long_its_client_is_to_be_silent():
+def test_a_response_reports_the_throttle_time():
     throttle = RequestThrottle(_limited(producer_byte_rate=RATE))
     allowance = throttle.of(_context(), 0)
     throttle.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
@@ -80,7 +80,7 @@ def test_an_answer_says_how_long_its_client_is_to_be_silent():
     assert (answer.throttle_time_ms, throttle.throttle_time_ms(500)) == (2300, 2300)
 
 
-def test_nobody_else_waits_for_a_clients_quota():
+def test_a_clients_quota_does_not_throttle_other_clients():
     of_all = _limited(producer_byte_rate=1)
     greedy, other = RequestThrottle(of_all), RequestThrottle(of_all)
     greedy.on_request(ProduceRequest(), 10**6, greedy.of(_context(), 0), 0)
@@ -92,7 +92,7 @@ def test_nobody_else_waits_for_a_clients_quota():
     assert answer.throttle_time_ms == 0
 
 
-def test_a_write_waits_for_its_quota_but_not_until_its_client_gives_up():
+def test_a_produce_waits_for_its_quota_for_a_bounded_time():
     of_all = _limited(producer_byte_rate=1)
     first, second = RequestThrottle(of_all), RequestThrottle(of_all)
     first.on_request(ProduceRequest(), 10**6, first.of(_context(), 0), 0)
@@ -105,8 +105,8 @@ def test_a_write_waits_for_its_quota_but_not_until_its_client_gives_up():
     assert (now_ms, waits) == (WRITE_WAIT_MS_MAX, 1)
 
 
-def test_records_that_came_too_late_for_a_reader_stay_where_they_are():
-    """It asked while it could afford them; another connection read meanwhile."""
+def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
+    """The fetch started within the quota, but another connection used up the quota meanwhile."""
     throttle = RequestThrottle(_limited(consumer_byte_rate=RATE))
     allowance = throttle.of(_context(), 0)
     assert throttle.on_request(FetchRequest(), 100, allowance, 0) is None
@@ -116,8 +116,8 @@ def test_records_that_came_too_late_for_a_reader_stay_where_they_are():
     assert (answer.responses, answer.throttle_time_ms) == ([], 4800)
 
 
-def test_time_of_the_event_loop_is_a_quota_as_well():
-    """10 % of one second are 100 ms."""
+def test_event_loop_time_counts_toward_the_request_quota():
+    """10% of one second is 100 ms."""
     throttle = RequestThrottle(_limited(request_percentage=10))
     throttle.on_work(300, throttle.of(_context(), 0), 0)
     assert throttle.throttle_time_ms(0) == 2800

@@ -1,4 +1,4 @@
-"""Replicas of one partition on real logs, joined by real sessions whose frames are carried by hand."""
+"""Replicas of one partition on real logs, connected by real sessions whose frames the test delivers."""
 
 from pathlib import Path
 
@@ -40,7 +40,7 @@ def replica(
     log_config: LogConfig | None = None,
     disk: HostDisk | None = None,
 ) -> Partition:
-    """A new, empty replica with its own disk below `folder`, or on `disk`."""
+    """Return a new, empty replica on `disk`, or on its own disk below `folder`."""
     path = folder / f"broker-{broker_id}"
     path.mkdir(parents=True, exist_ok=True)
     log = create_log(
@@ -66,7 +66,7 @@ def replica(
 
 
 def content(partition: Partition) -> bytes:
-    """Every byte of the log."""
+    """Return every byte of the log."""
     log = partition.log
     data = b""
     offset = log.log_start_offset
@@ -78,7 +78,9 @@ def content(partition: Partition) -> bytes:
 
 
 class Stream:
-    """The two sessions between a leader and one follower. Nothing moves until `pump`, and then only who was woken."""
+    """The two sessions between a leader and one follower. `pump` delivers the frames of the sessions that were
+    woken.
+    """
 
     def __init__(
         self,
@@ -91,9 +93,9 @@ class Stream:
     ) -> None:
         self.now_ms = 0
         self.leader_awake = self.follower_awake = True
-        #: How the leader's session asked to be woken.
+        #: The wake-ups that the leader's session requested.
         self.wakes: list[str] = []
-        #: What holds the follower back while it is behind, and for how long the leader was told to wait.
+        #: The token buckets that throttle a lagging follower, and the delays that the leader requested.
         self.shares: tuple[TokenBucket, ...] = ()
         self.pauses_ms: list[float] = []
         self.failures: list[OSError] = []
@@ -125,7 +127,7 @@ class Stream:
         return self
 
     def to_leader(self) -> bool:
-        """Carry one frame of the follower; whether there was one."""
+        """Deliver one frame from the follower. Return whether there was a frame."""
         frame = self.follower_session.next_frame()
         if frame is None:
             return False
@@ -133,7 +135,7 @@ class Stream:
         return True
 
     def to_follower(self) -> bool:
-        """Carry one frame of the leader; whether there was one."""
+        """Deliver one frame from the leader. Return whether there was a frame."""
         frame = self.leader_frame()
         if frame is None:
             return False
@@ -141,14 +143,14 @@ class Stream:
         return True
 
     def leader_frame(self) -> bytes | None:
-        """What the leader has to say, in one piece."""
+        """Return the leader's next frame as contiguous bytes, or None."""
         pieces = self.leader_session.next_frame(self.now_ms)
         if pieces is None or isinstance(pieces, bytes):
             return pieces
         return b"".join(piece if isinstance(piece, Buffer) else piece.read(len(piece)) for piece in pieces)
 
     def pump(self) -> None:
-        """Carry frames until both sides are silent."""
+        """Deliver frames until both sides are idle."""
         for _ in range(10_000):
             if not (self.leader_awake or self.follower_awake):
                 return

@@ -1,4 +1,4 @@
-"""Bringing logs to the disk while they are deleted, and while the disk refuses."""
+"""Flushing logs during deletions and disk errors."""
 
 import asyncio
 import errno
@@ -59,7 +59,7 @@ def test_a_log_that_is_deleted_while_it_is_synced_is_no_failure(tmp_path: Path) 
     asyncio.run(scene())
 
 
-def test_a_flush_that_had_to_wait_leaves_the_successor_of_a_deleted_log_alone(tmp_path: Path) -> None:
+def test_a_queued_flush_of_a_deleted_log_does_not_affect_its_successor(tmp_path: Path) -> None:
     async def scene() -> None:
         disk = HostDisk(str(tmp_path))
         logs = log_dir(disk)
@@ -76,8 +76,8 @@ def test_a_flush_that_had_to_wait_leaves_the_successor_of_a_deleted_log_alone(tm
     asyncio.run(scene())
 
 
-def test_a_failed_sync_is_told_from_a_full_disk(tmp_path: Path) -> None:
-    """After a failed write nothing is lost; after a failed sync nothing is known, whatever it lacked."""
+def test_a_failed_sync_is_distinguished_from_a_full_disk(tmp_path: Path) -> None:
+    """A failed write loses no data. After a failed sync the state on disk is unknown, even if the error is ENOSPC."""
 
     async def scene() -> None:
         disk = UnsyncableDisk(str(tmp_path))
@@ -90,7 +90,7 @@ def test_a_failed_sync_is_told_from_a_full_disk(tmp_path: Path) -> None:
 
 
 class CrampedFile(HostFile):
-    """Cannot grow while its disk is full; syncs here and now."""
+    """A file that cannot grow while its disk is full, and that syncs without a thread."""
 
     disk: "CrampedDisk"
 
@@ -116,7 +116,7 @@ class CrampedDisk(HostDisk):
         self.fsync_dir(path)
 
 
-def test_group_commit_goes_on_when_a_full_disk_has_space_again(tmp_path: Path) -> None:
+def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -> None:
     async def scene() -> None:
         disk = CrampedDisk(str(tmp_path))
         log = grown_log(log_dir(disk))

@@ -1,4 +1,4 @@
-"""The pure rules about the ISR and the high watermark."""
+"""The rules for the ISR and the high watermark."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -17,13 +17,13 @@ def test_the_high_watermark_never_falls_nor_passes_a_member_of_the_maximal_isr(
     assert new == current or (new <= min(end_offsets) and isr_size >= min_isr)
 
 
-def test_the_high_watermark_stands_still_below_min_insync_replicas() -> None:
+def test_the_high_watermark_does_not_advance_below_min_insync_replicas() -> None:
     """KIP-966: what a single survivor appended is not exposed."""
     assert advanced_high_watermark(5, [9], isr_size=1, min_isr=2) == 5
     assert advanced_high_watermark(5, [9, 8], isr_size=2, min_isr=2) == 8
 
 
-def test_a_pending_change_counts_whoever_might_be_in_the_isr() -> None:
+def test_the_maximal_isr_includes_pending_additions_and_removals() -> None:
     committed = CommittedIsr(isr=(1, 3), partition_epoch=7)
     assert PendingExpand(committed=committed, joining=2).maximal == (1, 2, 3)
     assert PendingExpand(committed=committed, joining=2).isr == (1, 3)
@@ -31,7 +31,7 @@ def test_a_pending_change_counts_whoever_might_be_in_the_isr() -> None:
     assert (shrink.maximal, shrink.proposed) == ((1, 3), (1,))
 
 
-def test_a_follower_joins_only_with_everything_of_earlier_epochs() -> None:
+def test_a_follower_joins_only_with_all_records_of_earlier_epochs() -> None:
     """KIP-497: right after an election the high watermark may lag behind what was committed."""
     assert not may_join(10, high_watermark=10, epoch_start_offset=12)
     assert may_join(12, high_watermark=10, epoch_start_offset=12)

@@ -1,4 +1,4 @@
-"""Who asks the controller for changes of the ISR, and what the log says of it."""
+"""The ISR updater: sending ISR changes to the controller, and logging them."""
 
 import asyncio
 from types import SimpleNamespace
@@ -16,7 +16,7 @@ from tests.unit.controller.fakes import LoopClock, run
 
 
 class Asking:
-    """A partition that asks for its ISR until it has an answer."""
+    """A partition that proposes an ISR change until it gets a response."""
 
     topic = "t"
 
@@ -40,7 +40,7 @@ class Asking:
 
 
 class Controller:
-    """Decides everything as it is asked to."""
+    """A controller that accepts every proposal."""
 
     async def submit(self, command, timeout_ms):
         return PartitionsAltered(
@@ -51,7 +51,7 @@ class Controller:
         )
 
 
-def test_all_changes_are_answered_and_a_hundred_of_them_told(caplog):
+def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
     async def scene():
         caplog.set_level("INFO", isr_updater.log.name)
         partitions = dict.fromkeys(map(Asking, range(isr_updater.CHANGES_LOGGED_MAX + 50)))
@@ -70,8 +70,8 @@ def test_all_changes_are_answered_and_a_hundred_of_them_told(caplog):
     run(scene)
 
 
-def test_partitions_that_take_long_to_look_after_are_looked_after_less_often():
-    """Thousands wait for a broker that comes back: the broker is there for others, too."""
+def test_slow_ticks_run_less_often():
+    """Thousands of partitions may wait for a returning broker, and ticking them must not starve other work."""
 
     class SlowToTick:
         def __init__(self):

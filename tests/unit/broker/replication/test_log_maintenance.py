@@ -1,4 +1,4 @@
-"""The endless tasks that keep a log directory in order."""
+"""The background tasks that maintain a log directory."""
 
 import asyncio
 import errno
@@ -33,7 +33,7 @@ TOPIC_ID = Uuid(b"t" * 16)
 
 
 class SyncingFile(HostFile):
-    """Syncs here and now, for a clock that does not wait for threads; cannot write `.cleaned` files on a full disk."""
+    """A file that syncs without a thread, for the virtual clock. Writes to `.cleaned` files fail on a full disk."""
 
     disk: "SyncingDisk"
 
@@ -79,7 +79,7 @@ class SyncingDisk(HostDisk):
 
 
 class House:
-    """Broker 1, which leads the only replica of a compacted partition, and its keeper."""
+    """Broker 1 with its log maintenance. It leads the only replica of a compacted partition."""
 
     def __init__(self, folder: Path, properties: BrokerProperties = PROPERTIES) -> None:
         self.disk = SyncingDisk(str(folder))
@@ -122,7 +122,7 @@ class House:
         return final_state(self.partition.log)
 
 
-def test_a_log_with_much_dirt_is_compacted_and_told_so_to_the_next_start(tmp_path: Path) -> None:
+def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Path) -> None:
     async def scene() -> None:
         house = House(tmp_path)
         task = asyncio.ensure_future(house.keeper.compact())
@@ -142,7 +142,7 @@ def test_a_log_with_much_dirt_is_compacted_and_told_so_to_the_next_start(tmp_pat
 
 
 def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp_path: Path) -> None:
-    """Nothing that counts was to be written: the broker need not give up its leaderships."""
+    """No acknowledged data is affected, so the broker need not give up its leaderships."""
 
     async def scene() -> None:
         house = House(tmp_path)
@@ -151,7 +151,7 @@ def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp
         before, state = house.partition.log.size_bytes, house.state
         task = asyncio.ensure_future(house.keeper.compact())
         await asyncio.sleep(1)
-        # Segments of which nothing is left need no space to go.
+        # Dropping a fully superseded segment needs no space.
         waiting = house.partition.log.size_bytes
         assert 0 < waiting < before
         assert house.state == state
@@ -192,7 +192,7 @@ def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
     run(scene)
 
 
-def test_before_the_end_all_logs_are_brought_to_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_all_logs_are_flushed_before_shutdown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_maintenance, "SYNCED_TOGETHER", 7)
 
     async def scene() -> None:

@@ -43,7 +43,7 @@ OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
 
 
 def manager(folder: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager, LogDir, list[str]]:
-    """Of broker 1, its log directory, and the reasons for which it ended."""
+    """Return broker 1's replica manager, its log directory, and the list that collects fatal errors."""
     disk, clock = disk or HostDisk(str(folder)), LoopClock()
     flusher = Flusher(disk)
     logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
@@ -77,7 +77,7 @@ def created(topic_id: Uuid, leader_epoch: int) -> tuple[TopicRecord, PartitionRe
     return TopicRecord(topic_id=topic_id, name="t"), partition
 
 
-def test_the_damaged_log_of_a_deleted_topic_is_not_in_the_way_of_its_successor(tmp_path: Path) -> None:
+def test_a_corrupt_log_of_a_deleted_topic_does_not_block_its_successor(tmp_path: Path) -> None:
     async def scene() -> None:
         replicas, logs, ends = manager(tmp_path)
         logs.corrupt[PARTITION] = LogCorrupt("t-0/00000000000000000000.log", 0, 0, "damaged")
@@ -92,7 +92,7 @@ def test_the_damaged_log_of_a_deleted_topic_is_not_in_the_way_of_its_successor(t
     run(scene)
 
 
-def test_the_largest_batches_are_taken_only_while_no_broker_of_an_earlier_release_is_registered(tmp_path):
+def test_the_largest_batches_are_accepted_only_while_no_older_broker_is_registered(tmp_path):
     async def scene():
         replicas, _, _ = manager(tmp_path)
         large = ConfigRecord(
@@ -107,7 +107,7 @@ def test_the_largest_batches_are_taken_only_while_no_broker_of_an_earlier_releas
     run(scene)
 
 
-def test_a_log_that_the_disk_cannot_read_is_read_as_a_whole_by_the_next_start(tmp_path, monkeypatch):
+def test_an_unreadable_log_is_fully_checked_at_the_next_start(tmp_path, monkeypatch):
     async def scene():
         replicas, logs, ends = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
@@ -130,7 +130,7 @@ def test_a_log_that_the_disk_cannot_read_is_read_as_a_whole_by_the_next_start(tm
 
 
 def written(folder, topic_id=OLD, value="precious"):
-    """A log directory in which broker 1 has a record of topic `t`, closed."""
+    """Create and close a log directory in which broker 1 has one record of topic `t`."""
     replicas, logs, _ = manager(folder)
     replicas.on_image(MetadataImage().apply(created(topic_id, 0), 1, 1))
     replicas.append(replicas.partition("t", 0), records(value), 1, WALL_MS)
@@ -138,7 +138,7 @@ def written(folder, topic_id=OLD, value="precious"):
 
 
 def restarted(folder, image):
-    """The replicas of the next process, which has loaded its logs and seen `image`."""
+    """Return the replica manager and log directory after a restart that loaded the logs and applied `image`."""
     replicas, logs, ends = manager(folder)
     logs.load(lambda partition: LogConfig())
     replicas.on_image(image)
@@ -150,8 +150,8 @@ def folders(folder):
     return sorted(path.name for path in folder.iterdir() if path.is_dir())
 
 
-def test_metadata_that_does_not_know_a_topic_is_no_order_to_delete_its_log(tmp_path):
-    """It may be of a cluster that forgot everything, and the log the last copy."""
+def test_a_log_is_not_deleted_just_because_the_metadata_lacks_its_topic(tmp_path):
+    """The cluster may have lost its metadata, and this log may be the last copy."""
 
     async def scene():
         written(tmp_path)
@@ -177,7 +177,7 @@ def test_a_log_that_was_set_aside_comes_back_when_the_metadata_knows_its_topic_a
     run(scene)
 
 
-def test_another_topic_of_the_same_name_does_not_take_the_place_of_an_unknown_one_for_good(tmp_path):
+def test_a_new_topic_of_the_same_name_does_not_destroy_an_unknown_topics_log(tmp_path):
     async def scene():
         written(tmp_path)
         replicas, logs = restarted(tmp_path, MetadataImage().apply(created(NEW, 0), 1, 1))
@@ -188,8 +188,8 @@ def test_another_topic_of_the_same_name_does_not_take_the_place_of_an_unknown_on
     run(scene)
 
 
-def test_a_living_broker_that_meets_new_metadata_keeps_its_logs(tmp_path):
-    """The controllers were replaced under it: the difference of the two images is no list of deletions."""
+def test_a_running_broker_keeps_its_logs_when_the_metadata_is_replaced(tmp_path):
+    """The controllers were replaced, so topics missing from the new image were not necessarily deleted."""
 
     async def scene():
         written(tmp_path)
@@ -201,7 +201,7 @@ def test_a_living_broker_that_meets_new_metadata_keeps_its_logs(tmp_path):
     run(scene)
 
 
-def test_the_log_of_a_topic_that_was_deleted_meanwhile_goes(tmp_path):
+def test_the_log_of_a_topic_deleted_during_downtime_is_deleted(tmp_path):
     async def scene():
         written(tmp_path)
         image = MetadataImage().apply(created(OLD, 1), 1, 1).apply((RemoveTopicRecord(topic_id=OLD),), 2, 1)
@@ -225,8 +225,8 @@ def test_two_logs_whose_topic_cannot_be_read_are_both_kept(tmp_path):
     run(scene)
 
 
-def test_a_transaction_is_written_when_its_coordinator_confirms_it_and_ended_by_coordinators_alone(tmp_path):
-    """KIP-890: a batch that comes late opens no transaction that nobody ends."""
+def test_transactional_appends_need_verification_and_only_coordinators_write_markers(tmp_path):
+    """KIP-890: a late batch must not open a hanging transaction."""
 
     def batch():
         return build_batch(
@@ -254,7 +254,7 @@ def test_a_transaction_is_written_when_its_coordinator_confirms_it_and_ended_by_
 
 
 class ShortDisk(HostDisk):
-    """Makes no new file while it lacks something, for which `error` stands."""
+    """A disk on which file creation fails with errno `error`, if that is set."""
 
     error = 0
 
@@ -265,8 +265,8 @@ class ShortDisk(HostDisk):
 
 
 @pytest.mark.parametrize("error", [errno.ENOSPC, errno.EDQUOT, errno.EMFILE])
-def test_a_log_that_cannot_be_made_now_is_made_later(tmp_path, error):
-    """The broker lives on: what it holds is whole, and others may have room."""
+def test_failed_log_creation_is_retried(tmp_path, error):
+    """The broker keeps running: its existing logs are intact, and other brokers may have capacity."""
 
     async def scene():
         disk = ShortDisk(str(tmp_path))
@@ -286,8 +286,8 @@ def test_a_log_that_cannot_be_made_now_is_made_later(tmp_path, error):
     run(scene)
 
 
-def test_a_topic_goes_though_no_more_files_can_be_opened(tmp_path):
-    """The metadata cannot be refused. A broker that could not follow it would have to end."""
+def test_a_topic_is_deleted_even_when_file_descriptors_are_exhausted(tmp_path):
+    """A broker cannot reject metadata. If it could not apply the change, it would have to exit."""
 
     async def scene():
         replicas, logs, ends = manager(tmp_path)
@@ -333,7 +333,7 @@ def test_idle_logs_keep_no_file_open(tmp_path):
     run(scene)
 
 
-def test_thousands_of_new_roles_are_told_in_one_line(tmp_path, caplog):
+def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, caplog):
     async def scene():
         count = manager_module.ROLES_LOGGED_MAX + 200
         caplog.set_level("INFO", manager_module.log.name)

@@ -1,4 +1,4 @@
-"""What a broker does for thousands of partitions does not grow with those that are idle."""
+"""A broker's work does not grow with the number of idle partitions."""
 
 from collections import Counter
 from pathlib import Path
@@ -33,8 +33,8 @@ def folders(folder):
     return [path.name for path in folder.iterdir() if path.name.startswith("t-")]
 
 
-def test_of_many_new_partitions_most_are_made_later_or_when_somebody_asks(tmp_path: Path) -> None:
-    """A broker that made thousands of logs at once would be silent for so long that it were taken for dead."""
+def test_most_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path) -> None:
+    """Creating thousands of logs at once would block the broker long enough to be considered dead."""
 
     async def scene() -> None:
         replicas, logs, ends = manager(tmp_path)
@@ -57,7 +57,7 @@ def test_of_many_new_partitions_most_are_made_later_or_when_somebody_asks(tmp_pa
     run(scene)
 
 
-def test_logs_that_are_still_to_be_made_are_not_made_at_once_when_their_leaders_change(tmp_path: Path) -> None:
+def test_a_leader_change_does_not_force_deferred_logs_to_be_created(tmp_path: Path) -> None:
     async def scene() -> None:
         replicas, logs, ends = manager(tmp_path)
         image = MetadataImage().apply(topic(MANY), 1, 1)
@@ -74,7 +74,7 @@ def test_logs_that_are_still_to_be_made_are_not_made_at_once_when_their_leaders_
     run(scene)
 
 
-def test_a_topic_can_go_before_all_of_its_logs_were_made(tmp_path: Path) -> None:
+def test_a_topic_can_be_deleted_before_all_its_logs_are_created(tmp_path: Path) -> None:
     async def scene() -> None:
         replicas, logs, ends = manager(tmp_path)
         image = MetadataImage().apply(topic(MANY), 1, 1)
@@ -99,7 +99,7 @@ class CountingDisk(HostDisk):
         super().fsync_dir(path)
 
 
-def test_deleting_many_partitions_waits_for_the_disk_as_often_as_deleting_one(tmp_path: Path) -> None:
+def test_deleting_many_partitions_needs_as_many_syncs_as_deleting_one(tmp_path: Path) -> None:
     async def scene() -> None:
         syncs = []
         for count in (1, 40):
@@ -111,7 +111,7 @@ def test_deleting_many_partitions_waits_for_the_disk_as_often_as_deleting_one(tm
             disk.folder_syncs.clear()
             image = image.apply((RemoveTopicRecord(topic_id=TOPIC),), 2, 1)
             replicas.on_image(image)
-            # Made again, nothing that was said of the old ones holds.
+            # The recreated topic inherits no state from the old partitions.
             replicas.on_image(image.apply(topic(count, Uuid(b"n" * 16)), 3, 1))
             syncs.append(disk.folder_syncs.total())
             logs.close({}, None)
@@ -120,13 +120,13 @@ def test_deleting_many_partitions_waits_for_the_disk_as_often_as_deleting_one(tm
     run(scene)
 
 
-def test_time_is_told_to_those_partitions_only_for_which_it_matters(tmp_path: Path) -> None:
+def test_only_active_partitions_are_ticked(tmp_path: Path) -> None:
     async def scene() -> None:
         replicas, logs, _ = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(topic(40), 1, 1))
         active_partitions = replicas.active_partitions
         active_partitions.tick(1000)
-        assert len(active_partitions.partitions) == 40  # nobody follows yet
+        assert len(active_partitions.partitions) == 40  # no follower has subscribed yet
         for partition in replicas.partitions():
             partition.on_follower_end_offset(2, 102, 0, 1000)
         active_partitions.tick(1050)
@@ -138,7 +138,8 @@ def test_time_is_told_to_those_partitions_only_for_which_it_matters(tmp_path: Pa
         codes: list[ErrorCode] = []
         busy.wait_for(1, 100_500, codes.append)
         assert list(active_partitions.partitions) == [busy]
-        # The follower had everything until now, though nobody looked for a long time: it stays in the ISR.
+        # The follower was caught up until now, although the partition was not ticked for a long time. It stays in the
+        # ISR.
         assert busy.decide_isr(100_010, lambda broker, epoch: True, {}) is None
         active_partitions.tick(100_600)
         assert codes == [ErrorCode.REQUEST_TIMED_OUT]
@@ -147,7 +148,7 @@ def test_time_is_told_to_those_partitions_only_for_which_it_matters(tmp_path: Pa
         active_partitions.tick(100_750)
         assert not active_partitions.partitions
 
-        # One whose follower is gone is looked at until that has had its consequences.
+        # A partition whose follower disconnected stays active until the disconnect has been handled.
         busy.on_follower_gone(2, 102, 100_800)
         active_partitions.tick(100_800 + GONE_MS + 1)
         assert list(active_partitions.partitions) == [busy]

@@ -72,7 +72,7 @@ def test_acks_all_is_answered_when_the_whole_isr_has_it(tmp_path: Path) -> None:
     assert (answers, partition.high_watermark) == ([ErrorCode.NONE], 2)
 
 
-def test_a_write_below_min_insync_replicas_is_refused_and_leaves_nothing(tmp_path: Path) -> None:
+def test_a_write_below_min_insync_replicas_is_rejected_and_not_appended(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2, isr=(1,))
     with pytest.raises(KafkaError) as error:
         partition.append(records("a"), ACKS_ALL, WALL_MS)
@@ -82,8 +82,8 @@ def test_a_write_below_min_insync_replicas_is_refused_and_leaves_nothing(tmp_pat
     assert (partition.log.log_end_offset, partition.high_watermark) == (1, 0)
 
 
-def test_members_of_the_isr_that_are_gone_are_not_counted_on(tmp_path: Path) -> None:
-    """Without a controller the ISR cannot shrink; a write that cannot be committed is refused all the same."""
+def test_disconnected_isr_members_do_not_count_toward_min_insync_replicas(tmp_path: Path) -> None:
+    """Without a controller the ISR cannot shrink, but a write that cannot be committed is still rejected."""
     partition = leader(tmp_path, min_insync_replicas=2)
     for broker in (2, 3):
         partition.on_follower_end_offset(broker, 100 + broker, 0, now_ms=100)
@@ -103,7 +103,7 @@ def test_members_of_the_isr_that_are_gone_are_not_counted_on(tmp_path: Path) -> 
     partition.append(records("c"), ACKS_ALL, WALL_MS)
 
 
-def test_a_deposed_leader_answers_what_waits_and_takes_no_more(tmp_path: Path) -> None:
+def test_a_deposed_leader_fails_pending_writes_and_rejects_new_ones(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     answers = wait(partition, 1)
@@ -175,7 +175,7 @@ def test_an_epoch_that_is_not_the_leaders_is_refused(tmp_path: Path) -> None:
     assert partition.leader_role(4) is partition.role
 
 
-def test_what_waits_too_long_is_answered(tmp_path: Path) -> None:
+def test_a_pending_write_times_out_at_its_deadline(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     short, long = wait(partition, 1, deadline_ms=10), wait(partition, 1, deadline_ms=30)
@@ -221,7 +221,7 @@ def test_an_expired_producer_writes_to_a_new_leader_with_its_first_retry(tmp_pat
     assert [accepts(partition, 7, 1) for _ in range(2)] == [False, True]
 
 
-def test_a_refusal_in_an_earlier_leadership_does_not_count_as_the_first_attempt(tmp_path: Path) -> None:
+def test_a_rejection_in_an_earlier_leader_epoch_does_not_count_as_the_first_attempt(tmp_path: Path) -> None:
     partition = new_leader(tmp_path)
     assert not accepts(partition, 7, 5)
     partition.on_image(image(2, 7), now_ms=2000)
@@ -229,7 +229,7 @@ def test_a_refusal_in_an_earlier_leadership_does_not_count_as_the_first_attempt(
     assert not accepts(partition, 7, 5)
 
 
-def test_a_leader_takes_any_first_sequence_once_requests_to_the_previous_one_have_timed_out(tmp_path: Path) -> None:
+def test_a_new_leader_accepts_any_first_sequence_after_the_grace_period(tmp_path: Path) -> None:
     partition = new_leader(tmp_path)
     partition.on_tick(1000 + NEW_LEADER_GRACE_MS - 1)
     assert not accepts(partition, 7, 5)
@@ -238,12 +238,12 @@ def test_a_leader_takes_any_first_sequence_once_requests_to_the_previous_one_hav
 
 
 def test_an_empty_topic_takes_any_sequence(tmp_path: Path) -> None:
-    """It may have been deleted and made again while a producer writes to it."""
+    """The topic may have been deleted and recreated while a producer was writing to it."""
     partition = leader(tmp_path)
     partition.append(idempotent(7, 5, b"next"), ACKS_ALL, WALL_MS)
 
 
-def test_a_duplicate_waits_for_the_batch_that_it_repeats(tmp_path: Path) -> None:
+def test_a_duplicate_waits_for_the_original_batch_to_commit(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     partition.append(records("b"), ACKS_ALL, WALL_MS)
@@ -253,7 +253,7 @@ def test_a_duplicate_waits_for_the_batch_that_it_repeats(tmp_path: Path) -> None
     assert (later, earlier) == ([], [ErrorCode.NONE])
 
 
-def test_a_laggard_leaves_the_isr_only_when_the_controller_says_so(tmp_path: Path) -> None:
+def test_a_lagging_follower_leaves_the_isr_only_when_the_controller_confirms(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     partition.on_follower_end_offset(2, 102, 1, now_ms=900)
@@ -269,8 +269,8 @@ def test_a_laggard_leaves_the_isr_only_when_the_controller_says_so(tmp_path: Pat
     assert partition.high_watermark == 1
 
 
-def test_a_follower_that_holds_everything_is_caught_up_however_long_nothing_is_written(tmp_path: Path) -> None:
-    """It neither leaves for the first write after a rest, nor stays outside because no write lets it acknowledge."""
+def test_a_follower_at_the_log_end_stays_caught_up_while_the_partition_is_idle(tmp_path: Path) -> None:
+    """The follower is not removed at the first write after an idle period, and it can join the ISR without a write."""
     partition = leader(tmp_path, isr=(1, 2))
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     for broker in (2, 3):
@@ -288,8 +288,8 @@ def test_a_follower_that_holds_everything_is_caught_up_however_long_nothing_is_w
     assert partition.decide_isr(120_002, everybody, EPOCHS) is None, "nobody had time to acknowledge the write yet"
 
 
-def test_a_follower_that_holds_what_is_committed_but_lags_does_not_join(tmp_path: Path) -> None:
-    """It would have to leave again at once."""
+def test_a_follower_that_has_all_committed_records_but_lags_does_not_join(tmp_path: Path) -> None:
+    """The follower would be removed again immediately."""
     partition = leader(tmp_path, isr=(1, 2))
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     partition.on_follower_end_offset(3, 103, 0, now_ms=1)
@@ -334,8 +334,8 @@ def test_only_a_definite_refusal_ends_a_pending_change(tmp_path: Path, code: Err
     assert isinstance(role_of(partition).isr, CommittedIsr) == ended
 
 
-def test_what_only_a_refused_joiner_lacked_is_committed_with_the_refusal(tmp_path: Path) -> None:
-    """Nobody else has anything to say that would move the high watermark."""
+def test_a_rejected_isr_expansion_advances_the_high_watermark(tmp_path: Path) -> None:
+    """No other event would advance the high watermark."""
     partition = leader(tmp_path, isr=(1, 2))
     partition.on_follower_end_offset(3, 103, 0, now_ms=1)
     proposal = partition.decide_isr(2, everybody, EPOCHS)
@@ -350,7 +350,7 @@ def test_what_only_a_refused_joiner_lacked_is_committed_with_the_refusal(tmp_pat
 
 
 def test_an_earlier_life_of_a_follower_does_not_speak_for_the_later(tmp_path: Path) -> None:
-    """KIP-903: what it acknowledged may be lost."""
+    """KIP-903: records that the follower acknowledged in an earlier broker epoch may be lost."""
     partition = leader(tmp_path, isr=(1, 2))
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     partition.on_follower_end_offset(2, 202, 0, now_ms=1)
@@ -360,7 +360,7 @@ def test_an_earlier_life_of_a_follower_does_not_speak_for_the_later(tmp_path: Pa
     assert partition.high_watermark == 1
 
 
-def test_a_lower_min_insync_replicas_commits_what_it_held_back(tmp_path: Path) -> None:
+def test_lowering_min_insync_replicas_commits_pending_records(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2, isr=(1,))
     partition.append(records("a"), 1, WALL_MS)
     assert partition.high_watermark == 0
@@ -369,7 +369,7 @@ def test_a_lower_min_insync_replicas_commits_what_it_held_back(tmp_path: Path) -
 
 
 def test_a_new_leader_hides_its_high_watermark_until_it_is_certain(tmp_path: Path) -> None:
-    """KIP-207: offsets told to clients never go back."""
+    """KIP-207: offsets returned to clients never decrease."""
     partition = replica(tmp_path, 1)
     partition.on_image(image(2, 3), now_ms=0)
     partition.append_from_leader(memoryview(_assigned(records("a"), 0, 3)), 0, 0)
@@ -382,7 +382,7 @@ def test_a_new_leader_hides_its_high_watermark_until_it_is_certain(tmp_path: Pat
     assert partition.latest_offset(-1) == 1
 
 
-def test_a_follower_takes_the_high_watermark_only_as_far_as_its_log(tmp_path: Path) -> None:
+def test_a_followers_high_watermark_is_capped_at_its_log_end(tmp_path: Path) -> None:
     partition = replica(tmp_path, 2)
     partition.on_image(image(1, 3), now_ms=0)
     partition.append_from_leader(memoryview(_assigned(records("a"), 0, 3)), 5, 0)
@@ -402,7 +402,7 @@ def test_records_below_the_high_watermark_can_be_deleted_and_no_others(tmp_path:
     assert error.value.code is ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_a_replica_that_went_offline_refuses_and_stays_so(tmp_path: Path) -> None:
+def test_an_offline_replica_rejects_requests_and_stays_offline(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     answers = wait(partition, 1)
@@ -415,14 +415,16 @@ def test_a_replica_that_went_offline_refuses_and_stays_so(tmp_path: Path) -> Non
 
 
 def _assigned(batch: bytearray, base_offset: int, leader_epoch: int) -> bytes:
-    """`batch` as a leader has it in its log."""
+    """Return `batch` with its offset and epoch assigned, as in a leader's log."""
     batch[0:8] = base_offset.to_bytes(8, "big")
     batch[12:16] = leader_epoch.to_bytes(4, "big")
     return bytes(batch)
 
 
-def test_what_was_decided_stays_decided_after_a_crash_and_a_truncation(tmp_path: Path) -> None:
-    """The log replays its transactions then. Who reads committed records would else wait for the next one."""
+def test_completed_transactions_stay_completed_after_a_crash_and_a_truncation(tmp_path: Path) -> None:
+    """The log replays its transactions in both cases. read_committed consumers must not have to wait for the next
+    one.
+    """
     disk = LogBroker(tmp_path, LogConfig())
     log = disk.log
     log.append_as_leader(idempotent(7, 0, b"in", transactional=True), 0, WALL_MS, transaction_verified=True)

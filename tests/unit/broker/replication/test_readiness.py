@@ -21,7 +21,7 @@ BEHIND = PartitionImage(replicas=(1, 2, 3), isr=(2, 3), leader=2, leader_epoch=0
         pytest.param(replace(BEHIND, adding_replicas=(1,)), id="being added"),
     ],
 )
-def test_it_does_not_wait_for_others(partition):
+def test_readiness_does_not_depend_on_other_brokers(partition):
     assert out_of_sync(cluster_image(topics={"orders": [partition]}), 1) is None
 
 

@@ -25,7 +25,7 @@ def pair(folder: Path, *, leader_epoch: int = 1) -> tuple[Partition, Partition]:
     return leader, follower
 
 
-def test_a_follower_gets_everything_and_both_know_what_is_committed(tmp_path: Path) -> None:
+def test_a_follower_replicates_all_records_and_the_high_watermark(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
@@ -36,7 +36,7 @@ def test_a_follower_gets_everything_and_both_know_what_is_committed(tmp_path: Pa
     assert leader.high_watermark == follower.high_watermark == 3
 
 
-def test_appends_made_while_a_frame_is_on_its_way_leave_together(tmp_path: Path) -> None:
+def test_appends_made_while_a_frame_is_in_flight_are_sent_together(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -56,7 +56,7 @@ def stream_with_a_frame_in_flight(leader: Partition, follower: Partition, value:
     return stream
 
 
-def test_records_behind_a_small_frame_wait_for_its_acknowledgement_and_leave_together(tmp_path: Path) -> None:
+def test_records_after_a_small_frame_wait_for_its_ack_and_are_sent_together(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = stream_with_a_frame_in_flight(leader, follower, "a")
     for value in "bcd":
@@ -68,7 +68,7 @@ def test_records_behind_a_small_frame_wait_for_its_acknowledgement_and_leave_tog
     assert (follower.log.log_end_offset, follower.high_watermark) == (4, 1)
 
 
-def test_records_behind_a_small_frame_leave_after_a_while_without_its_acknowledgement(tmp_path: Path) -> None:
+def test_records_after_a_small_frame_are_sent_after_a_delay_without_its_ack(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = stream_with_a_frame_in_flight(leader, follower, "a")
     for value in "bc":
@@ -79,7 +79,9 @@ def test_records_behind_a_small_frame_leave_after_a_while_without_its_acknowledg
 
 
 @pytest.mark.parametrize(("size", "group_commit"), [(SMALL_FRAME_BYTES, False), (1, True)])
-def test_nothing_waits_behind_a_large_frame_or_a_sync(tmp_path: Path, size: int, group_commit: bool) -> None:
+def test_records_are_not_delayed_after_a_large_frame_or_under_group_commit(
+    tmp_path: Path, size: int, group_commit: bool
+) -> None:
     leader, follower = pair(tmp_path)
     leader.on_config(replace(leader.config, group_commit=group_commit))
     stream = stream_with_a_frame_in_flight(leader, follower, "a" * size)
@@ -87,7 +89,7 @@ def test_nothing_waits_behind_a_large_frame_or_a_sync(tmp_path: Path, size: int,
     assert stream.wakes == ["now"]
 
 
-def test_no_more_is_sent_than_may_be_in_flight(tmp_path: Path) -> None:
+def test_the_in_flight_byte_limit_is_respected(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
     stream.pump()
@@ -95,13 +97,13 @@ def test_no_more_is_sent_than_may_be_in_flight(tmp_path: Path) -> None:
     assert stream.to_follower()
     leader.append(records("b"), ACKS_ALL, WALL_MS)
     assert not stream.to_follower(), "the first is not acknowledged yet"
-    # Only the acknowledgement can wake it.
+    # Only the acknowledgement can wake the leader.
     stream.leader_awake = False
     stream.pump()
     assert content(leader) == content(follower)
 
 
-def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_meanwhile(tmp_path: Path) -> None:
+def test_a_lagging_follower_is_throttled_but_still_receives_offsets(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
@@ -124,7 +126,7 @@ def test_who_is_behind_catches_up_no_faster_than_its_share_and_hears_of_offsets_
     assert follower.log.log_end_offset == 3
 
 
-def test_who_is_in_sync_is_never_held_back(tmp_path: Path) -> None:
+def test_an_in_sync_follower_is_never_throttled(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.shares = (TokenBucket(0.001),)
@@ -134,7 +136,7 @@ def test_who_is_in_sync_is_never_held_back(tmp_path: Path) -> None:
     assert leader.high_watermark == 3
 
 
-def test_a_leader_is_certain_when_everybody_in_sync_says_to_follow_it(tmp_path: Path) -> None:
+def test_leadership_is_confirmed_when_the_whole_isr_responds(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -149,8 +151,8 @@ def test_a_leader_is_certain_when_everybody_in_sync_says_to_follow_it(tmp_path: 
     assert not stream.to_follower(), "both asked at once"
 
 
-def test_a_deposed_leader_that_has_not_heard_of_it_is_never_certain(tmp_path: Path) -> None:
-    """What the follower said before it was asked does not count."""
+def test_an_unknowingly_deposed_leader_cannot_confirm_its_leadership(tmp_path: Path) -> None:
+    """Messages that the follower sent before the confirmation request do not count."""
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -165,7 +167,7 @@ def test_a_deposed_leader_that_has_not_heard_of_it_is_never_certain(tmp_path: Pa
     assert codes == [ErrorCode.REQUEST_TIMED_OUT]
 
 
-def test_who_comes_back_is_asked_again_and_who_leaves_the_isr_is_not_waited_for(tmp_path: Path) -> None:
+def test_confirmation_is_resent_after_a_reconnect_and_skips_removed_isr_members(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     codes: list[ErrorCode] = []
     leader.confirm_leadership(1000, codes.append)
@@ -180,7 +182,7 @@ def test_who_comes_back_is_asked_again_and_who_leaves_the_isr_is_not_waited_for(
     assert codes == [ErrorCode.NONE] * 3
 
 
-def test_a_leader_that_resigns_says_so_to_who_waits_for_certainty(tmp_path: Path) -> None:
+def test_a_resigning_leader_fails_pending_confirmations(tmp_path: Path) -> None:
     leader, _ = pair(tmp_path)
     codes: list[ErrorCode] = []
     leader.confirm_leadership(1000, codes.append)
@@ -188,8 +190,8 @@ def test_a_leader_that_resigns_says_so_to_who_waits_for_certainty(tmp_path: Path
     assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
-def test_a_follower_with_another_history_is_cut_to_the_leaders(tmp_path: Path) -> None:
-    """KIP-101: not the high watermark decides where to cut, but where the epochs part."""
+def test_a_diverged_follower_is_truncated_to_match_the_leader(tmp_path: Path) -> None:
+    """KIP-101: the truncation point is where the epochs diverge, not the high watermark."""
     leader, follower = replica(tmp_path, 1), replica(tmp_path, 2)
     for partition in (leader, follower):
         partition.on_image(image(2, 1, isr=(1, 2)), now_ms=0)
@@ -243,7 +245,7 @@ def test_a_follower_behind_the_leaders_log_start_starts_over(tmp_path: Path) -> 
 
 
 def test_a_follower_starts_over_with_the_whole_batch_that_holds_the_log_start(tmp_path: Path) -> None:
-    """Records are deleted one by one, and batches are sent whole."""
+    """The log start offset can be inside a batch, but batches are sent whole."""
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     leader.append(records("a"), ACKS_ALL, WALL_MS)
@@ -255,7 +257,7 @@ def test_a_follower_starts_over_with_the_whole_batch_that_holds_the_log_start(tm
     assert follower.high_watermark == 4
 
 
-def test_a_laggard_whose_next_records_are_deleted_starts_over(tmp_path: Path) -> None:
+def test_a_lagging_follower_whose_next_records_are_deleted_starts_over(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -267,7 +269,7 @@ def test_a_laggard_whose_next_records_are_deleted_starts_over(tmp_path: Path) ->
     assert (follower.log.log_start_offset, follower.log.log_end_offset) == (1, 2)
 
 
-def test_a_partition_that_is_given_up_makes_room_for_what_was_held_back(tmp_path: Path) -> None:
+def test_unsubscribing_frees_in_flight_capacity(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
     stream.pump()
@@ -283,8 +285,8 @@ def test_a_partition_that_is_given_up_makes_room_for_what_was_held_back(tmp_path
     assert stream.to_follower()
 
 
-def test_who_gives_a_partition_up_before_it_stops_is_gone(tmp_path: Path) -> None:
-    """As long as it counts as there, its leader looks after it twenty times a second."""
+def test_a_follower_that_unsubscribes_counts_as_disconnected(tmp_path: Path) -> None:
+    """While the follower counts as connected, the leader ticks the partition twenty times a second."""
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -301,7 +303,7 @@ def test_who_gives_a_partition_up_before_it_stops_is_gone(tmp_path: Path) -> Non
         Refusal(handle=1, error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=-1),
     ],
 )
-def test_a_leader_that_cannot_say_where_to_cut_costs_no_record(tmp_path: Path, refusal: Refusal) -> None:
+def test_a_follower_does_not_truncate_without_a_valid_truncation_point(tmp_path: Path, refusal: Refusal) -> None:
     leader, follower = pair(tmp_path)
     leader.append(records("a"), ACKS_ALL, WALL_MS)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
@@ -311,7 +313,7 @@ def test_a_leader_that_cannot_say_where_to_cut_costs_no_record(tmp_path: Path, r
     assert content(follower) == content(leader)
 
 
-def test_batches_that_are_damaged_end_their_subscription_and_not_the_stream(tmp_path: Path) -> None:
+def test_corrupt_batches_end_their_subscription_but_not_the_stream(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -324,7 +326,7 @@ def test_batches_that_are_damaged_end_their_subscription_and_not_the_stream(tmp_
     assert content(leader) == content(follower)
 
 
-def test_many_records_go_from_the_disk_to_the_follower(tmp_path: Path) -> None:
+def test_large_reads_are_sent_to_the_follower_from_disk(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -336,7 +338,7 @@ def test_many_records_go_from_the_disk_to_the_follower(tmp_path: Path) -> None:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     assert content(leader) == content(follower)
-    # What was sent to nobody yet is not sent once it was cut off.
+    # Records that were truncated before being sent are not sent.
     leader.log.truncate_to(0)
     with pytest.raises(RecordsTruncated):
         unread.send(1)
@@ -366,7 +368,7 @@ def test_a_follower_of_an_older_epoch_is_refused_and_tries_again(tmp_path: Path)
 
 
 def test_what_was_sent_to_an_earlier_subscription_is_dropped(tmp_path: Path) -> None:
-    """A frame that was on its way while the follower changed its role must not touch its log."""
+    """A frame that was in flight while the follower changed its role must not modify its log."""
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -392,7 +394,7 @@ def test_a_leader_that_steps_down_ends_its_subscriptions(tmp_path: Path) -> None
 
 
 def test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_one_ends(tmp_path: Path) -> None:
-    """The leader may hear of a broken stream long after the follower has opened the next."""
+    """The leader may detect a broken stream long after the follower has opened a new stream."""
     leader, follower = replica(tmp_path, 1, min_insync_replicas=2), replica(tmp_path, 2)
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
@@ -411,7 +413,7 @@ def test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_
     assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
 
 
-def test_under_group_commit_only_what_is_on_disk_is_acknowledged(tmp_path: Path) -> None:
+def test_under_group_commit_only_synced_records_are_acknowledged(tmp_path: Path) -> None:
     leader, follower = (replica(tmp_path, broker, group_commit=True) for broker in (1, 2))
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
@@ -436,7 +438,7 @@ def _sync(partition: Partition) -> None:
     partition.log.mark_flushed(plan)
 
 
-def test_an_acknowledgement_of_what_was_never_sent_ends_the_stream(tmp_path: Path) -> None:
+def test_an_ack_of_unsent_records_ends_the_stream(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -457,7 +459,7 @@ def test_an_acknowledgement_of_what_was_never_sent_ends_the_stream(tmp_path: Pat
         encode_frame(LeaderFrame(handles=[1], high_watermarks=[0], log_start_offsets=[0], lengths=[9]), [b"short"]),
     ],
 )
-def test_bytes_that_are_no_frame_are_refused(frame: bytes) -> None:
+def test_malformed_frames_are_rejected(frame: bytes) -> None:
     with pytest.raises(FrameError):
         decode_leader_frame(frame)
 
@@ -472,7 +474,7 @@ def test_a_subscription_with_impossible_offsets_ends_the_stream(tmp_path: Path) 
         decode_follower_frame(encode_frame(FollowerFrame(ack_handles=[1])))
 
 
-def test_a_follower_that_asks_on_and_takes_no_answers_loses_its_stream() -> None:
+def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> None:
     session = LeaderSession(
         broker_id=2,
         broker_epoch=102,
@@ -494,7 +496,7 @@ def test_a_follower_that_asks_on_and_takes_no_answers_loses_its_stream() -> None
         ask(11)
 
 
-def test_a_compacted_log_is_replicated_with_its_gaps_also_when_its_topic_is_not_compacted_any_more(
+def test_a_log_with_gaps_is_replicated_even_if_its_topic_is_no_longer_compacted(
     tmp_path: Path,
 ) -> None:
     leader = replica(tmp_path, 1, log_config=compacted(segment_bytes=600))

@@ -1,4 +1,4 @@
-"""Short frames say what protobuf frames say, and only a broker that reads them gets any."""
+"""Short frames are equivalent to protobuf frames, and are sent only to brokers that support them."""
 
 import pytest
 from hypothesis import given
@@ -21,7 +21,7 @@ def leader_frame(parts, encode_header=frames.encode_short_leader_header):
     return encode_header(rows) + b"".join(part[-1] for part in parts)
 
 
-def test_the_layout_is_that_of_the_proto_file():
+def test_the_layout_matches_the_proto_file():
     assert leader_frame([(1, 2, 3, b"\xab")]) == bytes.fromhex(
         "80000001 00000001 0000000000000002 0000000000000003 00000001 ab"
     )
@@ -29,7 +29,7 @@ def test_the_layout_is_that_of_the_proto_file():
 
 
 @given(PARTS)
-def test_both_kinds_of_a_leaders_frame_say_the_same(parts):
+def test_short_and_protobuf_leader_frames_decode_alike(parts):
     short = leader_frame(parts)
     protobuf = leader_frame(parts, lambda rows: frames.encode_leader_header(LeaderFrame(), rows))
     assert (frames.is_short(short), frames.is_short(protobuf)) == (True, False)
@@ -37,7 +37,7 @@ def test_both_kinds_of_a_leaders_frame_say_the_same(parts):
 
 
 @given(ACKNOWLEDGEMENTS)
-def test_acknowledgements_arrive_as_they_were_sent(offsets):
+def test_acknowledgements_round_trip(offsets):
     assert frames.decode_short_follower_frame(frames.encode_short_follower_frame(offsets)) == list(offsets.items())
 
 
@@ -53,7 +53,7 @@ def test_a_frame_with_too_few_or_too_many_bytes_is_refused(parts, offsets):
 
 
 @given(st.integers(0, 3) | st.integers(0, 2**31 - 1), st.binary(max_size=80))
-def test_noise_is_refused_or_read_whole(count, noise):
+def test_random_bytes_are_rejected_or_decoded_completely(count, noise):
     frame = (1 << 31 | count).to_bytes(4) + noise
     for decode in (frames.decode_short_leader_frame, frames.decode_short_follower_frame):
         try:
@@ -64,8 +64,10 @@ def test_noise_is_refused_or_read_whole(count, noise):
 
 
 @pytest.mark.parametrize("both_know_them", [True, False])
-def test_short_frames_are_sent_only_if_both_sides_know_them(tmp_path, both_know_them):
-    """A follower of an earlier release does not offer them, and such a leader does not see the offer."""
+def test_short_frames_are_sent_only_if_both_sides_support_them(tmp_path, both_know_them):
+    """A follower of an earlier release does not offer short frames, and a leader of an earlier release ignores the
+    offer.
+    """
     leader, follower = replica(tmp_path, 1), replica(tmp_path, 2)
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)

@@ -1,4 +1,4 @@
-"""The shells around both halves of a replication stream."""
+"""The I/O tasks on the leader and follower sides of a replication stream."""
 
 import asyncio
 from pathlib import Path
@@ -21,7 +21,7 @@ LEADER = Endpoint("leader", 1)
 
 
 class NarrowStream(Stream):
-    """A stream to a follower that has said `frame`; it takes no message."""
+    """A stream from a follower that has sent `frame`. Every send fails."""
 
     def __init__(self, frame: bytes) -> None:
         self._frames = [frame]
@@ -36,7 +36,7 @@ class NarrowStream(Stream):
     def abort(self) -> None:
         if not self._end.done():
             self._end.set_exception(StreamBroken("aborted"))
-            # Nobody may be waiting for it.
+            # Mark the exception as retrieved, because there may be no waiter.
             self._end.exception()
 
 
@@ -57,7 +57,7 @@ class Serving(FakeNet):
         await self._streams[method](peer, stream)
 
 
-def test_a_failure_to_send_does_not_go_unnoticed(tmp_path: Path) -> None:
+def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
     """A follower that gets nothing would leave the ISR and never come back."""
 
     async def scene() -> None:
@@ -79,7 +79,7 @@ def test_a_failure_to_send_does_not_go_unnoticed(tmp_path: Path) -> None:
 
 
 class AttentiveStream(Stream):
-    """A stream to a follower that acknowledges each record at once, and notes when it heard what."""
+    """A stream to a follower that acknowledges each record immediately and records what it receives and when."""
 
     def __init__(self) -> None:
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
@@ -105,7 +105,7 @@ class AttentiveStream(Stream):
         pass
 
 
-def test_a_high_watermark_travels_with_the_next_record_or_soon_without_one(tmp_path: Path) -> None:
+def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tmp_path: Path) -> None:
     async def scene() -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
@@ -126,7 +126,7 @@ def test_a_high_watermark_travels_with_the_next_record_or_soon_without_one(tmp_p
     run(scene)
 
 
-def test_a_broker_that_was_registered_anew_says_so_to_the_leaders_that_it_follows(tmp_path: Path) -> None:
+def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path) -> None:
     """Under its old broker epoch it is kept out of every ISR (KIP-903)."""
 
     async def scene() -> None:
@@ -165,8 +165,8 @@ def test_a_broker_that_was_registered_anew_says_so_to_the_leaders_that_it_follow
     run(scene)
 
 
-def test_a_broken_rule_ends_the_process_and_not_only_the_stream(tmp_path: Path) -> None:
-    """The network would swallow it, and the follower come again for more of the same."""
+def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_path: Path) -> None:
+    """Otherwise the network layer would swallow the error, and the follower would reconnect and trigger it again."""
 
     async def scene() -> None:
         net, spawner = Serving(Hub(), "broker-1"), Spawner()
@@ -185,7 +185,7 @@ def test_a_broken_rule_ends_the_process_and_not_only_the_stream(tmp_path: Path) 
     run(scene)
 
 
-def test_whoever_opens_a_stream_and_says_nothing_is_not_waited_for(tmp_path: Path) -> None:
+def test_a_stream_without_a_hello_times_out(tmp_path: Path) -> None:
     async def scene() -> None:
         net, spawner = Serving(Hub(), "broker-1"), Spawner()
         leader_streams(net, spawner, replica(tmp_path, 1))
@@ -205,14 +205,14 @@ class StuckFile(HostFile):
 
 
 class StuckDisk(HostDisk):
-    """Takes everything and never brings it to the medium."""
+    """A disk that accepts writes but never completes a sync."""
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain = super().open(path, create=create)
         return StuckFile(path, plain._descriptor, plain._threads)
 
 
-def test_a_slow_disk_delays_the_acknowledgements_of_those_topics_only_that_wait_for_it(tmp_path: Path) -> None:
+def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, spawner = Hub(), Spawner()
         leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")

@@ -1,4 +1,4 @@
-"""Which replicas are held back, and how fast they may catch up (KIP-73)."""
+"""Which replicas are throttled, and at what rate (KIP-73)."""
 
 from broker.replication.throttles import Throttles
 from tests.unit.broker.api.rig import cluster_image, partition_image
@@ -14,7 +14,7 @@ def _rates(throttles: Throttles, topic: str, partition: int, follower: int) -> l
 
 
 def _image(leader_list: str, follower_list: str, **more):
-    """Broker 3 has to catch up with broker 1 and broker 2."""
+    """Return an image in which broker 3 has to catch up with brokers 1 and 2."""
     partitions = [partition_image(leader, replicas=(leader, 3), isr=(leader,)) for leader in (1, 2)]
     lists = {
         "leader.replication.throttled.replicas": leader_list,
@@ -23,7 +23,7 @@ def _image(leader_list: str, follower_list: str, **more):
     return cluster_image({"t": partitions, "u": partitions}, topic_configs={"t": lists}, broker_configs=RATES, **more)
 
 
-def test_both_ends_are_obeyed_and_the_followers_rate_is_shared_by_its_leaders():
+def test_both_throttles_apply_and_the_follower_rate_is_split_among_its_leaders():
     throttles = Throttles(1)
     throttles.on_image(_image("0:1", "0:3,1:3"))
     assert _rates(throttles, "t", 0, 3) == [1000, 300]
@@ -32,13 +32,13 @@ def test_both_ends_are_obeyed_and_the_followers_rate_is_shared_by_its_leaders():
     assert _rates(throttles, "u", 0, 3) == []
 
 
-def test_a_star_is_every_replica():
+def test_a_wildcard_matches_every_replica():
     throttles = Throttles(1)
     throttles.on_image(_image("*", "*"))
     assert _rates(throttles, "t", 1, 3) == [1000, 300]
 
 
-def test_what_is_owed_outlives_other_settings_and_ends_with_the_lists():
+def test_a_deficit_survives_other_config_changes_and_is_reset_with_the_replica_lists():
     throttles = Throttles(1)
     throttles.on_image(_image("0:1", ""))
     (share,) = throttles.of("t", 0, 3)

@@ -7,12 +7,12 @@ from cluster.config.properties import BrokerProperties
 from cluster.metadata.image import MetadataImage
 from cluster.net.grpc_net import GrpcNet
 
-#: Bytes of a frame's header for one partition, at most.
+#: The maximum size of one partition's entry in a frame header, in bytes.
 COLUMNS_BYTES = 32
 
 
-def test_the_largest_batch_that_is_taken_can_be_replicated() -> None:
-    """A leader that cannot send what it appended has lost its followers for good."""
+def test_the_largest_accepted_batch_can_be_replicated() -> None:
+    """If a leader could not send a batch that it appended, its followers could never catch up."""
     configs = TopicConfigs(BrokerProperties.of({"message.max.bytes": str(2**31 - 1)}), 1)
     batch_bytes = configs.log_config(MetadataImage(), "t").max_message_bytes
     frame_bytes = BROKER_KEYS["replica.fetch.max.bytes"].maximum

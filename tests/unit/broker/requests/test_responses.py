@@ -1,4 +1,4 @@
-"""Answers that one broker gives to another."""
+"""Responses to requests from other brokers."""
 
 import asyncio
 from contextlib import suppress
@@ -10,8 +10,8 @@ from tests.unit.broker.network.wire_rig import on_loop
 
 
 @on_loop
-async def test_an_answer_that_nobody_waits_for_any_more_does_no_harm() -> None:
-    """The broker that asked has died. The one that answers must not die of it."""
+async def test_completing_a_response_after_its_waiter_was_cancelled_is_harmless() -> None:
+    """The requesting broker has died. This must not crash the responding broker."""
     later: Later[WriteTxnMarkersResponse] = Later()
     waiting = asyncio.ensure_future(settled(later))
     await turn()
@@ -22,7 +22,7 @@ async def test_an_answer_that_nobody_waits_for_any_more_does_no_harm() -> None:
 
 
 @on_loop
-async def test_a_later_answer_is_waited_for() -> None:
+async def test_a_deferred_response_is_awaited() -> None:
     later: Later[WriteTxnMarkersResponse] = Later()
     waiting = asyncio.ensure_future(settled(later))
     await turn()

@@ -1,4 +1,4 @@
-"""The log of what clients may not do: who, from where, what, on what, and never more than can be read."""
+"""The audit log of denied requests: its fields, escaping and rate limits."""
 
 import logging
 
@@ -16,17 +16,17 @@ Log = pytest.LogCaptureFixture
 
 @pytest.fixture
 def told(caplog: Log) -> Log:
-    """Of a logger of its own, which a configuration can send elsewhere."""
+    """Capture the audit logger. It is a separate logger, so that operators can route it elsewhere."""
     caplog.set_level(logging.INFO, logger="broker.refusals")
     return caplog
 
 
-def test_a_line_has_who_from_where_what_and_on_what(told: Log) -> None:
+def test_a_line_has_principal_host_operation_and_resource(told: Log) -> None:
     AuditLog(StillClock()).tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert told.messages == ["refused: principal='User:alice' host='10.0.0.9' operation=READ resource=TOPIC:'orders'"]
 
 
-def test_names_cannot_make_a_line_say_something_else(told: Log) -> None:
+def test_names_are_escaped_and_cannot_forge_a_line(told: Log) -> None:
     name = "x\nrefused: principal='User:bob' \x1b[2J\u202e" + "y" * 10_000
     AuditLog(StillClock()).tell("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
     (line,) = told.messages
@@ -35,7 +35,7 @@ def test_names_cannot_make_a_line_say_something_else(told: Log) -> None:
     assert 'principal="User:al\'ice" host' in line
 
 
-def test_a_client_that_asks_again_and_again_is_named_once_in_a_while(told: Log) -> None:
+def test_repeated_denials_are_logged_once_per_interval(told: Log) -> None:
     clock = StillClock()
     refusals = AuditLog(clock)
     for _ in range(1000):
@@ -46,7 +46,7 @@ def test_a_client_that_asks_again_and_again_is_named_once_in_a_while(told: Log) 
     assert len(told.messages) == 2
 
 
-def test_one_client_does_not_hide_what_others_are_refused(told: Log) -> None:
+def test_one_client_cannot_suppress_the_denials_of_others(told: Log) -> None:
     clock = StillClock()
     refusals = AuditLog(clock)
     for number in range(1000):

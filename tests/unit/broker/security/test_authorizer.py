@@ -1,6 +1,6 @@
-"""Who may do what by the entries of access control lists, as Kafka's StandardAuthorizer decides it.
+"""ACL decisions, which must match those of Kafka's StandardAuthorizer.
 
-`tests/interop/test_same_rights.py` asks that one itself.
+`tests/interop/test_same_rights.py` runs against the StandardAuthorizer itself.
 """
 
 from collections.abc import Collection
@@ -49,13 +49,13 @@ def may(subject: Subject, name: str, operation: AclOperation = AclOperation.READ
     return subject.may(operation, (TOPIC, name))
 
 
-def test_nothing_is_allowed_that_no_entry_allows() -> None:
+def test_access_is_denied_without_a_matching_allow_acl() -> None:
     assert not may(alice(), "orders")
     assert not may(alice(entry("orders", principal="User:bob")), "orders")
     assert not may(alice(entry("orders", kind=AclResourceType.GROUP)), "orders")
 
 
-def test_an_entry_covers_a_name_the_beginning_of_names_or_all() -> None:
+def test_an_acl_matches_a_literal_name_a_prefix_or_a_wildcard() -> None:
     for covering in (entry("orders"), entry("ord", prefixed=True), entry("orders", prefixed=True), entry("*")):
         assert may(alice(covering), "orders"), covering
     for other in (entry("order"), entry("orders-2"), entry("orders-", prefixed=True), entry("*", prefixed=True)):
@@ -64,8 +64,8 @@ def test_an_entry_covers_a_name_the_beginning_of_names_or_all() -> None:
 
 @pytest.mark.parametrize("allowing", [entry("orders"), entry("o", prefixed=True), entry("*")])
 @pytest.mark.parametrize("principal", [ALICE, EVERYBODY])
-def test_what_is_denied_stays_denied(allowing: Acl, principal: str) -> None:
-    """However general the entry that denies, and however special the one that allows."""
+def test_deny_overrides_allow(allowing: Acl, principal: str) -> None:
+    """This holds even if the allow ACL is more specific than the deny ACL."""
     for denying in (
         entry("orders", deny=True, principal=principal),
         entry("or", deny=True, prefixed=True, principal=principal),
@@ -75,8 +75,8 @@ def test_what_is_denied_stays_denied(allowing: Acl, principal: str) -> None:
         assert not may(alice(allowing, denying), "orders")
 
 
-def test_who_may_change_something_may_look_at_it() -> None:
-    """KIP-11. To be denied the one is not to be denied the other."""
+def test_read_write_delete_and_alter_imply_describe() -> None:
+    """KIP-11. Denying one of these operations does not deny Describe."""
     for operation in (AclOperation.READ, AclOperation.WRITE, AclOperation.DELETE, AclOperation.ALTER):
         subject = alice(entry("orders", operation), entry("orders", operation, deny=True))
         assert may(subject, "orders", AclOperation.DESCRIBE)
@@ -96,7 +96,7 @@ def test_super_users_and_nodes_may_do_everything() -> None:
     assert not decides.subject("User:bob", HOST).operations((TOPIC, "orders"))
 
 
-def test_what_no_entry_is_about_may_be_everybodys() -> None:
+def test_resources_without_acls_can_be_open_by_default() -> None:
     rules = AccessRules(open_by_default=True)
     entries = (entry("orders", principal="User:bob"), entry("in", prefixed=True, principal="User:bob", host="9.9.9.9"))
     for name, expected in (("orders", False), ("invoices", False), ("other", True), ("i", True)):
@@ -114,12 +114,12 @@ def test_what_no_entry_is_about_may_be_everybodys() -> None:
         ("10.1.2.3/8", "10.9.9.9", True),
         ("10.1.2.0/25", "10.1.2.200", False),
         ("0.0.0.0/0", "::1", False),
-        # However it is written.
+        # Different notations of an address are equal.
         ("0:0:0:0:0:0:0:1", "::1", True),
         ("2001:DB8::/32", "2001:db8:1::7", True),
         ("fe80::1", "fe80::1%eth0", True),
         ("10.0.0.0/8", "::ffff:10.1.2.3", True),
-        # What is no address is that of nobody.
+        # A host that is not an IP address matches no client.
         ("example.org", "10.1.2.3", False),
         ("10.0.0.0/33", "10.1.2.3", False),
         ("10.0.0.0/255.0.0.0", "10.1.2.3", False),
@@ -127,7 +127,7 @@ def test_what_no_entry_is_about_may_be_everybodys() -> None:
         ("*", "", True),
     ],
 )
-def test_an_entry_holds_for_some_hosts(host: str, client: str, expected: bool) -> None:
+def test_an_acl_applies_only_to_matching_hosts(host: str, client: str, expected: bool) -> None:
     """KIP-1276."""
     assert may(alice(entry("orders", host=host), host=client), "orders") is expected
     denied = alice(entry("orders"), entry("orders", host=host, deny=True), host=client)
@@ -167,7 +167,7 @@ ENTRIES = st.builds(
 
 
 @given(st.frozensets(ENTRIES, max_size=12), st.booleans())
-def test_the_answer_is_that_of_looking_at_all_entries(acls: frozenset[Acl], open_by_default: bool) -> None:
+def test_decisions_match_a_scan_of_all_acls(acls: frozenset[Acl], open_by_default: bool) -> None:
     subject = alice(*acls, rules=AccessRules(open_by_default=open_by_default))
     for name in (*NAMES, "abcd", "c"):
         for operation in AclOperation:
@@ -196,8 +196,8 @@ def _looked_up(acls: Collection[Acl], name: str, operation: AclOperation, open_b
     return allows
 
 
-def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Names of resources, and of users where anybody may log in, are chosen by clients."""
+def test_the_decision_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clients choose resource names, and on some listeners also user names."""
     monkeypatch.setattr(authorizer, "REMEMBERED_MAX", 100)
     monkeypatch.setattr(authorizer, "SUBJECTS_MAX", 10)
     decides = Authorizer(frozenset((entry("a", prefixed=True, principal=EVERYBODY),)), AccessRules())

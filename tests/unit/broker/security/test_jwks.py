@@ -1,4 +1,4 @@
-"""The keys of tokens are read in time, again and again, and what is known stays when that fails."""
+"""The token key set (JWKS) is refreshed periodically and on demand, and known keys are kept if a refresh fails."""
 
 import asyncio
 import json
@@ -27,7 +27,7 @@ KEY = jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)
 
 
 class HeldClock(StillClock):
-    """Sleeping ends when a test moves time."""
+    """A clock whose sleeps end when the test advances the time."""
 
     async def sleep_ms(self, delay_ms: float) -> None:
         woken = asyncio.Event()
@@ -36,7 +36,7 @@ class HeldClock(StillClock):
 
 
 class Issuer:
-    """Publishes keys of these names; None is no answer."""
+    """Publishes keys with the given ids. If `names` is None, fetching fails."""
 
     def __init__(self, *names: str) -> None:
         self.names: tuple[str, ...] | None = names
@@ -55,7 +55,7 @@ def names(keys: KeySet) -> list[str | None]:
 
 
 @on_loop
-async def test_a_key_that_is_new_is_found_soon_and_not_asked_for_all_the_time() -> None:
+async def test_an_unknown_key_id_triggers_a_rate_limited_refresh() -> None:
     issuer, clock = Issuer("old"), HeldClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
@@ -74,7 +74,7 @@ async def test_a_key_that_is_new_is_found_soon_and_not_asked_for_all_the_time() 
 
 
 @on_loop
-async def test_keys_are_read_again_after_a_while() -> None:
+async def test_keys_are_refreshed_periodically() -> None:
     issuer, clock = Issuer("old"), HeldClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
@@ -90,7 +90,7 @@ async def test_keys_are_read_again_after_a_while() -> None:
 
 
 @on_loop
-async def test_an_issuer_that_does_not_answer_is_asked_again_at_longer_intervals(
+async def test_failed_fetches_are_retried_with_backoff(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -139,7 +139,7 @@ async def test_the_wait_for_keys_outlasts_failures_and_an_empty_set():
     ("published", "outcome"), [(("old", "new"), "logged in"), (("old",), "refused"), (None, "closed")]
 )
 @on_loop
-async def test_a_token_of_an_unknown_key_is_judged_only_by_keys_that_were_read_afterwards(published, outcome):
+async def test_a_token_with_an_unknown_key_is_validated_only_after_a_refresh(published, outcome):
     issuer, clock = Issuer("old"), HeldClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())

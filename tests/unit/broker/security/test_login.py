@@ -1,4 +1,4 @@
-"""The way of a login: every step in its turn, one mechanism to its end, one user for the whole connection."""
+"""The SASL login state machine: steps in order, one mechanism per login, and one user per connection."""
 
 import pytest
 from hypothesis import given
@@ -13,7 +13,7 @@ USERS = {"alice": "alice-secret", "bob": "bob-secret", "zoë": "ключ"}
 
 
 class Asking:
-    """Wants to hear a name, and then `yes`; it proves nothing after `until_ms`."""
+    """A test mechanism that expects a name and then `yes`. The credentials expire at `until_ms`."""
 
     def __init__(self, until_ms: int | None = None) -> None:
         self._name = ""
@@ -43,7 +43,7 @@ def refusal(step: object) -> Refused:
     return step
 
 
-def test_a_mechanism_is_agreed_on_and_proves_who_it_is() -> None:
+def test_a_handshake_and_token_exchange_yield_the_principal() -> None:
     way = login()
     assert way.on_handshake("ASKING") is None
     assert way.on_token(b"alice", NOW_MS) == Challenge(b"really?")
@@ -55,7 +55,7 @@ def test_a_token_without_a_mechanism_is_refused() -> None:
     assert refusal(login().on_token(b"\0alice\0alice-secret", NOW_MS)).code is ErrorCode.ILLEGAL_SASL_STATE
 
 
-def test_a_mechanism_that_is_not_enabled_is_refused_with_those_that_are() -> None:
+def test_a_disabled_mechanism_is_rejected_with_the_enabled_mechanisms() -> None:
     found = refusal(login().on_handshake("GSS\nAPI" * 100))
     assert found.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM
     assert "there are PLAIN, ASKING" in found.reason
@@ -72,7 +72,7 @@ def test_the_mechanism_cannot_change_in_the_middle_of_a_login() -> None:
     assert way.principal is None
 
 
-def test_after_a_refusal_the_login_is_over() -> None:
+def test_a_rejection_ends_the_login() -> None:
     way = login()
     way.on_handshake("PLAIN")
     refusal(way.on_token(b"\0alice\0wrong", NOW_MS))
@@ -89,7 +89,7 @@ def test_a_login_may_be_repeated_by_the_same_user() -> None:
     logged_in(logged_in(login()))
 
 
-def test_nobody_becomes_somebody_else_on_an_open_connection() -> None:
+def test_reauthentication_cannot_change_the_principal() -> None:
     """KIP-368."""
     way = logged_in(login())
     way.on_handshake("PLAIN")
@@ -99,8 +99,10 @@ def test_nobody_becomes_somebody_else_on_an_open_connection() -> None:
     assert way.principal == "User:alice"
 
 
-def test_a_login_is_repeated_by_its_own_mechanism() -> None:
-    """Told with the first token: a refused handshake would mean that the broker has no such mechanism."""
+def test_reauthentication_cannot_change_the_mechanism() -> None:
+    """The error is returned for the first token, because a rejected handshake would mean that the mechanism is
+    disabled.
+    """
     way = logged_in(login())
     assert way.on_handshake("ASKING") is None
     assert "not supported for re-authentication" in refusal(way.on_token(b"alice", NOW_MS)).told
@@ -117,7 +119,9 @@ def test_a_login_is_repeated_by_its_own_mechanism() -> None:
         (0, NOW_MS - 10, 1),
     ],
 )
-def test_a_session_ends_with_the_proof_or_earlier(session_ms: int, until_ms: int | None, expected: int) -> None:
+def test_a_session_ends_no_later_than_its_credentials_expire(
+    session_ms: int, until_ms: int | None, expected: int
+) -> None:
     way = login(session_ms, until_ms)
     way.on_handshake("ASKING")
     way.on_token(b"alice", NOW_MS)
@@ -134,7 +138,7 @@ def plain(token: bytes) -> Proven | Refused:
 
 
 @pytest.mark.parametrize("token", ["\0alice\0alice-secret", "alice\0alice\0alice-secret", "\0zoë\0ключ"])
-def test_plain_takes_a_name_and_its_password(token: str) -> None:
+def test_plain_accepts_a_name_and_its_password(token: str) -> None:
     assert plain(token.encode()) == Proven(token.split("\0")[1])
 
 
@@ -151,13 +155,13 @@ def test_plain_refuses_everything_else(token: bytes) -> None:
     assert "secret" not in found.told + found.reason
 
 
-def test_who_does_not_exist_is_told_what_a_wrong_password_is_told() -> None:
-    """And the log does not name it: people type passwords in place of names."""
+def test_an_unknown_user_gets_the_same_error_as_a_wrong_password() -> None:
+    """The log also omits the name, because users sometimes type their password as the name."""
     nobody, wrong = refusal(plain(b"\0hunter2\0x")), refusal(plain(b"\0alice\0x"))
     assert (nobody.told, nobody.code) == (wrong.told, wrong.code)
     assert "hunter2" not in nobody.reason
 
 
 @given(st.binary())
-def test_any_token_of_plain_is_answered(token: bytes) -> None:
+def test_plain_rejects_arbitrary_bytes(token: bytes) -> None:
     assert isinstance(plain(token), Refused)

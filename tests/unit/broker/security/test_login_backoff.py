@@ -1,4 +1,4 @@
-"""Many failed logins from one address make it wait; nobody else, and not for ever."""
+"""Many failed logins from an address cause a temporary backoff for that address only."""
 
 from broker.security.login_backoff import ADDRESSES_MAX, FREE_FAILURES, WAIT_MAX, LoginBackoff
 
@@ -16,12 +16,12 @@ def test_a_few_failures_have_no_consequence() -> None:
     assert failing(FREE_FAILURES).wait_ms("10.0.0.1", 0) == 0
 
 
-def test_each_one_more_makes_the_address_wait_longer_up_to_a_limit() -> None:
+def test_each_further_failure_increases_the_backoff_up_to_a_limit() -> None:
     assert failing(FREE_FAILURES + 3).wait_ms("10.0.0.1", 0) == 3 * INTERVAL_MS
     assert failing(1000).wait_ms("10.0.0.1", 0) == WAIT_MAX * INTERVAL_MS
 
 
-def test_other_addresses_do_not_notice() -> None:
+def test_other_addresses_are_not_affected() -> None:
     assert failing(1000).wait_ms("10.0.0.2", 0) == 0
 
 
@@ -30,14 +30,14 @@ def test_a_thousand_failures_are_forgotten_within_seconds() -> None:
     assert backoff.wait_ms("10.0.0.1", 6000) == 0
 
 
-def test_one_network_of_ipv6_counts_as_one_address() -> None:
+def test_an_ipv6_network_counts_as_one_address() -> None:
     backoff = failing(1000, "2001:db8::1")
     assert backoff.wait_ms("2001:db8::ffff:2", 0) > 0
     assert backoff.wait_ms("2001:db8:0:1::1", 0) == 0
     assert failing(1000, "fe80::1%eth0").wait_ms("fe80::2", 0) > 0
 
 
-def test_without_an_interval_nobody_waits() -> None:
+def test_an_interval_of_0_disables_the_backoff() -> None:
     backoff = LoginBackoff(0)
     for _ in range(1000):
         backoff.on_failure("10.0.0.1", 0)

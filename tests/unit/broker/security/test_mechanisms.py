@@ -1,4 +1,4 @@
-"""Claims about what the metadata tells those who log in."""
+"""The SCRAM parameters that clients receive, based on the credentials in the metadata."""
 
 import base64
 from dataclasses import dataclass
@@ -19,15 +19,15 @@ class Images:
 
 
 def asked(credentials: MetadataCredentials, user: str, mechanism: ScramMechanism) -> tuple[int, int]:
-    """The size of the salt and the iterations that a client is told."""
+    """Return the salt size and the iteration count that a client receives."""
     step = ScramExchange(mechanism, credentials, lambda: "server").on_token(f"n,,n={user},r=client".encode(), 0)
     assert isinstance(step, Challenge)
     told = dict(field.split("=", 1) for field in step.data.decode().split(","))
     return len(base64.b64decode(told["s"])), int(told["i"])
 
 
-def test_who_does_not_exist_looks_like_most_of_those_who_do() -> None:
-    """Kafka's tools make salts of another size, and people paste 8192 iterations."""
+def test_an_unknown_user_gets_the_most_common_salt_size_and_iterations() -> None:
+    """Kafka's tools use a different salt size, and operators often copy 8192 iterations from examples."""
 
     def kept(salt_size: int, iterations: int) -> ScramCredential:
         return ScramCredential(salt=bytes(salt_size), stored_key=b"s", server_key=b"k", iterations=iterations)

@@ -1,4 +1,4 @@
-"""SCRAM as a broker speaks it: who knows the password gets in, and nobody learns who exists."""
+"""The server side of SCRAM: the correct password is accepted, and the exchange does not reveal which users exist."""
 
 import base64
 import hashlib
@@ -17,7 +17,7 @@ SALT = b"0123456789abcdef"
 
 
 class Users:
-    """Everybody's password is the name backwards."""
+    """A credential store in which each user's password is the reversed name."""
 
     def __init__(self, *names: str, key: bytes = b"of this cluster") -> None:
         self._names = names
@@ -40,7 +40,7 @@ def exchange(users: Users, mechanism: ScramMechanism = SHA_256) -> ScramExchange
 
 
 def last(first: str, challenge: bytes, password: str, mechanism: ScramMechanism = SHA_256, header: str = "n,,") -> str:
-    """What a client that knows `password` answers."""
+    """Return the final message of a client that knows `password`."""
     fields = dict(field.split("=", 1) for field in challenge.decode().split(","))
     salted = salted_password(mechanism, password, base64.b64decode(fields["s"]), int(fields["i"]))
     unproven = f"c={base64.b64encode(header.encode()).decode()},r={fields['r']}"
@@ -66,7 +66,7 @@ def outcome(
     return step
 
 
-def test_the_example_of_the_standard() -> None:
+def test_the_rfc_example_succeeds() -> None:
     """RFC 7677, section 3."""
     salt = base64.b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
 
@@ -85,7 +85,7 @@ def test_the_example_of_the_standard() -> None:
 
 
 @pytest.mark.parametrize("mechanism", ScramMechanism)
-def test_who_knows_the_password_gets_in(mechanism: ScramMechanism) -> None:
+def test_the_correct_password_is_accepted(mechanism: ScramMechanism) -> None:
     way = exchange(Users("alice"), mechanism)
     first = "n,,n=alice,r=client,some=extension"
     step = way.on_token(last(first, begun(way, first), "ecila", mechanism).encode(), 0)
@@ -94,11 +94,11 @@ def test_who_knows_the_password_gets_in(mechanism: ScramMechanism) -> None:
 
 
 @pytest.mark.parametrize(("written", "name"), [("a=2Cb=3D", "a,b="), ("zoë", "zoë"), ("a b\n", "a b\n")])
-def test_names_may_hold_anything(written: str, name: str) -> None:
+def test_names_may_contain_special_characters(written: str, name: str) -> None:
     assert isinstance(outcome(Users(name), f"n,,n={written},r=client", name[::-1]), Proven)
 
 
-def test_a_client_may_say_that_it_acts_as_itself_and_as_nobody_else() -> None:
+def test_the_authorization_id_must_match_the_user() -> None:
     users = Users("alice", "bob")
     assert isinstance(outcome(users, "y,a=alice,n=alice,r=client", "ecila", header="y,a=alice,"), Proven)
     assert isinstance(outcome(users, "n,a=bob,n=alice,r=client", "ecila", header="n,a=bob,"), Refused)
@@ -120,7 +120,7 @@ def test_a_client_may_say_that_it_acts_as_itself_and_as_nobody_else() -> None:
         (lambda text: "", "cannot be read"),
     ],
 )
-def test_a_last_message_with_a_fault_is_refused(spoil: Callable[[str], str], reason: str) -> None:
+def test_an_invalid_final_message_is_rejected(spoil: Callable[[str], str], reason: str) -> None:
     found = outcome(Users("alice"), "n,,n=alice,r=client", "ecila", spoil)
     assert isinstance(found, Refused)
     assert reason in found.reason
@@ -133,12 +133,12 @@ def test_a_last_message_with_a_fault_is_refused(spoil: Callable[[str], str], rea
         "p=tls-unique,,n=alice,r=x", "n,,m=must,n=alice,r=x", "n=alice,r=x", "n,,r=x,n=alice", "\xff",
     ],
 )  # fmt: skip
-def test_a_first_message_with_a_fault_is_refused(first: str) -> None:
+def test_an_invalid_first_message_is_rejected(first: str) -> None:
     assert isinstance(exchange(Users("alice")).on_token(first.encode("latin-1"), 0), Refused)
 
 
-def test_who_does_not_exist_goes_the_same_way_to_the_same_end() -> None:
-    """Asked again, and on another broker, the salt is the same; for another user and cluster it is not."""
+def test_an_unknown_user_is_indistinguishable_from_a_wrong_password() -> None:
+    """The decoy salt is the same on every attempt and every broker, but differs between users and between clusters."""
     users = Users("alice")
     nobody = "n,,n=nobody,r=client"
     salts = [begun(exchange(each), nobody) for each in (users, Users("bob"))]
@@ -152,14 +152,14 @@ def test_who_does_not_exist_goes_the_same_way_to_the_same_end() -> None:
     assert "nobody" not in found.reason
 
 
-def test_a_delegation_token_is_nobody() -> None:
+def test_a_delegation_token_is_rejected_as_an_unknown_user() -> None:
     found = outcome(Users("alice"), "n,,n=alice,r=client,tokenauth=true", "ecila")
     assert isinstance(found, Refused)
     assert found.reason == "there is no such user"
 
 
 @given(st.text(alphabet="nyarpc=,:AZ09+/\n\xff"), st.text(alphabet="nyarpc=,:AZ09+/\n\xff"))
-def test_any_messages_are_answered(first: str, second: str) -> None:
+def test_arbitrary_messages_are_rejected(first: str, second: str) -> None:
     way = exchange(Users("a"))
     if isinstance(way.on_token(first.encode("latin-1"), 0), Challenge):
         assert isinstance(way.on_token(second.encode("latin-1"), 0), Refused)

@@ -1,4 +1,4 @@
-"""Tokens of OAUTHBEARER: signed by a known key, for us, now, and by nobody's own word."""
+"""OAUTHBEARER token validation: signature, issuer, audience and validity period."""
 
 import base64
 import json
@@ -94,18 +94,18 @@ def test_a_signed_token_names_its_owner_until_it_expires(key: Any, algorithm: st
         ({"scope": {"a": 1}}, "scope"),
     ],
 )
-def test_a_token_with_a_fault_is_refused(claims: dict[str, Any], reason: str) -> None:
-    # PyJWT would not write some of them.
+def test_a_token_with_invalid_claims_is_rejected(claims: dict[str, Any], reason: str) -> None:
+    # PyJWT refuses to encode some of these claims.
     text = json.dumps({name: value for name, value in {**CLAIMS, **claims}.items() if value is not None}).encode()
     with pytest.raises(TokenRefused, match=reason):
         judged(jwt.PyJWS().encode(text, RSA_KEY, "RS256", headers={"kid": "rsa"}))
 
 
-def test_clocks_may_differ_a_little_and_one_audience_is_enough() -> None:
+def test_small_clock_skew_is_tolerated_and_one_matching_audience_is_enough() -> None:
     assert judged(signed(exp=NOW_S - 29, nbf=NOW_S + 29, iat=NOW_S - 60, aud=["x", "logs"])).name == "alice"
 
 
-def test_a_token_for_somebody_is_refused_where_nobody_is_expected() -> None:
+def test_a_token_with_an_audience_is_rejected_if_none_is_configured() -> None:
     anybody = replace(SETTINGS, audiences=(), issuer=None)
     assert judged(signed(aud=None, iss=None), anybody).name == "alice"
     with pytest.raises(TokenRefused, match="aud"):
@@ -135,13 +135,13 @@ def unsigned(signature: str = "", algorithm: str = "none", **claims: Any) -> str
         "..", "a.b.c", "", "x" * 100_000,
     ],
 )  # fmt: skip
-def test_what_no_known_key_signed_is_refused(token: str) -> None:
+def test_a_token_not_signed_by_a_known_key_is_rejected(token: str) -> None:
     with pytest.raises(TokenRefused):
         judged(token)
 
 
-def test_a_public_key_is_no_shared_secret() -> None:
-    """Who knows the public key must not be able to sign with it by another algorithm."""
+def test_a_public_key_cannot_be_used_as_an_hmac_secret() -> None:
+    """Knowing the public key must not allow a client to sign tokens with another algorithm."""
     modulus = published()[0]["n"]
     secret = base64.urlsafe_b64decode(modulus + "==")
     entries = [*published(), {"kty": "oct", "k": modulus, "kid": "shared"}]
@@ -150,14 +150,14 @@ def test_a_public_key_is_no_shared_secret() -> None:
             judged(signed(secret, "HS256", key_id), keys=Published(entries))
 
 
-def test_a_key_signs_by_its_own_algorithm_and_for_its_own_use() -> None:
+def test_a_key_is_valid_only_for_its_declared_algorithm_and_use() -> None:
     with pytest.raises(TokenRefused):
         judged(signed(algorithm="RS512"), keys=Published(published(alg="RS256")))
     assert [key.key_id for key in read_key_set(json.dumps({"keys": published(use="enc")}).encode())] == ["ec", "ed"]
 
 
 @pytest.mark.parametrize("content", [b"", b"<html>", b"[]", b'{"keys": 1}', b'{"keys": [1]}', b"\xff"])
-def test_what_is_no_key_set_is_refused(content: bytes) -> None:
+def test_a_malformed_key_set_is_rejected(content: bytes) -> None:
     with pytest.raises(ValueError, match="no JSON Web Key Set"):
         read_key_set(content)
 
@@ -167,7 +167,7 @@ def test_what_is_no_key_set_is_refused(content: bytes) -> None:
 UNSECURED = replace(SETTINGS, keys=None, audiences=(), issuer=None, clock_skew_ms=0)
 
 
-def test_a_token_without_a_signature_is_believed_only_where_that_is_asked_for() -> None:
+def test_an_unsigned_token_is_accepted_only_if_configured() -> None:
     validate = UnsignedTokens(UNSECURED)
     assert validate.validate(unsigned(), NOW_MS) == Proven("alice", expires_ms=NOW_MS + 600_000)
     for token in (
@@ -191,7 +191,7 @@ def test_a_scope_may_be_required() -> None:
     assert caught.value.scope == "read write"
 
 
-# The exchange around it.
+# The SASL exchange.
 
 
 def exchange() -> OAuthBearerExchange:
@@ -202,14 +202,14 @@ def shown(token: str, acts_as: str = "", more: str = "") -> bytes:
     return f"n,{acts_as},\x01auth=Bearer {token}\x01{more}\x01".encode()
 
 
-def test_a_client_shows_its_token_and_is_in() -> None:
+def test_a_valid_token_authenticates_the_client() -> None:
     token = unsigned(scope="in")
     for message in (shown(token), shown(token, "a=alice"), shown(token, more="traceId=1 2\x01")):
         assert isinstance(exchange().on_token(message, NOW_MS), Proven)
     assert isinstance(exchange().on_token(shown(token, "a=bob"), NOW_MS), Refused)
 
 
-def test_a_client_reads_why_its_token_is_not_believed_before_the_login_fails() -> None:
+def test_an_invalid_token_gets_an_error_challenge_before_the_login_fails() -> None:
     """RFC 7628, section 3.2.3."""
     way = exchange()
     assert way.on_token(shown(unsigned()), NOW_MS) == Challenge(b'{"status":"insufficient_scope","scope":"in"}')
@@ -222,5 +222,5 @@ def test_a_client_reads_why_its_token_is_not_believed_before_the_login_fails() -
 
 
 @given(st.text(alphabet="n,a=\x01uthBearer x.\n"))
-def test_any_first_message_is_answered(text: str) -> None:
+def test_arbitrary_first_messages_never_authenticate(text: str) -> None:
     assert not isinstance(exchange().on_token(text.encode(), NOW_MS), Proven)
