@@ -1,4 +1,4 @@
-"""Three controllers in memory, for tests of the service and of those who use it."""
+"""Three in-memory controllers, for tests of the controller service and its clients."""
 
 import asyncio
 
@@ -16,7 +16,7 @@ VOTERS = {100 + n: Endpoint("controller", 9100 + n) for n in range(3)}
 
 
 class Controllers:
-    """`start` them, `elect` one, `kill` one; `image` is what they agreed upon."""
+    """A group of controllers that a test can start and kill. `image` is their committed metadata."""
 
     def __init__(self, **keys: str) -> None:
         self.hub = Hub()
@@ -57,7 +57,7 @@ class Controllers:
             self.group.elect(leader_id)
 
     async def kill(self, node_id: int) -> None:
-        """As by kill -9; if it led, nobody leads."""
+        """Kill a controller as with kill -9. If it was the leader, the group has no leader afterwards."""
         del self.group.members[node_id]
         self.hub.kill(self.nets[node_id])
         await self.spawners[node_id].cancel_all()
@@ -72,7 +72,7 @@ class Controllers:
 
     @property
     def image(self) -> MetadataImage:
-        """That of a surviving controller."""
+        """The metadata image of a surviving controller."""
         node_id = min(self.group.members)
         return self.servers[node_id].image
 

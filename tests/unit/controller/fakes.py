@@ -1,4 +1,4 @@
-"""The outside of the controller in memory: virtual time, a network, a quorum. Small and deterministic."""
+"""Small, deterministic in-memory fakes for the controller: virtual time, a network and a quorum."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
@@ -41,7 +41,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600) -> None:
-    """Run `scenario` in virtual time; it fails when it takes longer than `limit_s` of that."""
+    """Run `scenario` in virtual time, and fail if it takes longer than `limit_s` virtual seconds."""
 
     async def main() -> None:
         async with asyncio.timeout(limit_s):
@@ -66,7 +66,7 @@ class LoopClock:
 
 
 class Spawner:
-    """Remembers what failed."""
+    """Spawns tasks and records their exceptions."""
 
     def __init__(self) -> None:
         self._tasks: list[asyncio.Task[None]] = []
@@ -115,7 +115,7 @@ class Pipe(Stream):
         return message
 
     def abort(self) -> None:
-        """The other side hears of it unless nothing is heard at all."""
+        """Break the stream. The other side is notified unless the stream is muted."""
         for side in (self,) if self.muted else (self, self.other):
             if not side.broken:
                 side.broken = True
@@ -123,24 +123,24 @@ class Pipe(Stream):
 
 
 class Hub:
-    """Who listens where, and whom nobody hears."""
+    """The fake network's registry of listeners. It can kill and mute them."""
 
     def __init__(self) -> None:
         self.nets: dict[Endpoint, FakeNet] = {}
 
     def kill(self, net: "FakeNet") -> None:
-        """As by kill -9: its port is closed and its streams break."""
+        """Close the port of `net` and break its streams, as with kill -9."""
         self.nets = {endpoint: other for endpoint, other in self.nets.items() if other is not net}
         net.kill()
 
     def mute(self, net: "FakeNet") -> None:
-        """As by a pulled cable: nothing goes in or out, and nothing breaks."""
+        """Drop all traffic to and from `net` without breaking its streams, as with an unplugged cable."""
         net.muted = True
         for pipe in net.pipes:
             pipe.muted = pipe.other.muted = True
 
     def unmute(self, net: "FakeNet") -> None:
-        """The cable is back; streams from before are found broken."""
+        """Restore the traffic of `net` and break its earlier streams."""
         net.muted = False
         for pipe in net.pipes:
             if pipe.muted:
@@ -236,7 +236,7 @@ class Group:
         self.log: list[tuple[int, bytes]] = []
         self.term = 0
         self.leader_id: int | None = None
-        #: Outcomes that the leader will not live to tell.
+        #: The number of upcoming proposals that are committed without the caller learning the outcome.
         self.outcomes_to_lose = 0
 
     def join(self, node_id: int, machine: StateMachine) -> "FakeQuorum":

@@ -33,7 +33,7 @@ def _shut_down(world: World, broker_id: int) -> int:
     return result.leaders_remaining
 
 
-def test_the_cluster_is_founded_once() -> None:
+def test_the_cluster_is_bootstrapped_once() -> None:
     world = World()
     assert world.run(Bootstrap(cluster_id=CLUSTER_ID)) == Done()
     assert _code(world, Bootstrap(cluster_id="another")) is ErrorCode.INCONSISTENT_CLUSTER_ID
@@ -52,7 +52,7 @@ def test_a_new_broker_starts_fenced() -> None:
     assert world.image.brokers[1].fenced
 
 
-def test_registering_the_same_incarnation_again_answers_its_epoch_and_changes_nothing() -> None:
+def test_registering_the_same_incarnation_again_is_idempotent() -> None:
     world = World()
     first = world.do(registration(1))
     world.unfence(1)
@@ -190,7 +190,7 @@ def test_an_unclean_stop_takes_a_broker_out_of_the_elr() -> None:
     assert register.cause.event == "broker 2 registered after an unclean stop"
 
 
-def test_the_last_known_leader_returns_when_nobody_else_can_hold_more() -> None:
+def test_the_last_known_leader_is_elected_when_no_other_replica_can_have_more() -> None:
     world = World(min_insync_replicas=2)
     world.start(1, 2)
     world.create("t", (1, 2))
@@ -217,7 +217,7 @@ def test_controlled_shutdown_moves_leaders_and_leaves_isrs() -> None:
     assert world.image.brokers[1].in_controlled_shutdown
 
 
-def test_controlled_shutdown_keeps_what_nobody_else_can_lead() -> None:
+def test_controlled_shutdown_keeps_partitions_that_no_other_broker_can_lead() -> None:
     world = World()
     world.start(1, 2)
     world.create("t", (1, 2))
@@ -226,7 +226,7 @@ def test_controlled_shutdown_keeps_what_nobody_else_can_lead() -> None:
     assert world.partition("t").leader == 1
 
 
-def test_controlled_shutdown_waits_for_nobody_who_is_dead_or_stopping_too() -> None:
+def test_controlled_shutdown_does_not_wait_for_dead_or_stopping_replicas() -> None:
     world = World()
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3), (2, 3, 1), (3, 1, 2))
@@ -235,7 +235,7 @@ def test_controlled_shutdown_waits_for_nobody_who_is_dead_or_stopping_too() -> N
     assert [world.partition("t", number).leader for number in range(3)] == [3, 3, 3], "it leads until it stops"
 
 
-def test_a_leader_in_shutdown_hands_over_when_somebody_catches_up() -> None:
+def test_a_leader_in_shutdown_hands_over_when_a_follower_catches_up() -> None:
     world = World()
     world.start(1, 2)
     world.create("t", (1, 2))
@@ -247,7 +247,7 @@ def test_a_leader_in_shutdown_hands_over_when_somebody_catches_up() -> None:
     assert _shut_down(world, 1) == 0
 
 
-def test_a_leader_in_shutdown_is_not_dethroned_for_nobody() -> None:
+def test_a_leader_in_shutdown_stays_leader_without_a_successor() -> None:
     world = World()
     world.start(1, 2)
     world.create("t", (1, 2))
@@ -278,15 +278,15 @@ def test_an_unregistered_broker_leaves_its_partitions_and_may_come_back_as_new()
     assert world.partition("t").isr == (2,)
 
 
-def test_who_founded_the_cluster_is_told_apart_but_not_for_clusters_of_the_first_release():
-    """Some of their controllers decide the founding again from their journals, and some read a snapshot without it."""
+def test_only_clusters_bootstrapped_after_the_first_release_have_a_founding_id():
+    """In a first-release cluster, some controllers replay the bootstrap and others load a snapshot without the id."""
     assert World().image.founding_id is not None
     old = World(rules=0)
     assert old.image.founding_id is None
     assert old.machine.founding == bytes(16)
 
 
-def test_data_from_before_the_cluster_was_founded_anew_is_refused():
+def test_data_from_before_a_new_bootstrap_is_rejected():
     world = World()
     mine = world.image.founding_id
     other = replace(registration(1), founding_id=Uuid(b"o" * 16))
@@ -294,7 +294,7 @@ def test_data_from_before_the_cluster_was_founded_anew_is_refused():
     world.do(replace(other, founding_id=mine))
 
 
-def test_a_founding_id_with_a_flipped_bit_is_called_damaged():
+def test_a_founding_id_with_a_flipped_bit_is_reported_as_damaged():
     world = World()
     mine = world.image.founding_id
     flipped = replace(registration(1), founding_id=Uuid(bytes([mine[0] ^ 4]) + mine[1:]))

@@ -1,4 +1,4 @@
-"""Configurations are altered step by step or as a whole (KIP-133, KIP-339)."""
+"""Configs are altered incrementally or replaced as a whole (KIP-133, KIP-339)."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def _change(key: str, operation: ConfigOperation, value: str | None = None) -> C
     return ConfigChange(key=key, operation=operation, value=value)
 
 
-def test_steps_set_and_delete_single_keys() -> None:
+def test_incremental_changes_set_and_delete_single_keys() -> None:
     world = _world()
     _run(world, _steps("t", _change("retention.ms", SET, "5"), _change("segment.bytes", SET, "1000000")))
     _run(world, _steps("t", _change("retention.ms", DELETE)))
@@ -69,7 +69,7 @@ def test_append_and_subtract_work_on_lists_and_begin_with_the_default() -> None:
         (_change("cleanup.policy", SET, "burn"), ErrorCode.INVALID_CONFIG),
     ],
 )
-def test_a_bad_step_spoils_the_resource_and_changes_nothing(change: ConfigChange, code: ErrorCode) -> None:
+def test_an_invalid_change_fails_its_whole_resource(change: ConfigChange, code: ErrorCode) -> None:
     world = _world()
     before = world.image
     result = _run(world, _steps("t", _change("segment.bytes", SET, "1000000"), change))
@@ -78,7 +78,7 @@ def test_a_bad_step_spoils_the_resource_and_changes_nothing(change: ConfigChange
     assert world.image is before
 
 
-def test_one_resource_does_not_spoil_another() -> None:
+def test_a_failed_resource_does_not_affect_other_resources() -> None:
     world = _world()
     world.create("u", (1,))
     bad = ConfigChanges(resource_type=ResourceType.TOPIC, resource_name="t", changes=(_change("x", SET, "1"),))
@@ -91,7 +91,7 @@ def test_one_resource_does_not_spoil_another() -> None:
     assert world.image.topic_config("u") == {"retention.ms": "1"}
 
 
-def test_a_key_or_a_resource_twice_is_refused() -> None:
+def test_a_duplicate_key_or_resource_is_rejected() -> None:
     world = _world()
     step = _change("retention.ms", SET, "1")
     assert _run(world, _steps("t", step, step)).error_code is ErrorCode.INVALID_REQUEST
@@ -99,7 +99,7 @@ def test_a_key_or_a_resource_twice_is_refused() -> None:
     assert _run(world, IncrementalAlterConfigs(resources=(item, item))).error_code is ErrorCode.INVALID_REQUEST
 
 
-def test_a_replacement_removes_what_it_does_not_name() -> None:
+def test_a_replacement_removes_omitted_keys() -> None:
     world = _world()
     _run(world, _steps("t", _change("retention.ms", SET, "5"), _change("segment.bytes", SET, "1000000")))
     replacement = ConfigReplacement(
@@ -111,7 +111,7 @@ def test_a_replacement_removes_what_it_does_not_name() -> None:
     assert world.image.topic_config("t") == {"retention.ms": "6"}
 
 
-def test_brokers_have_dynamic_keys_for_one_and_for_all() -> None:
+def test_dynamic_broker_configs_can_be_per_broker_or_cluster_wide() -> None:
     world = _world()
     broker = ResourceType.BROKER
     assert _run(world, _steps("", _change("num.partitions", SET, "4"), kind=broker)).error_code is ErrorCode.NONE
@@ -121,8 +121,8 @@ def test_brokers_have_dynamic_keys_for_one_and_for_all() -> None:
     assert world.image.broker_config(2) == {"num.partitions": "4", **founding}
 
 
-def test_min_insync_is_the_same_on_all_brokers_and_always_there() -> None:
-    """Controller and brokers must not differ about when the high watermark stands still (KIP-966)."""
+def test_min_insync_replicas_is_cluster_wide_and_always_set() -> None:
+    """The controller and the brokers must agree on when the high watermark stops advancing (KIP-966)."""
     world = _world()
     broker = ResourceType.BROKER
     key = "min.insync.replicas"
@@ -133,18 +133,18 @@ def test_min_insync_is_the_same_on_all_brokers_and_always_there() -> None:
 
 
 @pytest.mark.parametrize("name", ["9", "x", "-1", "99999999999999999999"])
-def test_an_unknown_broker_is_named(name: str) -> None:
+def test_an_unknown_broker_is_an_invalid_request(name: str) -> None:
     command = _steps(name, _change("num.partitions", SET, "4"), kind=ResourceType.BROKER)
     assert _run(_world(), command).error_code is ErrorCode.INVALID_REQUEST
 
 
-def test_what_is_read_at_start_cannot_be_altered() -> None:
+def test_static_configs_cannot_be_altered() -> None:
     command = _steps("", _change("log.dirs", SET, "/etc"), kind=ResourceType.BROKER)
     assert _run(_world(), command).error_code is ErrorCode.INVALID_REQUEST
 
 
-def test_keys_of_brokers_that_nobody_knows_are_kept() -> None:
-    """They may be a plugin's; a typing error costs nothing else than in Kafka."""
+def test_unknown_broker_keys_are_kept() -> None:
+    """Such keys may belong to a plugin. As in Kafka, a misspelled key is accepted."""
     world = _world()
     assert _run(world, _steps("", _change("mine", SET, "1"), kind=ResourceType.BROKER)).error_code is ErrorCode.NONE
     assert world.image.broker_config(1)["mine"] == "1"
@@ -162,7 +162,7 @@ def test_a_key_that_is_not_set_can_be_deleted() -> None:
         ("retention.bytes", ("-2", "+5"), ("1.5",)),
     ],
 )
-def test_values_have_the_shape_that_their_key_asks_for(key: str, good: tuple[str, ...], bad: tuple[str, ...]) -> None:
+def test_values_are_validated_for_their_key(key: str, good: tuple[str, ...], bad: tuple[str, ...]) -> None:
     world = _world()
     for value in good:
         assert _run(world, _steps("t", _change(key, SET, value))).error_code is ErrorCode.NONE, value
@@ -170,8 +170,8 @@ def test_values_have_the_shape_that_their_key_asks_for(key: str, good: tuple[str
         assert _run(world, _steps("t", _change(key, SET, value))).error_code is ErrorCode.INVALID_CONFIG, value
 
 
-def test_the_shortest_compaction_lag_is_not_above_the_longest() -> None:
-    """Whichever of the two comes first."""
+def test_the_min_compaction_lag_cannot_exceed_the_max() -> None:
+    """This holds regardless of which key is set first."""
     world = _world()
     shortest, longest = "min.compaction.lag.ms", "max.compaction.lag.ms"
     both = _steps("t", _change(shortest, SET, "10"), _change(longest, SET, "5"))
@@ -200,7 +200,7 @@ def test_groups_and_client_metrics_have_configurations_whether_they_exist_or_not
     assert (group, "readers") not in world.image.configs
 
 
-def test_an_unknown_topic_is_named() -> None:
+def test_an_unknown_topic_is_rejected() -> None:
     result = _run(_world(), _steps("no", _change("retention.ms", SET, "1")))
     assert result.error_code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -216,7 +216,7 @@ def test_validation_changes_nothing() -> None:
 
 
 def _leaderless() -> World:
-    """t has lost 1 and 2, which hold everything; 3 is alive and may lack records."""
+    """Return a world in which t has lost its up-to-date replicas 1 and 2. Replica 3 is alive but may lack records."""
     world = _world()
     world.alter("t", (1, 2))
     world.fence(2)
@@ -253,10 +253,10 @@ def test_a_lower_min_insync_empties_the_elr() -> None:
         ("", _change("mine", SET, "1"), False),
     ],
 )
-def test_what_was_written_under_the_first_rules_is_read_by_them(
+def test_commands_logged_under_the_first_rules_are_replayed_under_them(
     name: str, change: ConfigChange, is_taken: bool
 ) -> None:
-    """Controllers decide again what is in their log when they start: what was refused must not come true then."""
+    """Controllers replay their log at startup, and a command that was rejected must be rejected again."""
     world = _world()
     world.rules = 0
     kind = ResourceType.TOPIC if name else ResourceType.BROKER

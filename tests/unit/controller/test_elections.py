@@ -1,4 +1,4 @@
-"""Who leads, and what becomes of ISR and ELR (KIP-460, KIP-704, KIP-966)."""
+"""Partition leader election, and its effects on the ISR and ELR (KIP-460, KIP-704, KIP-966)."""
 
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
@@ -45,7 +45,7 @@ def test_a_leader_that_is_alive_and_in_sync_stays() -> None:
     assert (election.leader, election.rule) == (2, RULE_STAYS)
 
 
-def test_the_first_live_isr_member_in_replica_order_follows_a_dead_leader() -> None:
+def test_the_first_live_isr_member_in_replica_order_replaces_a_dead_leader() -> None:
     election = elect(_partition(1, (1, 3, 2)), (3, 2), (), _alive(2, 3))
     assert (election.leader, election.rule) == (2, RULE_ISR)
 
@@ -79,7 +79,7 @@ def test_unclean_election_is_the_last_resort_and_needs_permission() -> None:
     assert elect(partition, (), (2,), _alive(2, 3), unclean_allowed=True).rule == RULE_ELR
 
 
-def test_a_leader_that_is_shutting_down_stays_while_nobody_can_take_over() -> None:
+def test_a_leader_that_is_shutting_down_stays_while_it_has_no_successor() -> None:
     def why_not(broker_id: int) -> str | None:
         return SHUTTING_DOWN if broker_id == 1 else "fenced"
 
@@ -87,7 +87,7 @@ def test_a_leader_that_is_shutting_down_stays_while_nobody_can_take_over() -> No
     assert (election.leader, election.rule) == (1, RULE_SHUTTING_DOWN)
 
 
-def test_who_leaves_an_isr_below_min_insync_becomes_eligible() -> None:
+def test_a_replica_leaving_an_isr_below_min_insync_joins_the_elr() -> None:
     world = World(min_insync_replicas=2)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3))
@@ -101,7 +101,7 @@ def test_who_leaves_an_isr_below_min_insync_becomes_eligible() -> None:
     assert partition.last_known_elr == (1,)
 
 
-def test_a_whole_isr_empties_the_elr() -> None:
+def test_an_isr_that_reaches_min_insync_empties_the_elr() -> None:
     world = World(min_insync_replicas=2)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3))
@@ -114,7 +114,7 @@ def test_a_whole_isr_empties_the_elr() -> None:
     assert (world.partition("t").isr, world.partition("t").elr) == ((1, 2), ())
 
 
-def test_the_topic_decides_about_unclean_election() -> None:
+def test_the_topic_config_controls_unclean_election() -> None:
     world = World(min_insync_replicas=2)
     world.start(1, 2)
     world.create("safe", (1, 2))
@@ -183,7 +183,7 @@ def test_an_election_for_all_partitions_lists_only_those_that_needed_one() -> No
     assert result == LeadersElected(partitions=(ElectedLeader(topic="moved", partition=0),))
 
 
-def test_an_election_of_an_unknown_partition_is_an_error_of_its_own() -> None:
+def test_an_unknown_partition_gets_a_per_partition_error() -> None:
     world = World()
     command: Command = ElectLeaders(election=ElectionType.PREFERRED, partitions=(TopicPartition("no", 0),))
     result = world.do(command)
@@ -192,7 +192,7 @@ def test_an_election_of_an_unknown_partition_is_an_error_of_its_own() -> None:
 
 
 def test_the_last_known_leader_with_a_new_disk_does_not_lead():
-    """It holds nothing; its followers would cut their logs to match it, and all of them hold the records."""
+    """The broker has no records, and its followers, which have them all, would truncate their logs to match."""
     world = World(min_insync_replicas=1)
     world.start(1, 2, 3)
     world.create("t", (3, 1, 2))
@@ -208,13 +208,13 @@ def test_the_last_known_leader_with_a_new_disk_does_not_lead():
     assert world.partition("t").leader == 1, "whoever decides to lose records loses no more than needed"
 
 
-def test_a_new_disk_takes_a_broker_out_of_the_eligible_replicas_also_while_it_is_the_last_in_sync():
+def test_a_new_disk_removes_a_broker_from_the_elr_even_if_it_was_the_last_in_sync():
     world = World(min_insync_replicas=2)
     world.start(1, 2, 3)
     world.create("t", (3, 1, 2))
     for broker_id in (1, 2, 3):
         world.fence(broker_id)
-    # The clean stop was that of the new disk, elsewhere.
+    # The clean shutdown belongs to the new disk, which was used elsewhere.
     world.restart(3, 2, clean=True, directory=1)
     world.unfence(3)
     assert world.partition("t").leader == NO_LEADER

@@ -132,7 +132,9 @@ class Histories(RuleBasedStateMachine):
         assert other.snapshot() == self.world.machine.snapshot()
 
     def _nothing_eligible_is_lost(self, before: MetadataImage, broker_id: int) -> None:
-        """Fencing keeps everybody who has all that was acknowledged (unless an unclean election was allowed)."""
+        """Check that fencing keeps every replica with all acknowledged records eligible, unless an election was
+        unclean.
+        """
         for topic, number, old in before.partitions():
             new = self.image.partition(topic.topic_id, number)
             assert new is not None

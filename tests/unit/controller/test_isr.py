@@ -40,7 +40,7 @@ def test_a_leader_shrinks_and_expands_its_isr() -> None:
     assert world.last_change().cause.event == "leader 1 altered the ISR: 3 caught up"
 
 
-def test_a_repeat_of_an_applied_proposal_answers_the_current_state() -> None:
+def test_a_repeated_proposal_returns_the_current_state() -> None:
     world = _world()
     proposal = world.alteration("t", (1, 2))
     first = _propose(world, proposal)
@@ -85,7 +85,7 @@ def test_only_the_current_incarnation_may_propose() -> None:
 
 
 @pytest.mark.parametrize("members", [(2, 3), (1, 9), (1, 1)])
-def test_an_isr_without_its_leader_or_with_strangers_or_doubles_is_malformed(members: tuple[int, ...]) -> None:
+def test_an_isr_without_its_leader_or_with_non_replicas_or_duplicates_is_invalid(members: tuple[int, ...]) -> None:
     world = _world()
     item = replace(
         world.alteration("t", (1, 2)), isr=tuple(IsrMember(broker_id=member, broker_epoch=-1) for member in members)
@@ -100,7 +100,7 @@ def test_a_fenced_broker_cannot_join() -> None:
 
 
 def test_another_incarnation_of_a_joiner_cannot_join() -> None:
-    """An empty disk behind a known id is not what the leader saw catching up."""
+    """A new incarnation may have an empty disk, so it is not the replica that the leader saw catch up."""
     world = _world()
     seen = world.epoch(3)
     world.fence(3)
@@ -119,7 +119,7 @@ def test_a_leader_in_shutdown_learns_that_another_was_elected() -> None:
     assert world.partition("t").leader == 2
 
 
-def test_unknown_topics_and_partitions_are_named_so() -> None:
+def test_unknown_topics_and_partitions_are_rejected() -> None:
     world = _world()
     item = world.alteration("t", (1,))
     assert _propose(world, replace(item, topic_id=Uuid(b"x" * 16))).error_code is ErrorCode.UNKNOWN_TOPIC_ID
@@ -146,7 +146,7 @@ def test_a_partition_twice_in_one_command_is_refused() -> None:
     assert result.error_code is ErrorCode.INVALID_REQUEST
 
 
-def test_recovery_ends_by_the_leaders_word_and_never_begins_by_it() -> None:
+def test_a_leader_can_end_recovery_but_cannot_start_it() -> None:
     world = World(unclean_leader_election_enable=True)
     world.start(1, 2)
     world.create("t", (1, 2))

@@ -1,4 +1,4 @@
-"""A Kafka client on a controller's listener is told at once where to go."""
+"""A Kafka client that connects to a controller's listener immediately gets an explanatory error."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ from tests.unit.cluster.net.test_http2 import Wire
 
 
 def exchange(*pieces):
-    """The responses without their sizes, and the lines that were logged."""
+    """Send `pieces`, and return the responses without size prefixes and the logged lines."""
 
     async def scenario():
         protocol = KafkaClientRefusal(logged.append)
@@ -35,7 +35,7 @@ def exchange(*pieces):
     return responses, logged
 
 
-def test_an_admin_client_gets_the_error_that_ends_it_and_the_log_says_so():
+def test_an_admin_client_gets_a_fatal_error_that_is_also_logged():
     versions = ApiVersionsRequest(client_software_name="java", client_software_version="4")
     sent = b"".join(
         (*encode_request(versions, 4, 1, "a"), *encode_request(DescribeClusterRequest(endpoint_type=2), 2, 2, "a"))

@@ -1,4 +1,4 @@
-"""Leases, suspicion, probes: events in, effects out."""
+"""The liveness state machine: leases, suspected brokers and probes."""
 
 from cluster.ids import Uuid
 from cluster.metadata.commands import BeginControlledShutdown
@@ -18,7 +18,7 @@ SETTINGS = LivenessSettings()
 
 
 class Case:
-    """A liveness over a world of two unfenced brokers; `now` is in ms."""
+    """A liveness tracker for a cluster of two unfenced brokers. `now` is in ms."""
 
     def __init__(self) -> None:
         self.world = World()
@@ -44,7 +44,7 @@ class Case:
         )
 
     def tick(self, to: int) -> list[Effect]:
-        """Ticks on time up to `to` ms after the beginning; the effects of all of them."""
+        """Tick on schedule until `to` ms after the start, and return all effects."""
         effects: list[Effect] = []
         while self.now < 10_000 + to:
             self.now += SETTINGS.tick_ms
@@ -70,7 +70,7 @@ def test_a_heartbeat_renews_the_lease() -> None:
         assert case.tick(at) == []
 
 
-def test_a_lease_that_runs_out_fences_and_names_the_silence() -> None:
+def test_an_expired_lease_fences_the_broker_with_a_reason() -> None:
     case = Case()
     case.heartbeat(1)
     case.heartbeat(2)
@@ -100,7 +100,7 @@ def test_a_broken_session_is_probed_at_once() -> None:
     assert probe.endpoint == case.world.image.brokers[1].node_endpoint
 
 
-def test_a_suspect_that_nobody_answers_for_is_fenced() -> None:
+def test_a_suspect_that_fails_its_probe_is_fenced() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
@@ -139,14 +139,14 @@ def test_a_broker_that_reconnects_is_no_suspect() -> None:
     assert case.probed(1, None) == []
 
 
-def test_a_probe_of_an_earlier_incarnation_says_nothing() -> None:
+def test_a_probe_of_an_earlier_incarnation_is_ignored() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     assert case.liveness.on_probe(1, case.world.epoch(1) - 1, None, case.now) == []
 
 
-def test_a_new_controller_grants_leases_and_soon_probes_who_did_not_connect() -> None:
+def test_a_new_controller_grants_leases_and_soon_probes_unconnected_brokers() -> None:
     case = Case()
     case.tick(100)
     case.heartbeat(2)
@@ -169,8 +169,8 @@ def test_a_controller_that_stalled_extends_leases_instead_of_fencing() -> None:
     assert _fences(case.liveness.on_tick(case.now)) == []
 
 
-def test_a_lease_does_not_run_while_the_controller_is_late() -> None:
-    """Again and again, each time by less than what gives everybody a new lease."""
+def test_controller_stalls_do_not_count_toward_a_lease() -> None:
+    """The controller stalls repeatedly, each time too briefly to renew all leases."""
     case = Case()
     late_ms = SETTINGS.session_timeout_ms // 2
     case.heartbeat(1)
@@ -181,7 +181,7 @@ def test_a_lease_does_not_run_while_the_controller_is_late() -> None:
     assert len(_fences(case.tick(10 * SETTINGS.session_timeout_ms))) >= 2
 
 
-def test_who_spoke_while_the_controller_was_late_gets_no_more_than_a_lease() -> None:
+def test_a_heartbeat_during_a_stall_grants_no_more_than_one_lease() -> None:
     case = Case()
     case.now += SETTINGS.tick_ms + SETTINGS.session_timeout_ms // 2
     case.heartbeat(1)
@@ -194,7 +194,7 @@ def test_who_spoke_while_the_controller_was_late_gets_no_more_than_a_lease() -> 
     assert 1 in {broker_id for broker_id, _ in _fences(case.liveness.on_tick(case.now))}
 
 
-def test_a_probe_that_failed_while_this_controller_stalled_says_nothing() -> None:
+def test_a_probe_that_failed_during_a_controller_stall_is_ignored() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
@@ -216,7 +216,7 @@ def test_a_fenced_broker_is_unfenced_when_it_has_caught_up() -> None:
     assert case.heartbeat(3) == [], "once is enough for a while"
 
 
-def test_a_broker_fenced_while_it_lives_must_know_of_it_before_it_returns() -> None:
+def test_a_live_broker_must_apply_its_fencing_before_it_is_unfenced() -> None:
     case = Case()
     before = case.world.image.offset
     case.world.fence(1)
@@ -236,7 +236,7 @@ def test_a_heartbeat_of_an_unknown_incarnation_is_told_to_register() -> None:
     assert case.liveness.answer(case.message(1)).registered
 
 
-def test_a_rival_has_the_incumbent_probed() -> None:
+def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() -> None:
     case = Case()
     case.heartbeat(1)
     (probe,) = case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
@@ -269,7 +269,7 @@ def test_a_shutdown_is_allowed_when_the_broker_leads_nothing_and_all_others_know
     assert reason == "its controlled shutdown is complete"
 
 
-def test_an_inactive_controller_watches_nobody() -> None:
+def test_an_inactive_controller_tracks_no_brokers() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.deactivate()

@@ -1,7 +1,7 @@
-"""A disk in memory that loses what was not synced, tears what was being written, and fails or dies on demand.
+"""An in-memory disk that can lose unsynced data, tear writes, fail, and kill the process on demand.
 
-Keeps the file system's promises and no more: a write is in the file at once and on the disk after `sync`; a name is
-there at once and on the disk after `fsync_dir`. `power_loss` decides by chance what of the rest had arrived.
+It gives only a file system's guarantees. A write is visible immediately and durable after `sync`. A name is visible
+immediately and durable after `fsync_dir`. `power_loss` decides randomly which other changes survive.
 """
 
 import random
@@ -96,7 +96,7 @@ class MemoryFile:
 
 
 class MemoryDisk:
-    """A `Disk`. `free` bytes may still be written; the call number `die_at` raises Killed after it took effect."""
+    """A `Disk` with `free` bytes of space. Call number `die_at` takes effect and then raises Killed."""
 
     def __init__(self) -> None:
         self.names: dict[str, _Inode] = {}
@@ -172,7 +172,7 @@ class MemoryDisk:
     def size_bytes(self) -> int:
         return 1 << 40
 
-    # What happens to it
+    # Fault injection
 
     def power_loss(self, rng: random.Random, scatter: bool) -> None:
         inodes = dict.fromkeys([*self._durable_names.values(), *self.names.values()])

@@ -1,7 +1,7 @@
-"""A quorum in one thread and virtual time: voters, links, disks, faults, and the invariants after every round.
+"""A single-threaded quorum in virtual time, with links, disks, faults, and invariant checks after every round.
 
-The rig is the shell of the voters: it carries frames with a delay, drives their barriers with a delay, breaks links and
-kills processes between any two of those steps. Everything follows from the seed.
+The rig does the voters' I/O: it delivers frames and completes syncs with delays, and can break links and kill processes
+between any two steps. The seed determines the whole run.
 """
 
 import heapq
@@ -45,7 +45,7 @@ class VirtualClock:
 
 
 class Checker:
-    """What must hold over all voters and all time."""
+    """Checks the invariants that span all voters and the whole run."""
 
     def __init__(self) -> None:
         self.applied: dict[int, tuple[int, bytes]] = {}
@@ -65,7 +65,7 @@ class Checker:
 
 
 class ListMachine:
-    """The commands in the order of their application; the result is their count."""
+    """A state machine that lists the applied commands. The result of a command is the length of the list."""
 
     def __init__(self, node_id: int, checker: Checker) -> None:
         self._node_id = node_id
@@ -104,7 +104,7 @@ class Link:
 
 
 class Node:
-    """A process: gone after a crash, while disk and outcomes stay."""
+    """A voter's process. A crash discards it, but keeps its disk and the outcomes of its calls."""
 
     def __init__(self, voter: Voter, machine: ListMachine) -> None:
         self.voter = voter
@@ -139,7 +139,7 @@ class Rig:
         self.clock = VirtualClock()
         self.checker = Checker()
         self.settings = settings or RaftSettings()
-        #: Whether barriers are honoured. The tests that switch it off prove that they matter.
+        #: Whether barriers really sync. Some tests turn this off to prove that the syncs are necessary.
         self.is_synced = is_synced
         self.latency_ms = (1, 2)
         self.sync_ms = (0, 1)
@@ -148,7 +148,7 @@ class Rig:
         self.disks = {node_id: MemoryDisk() for node_id in self.ids}
         self.nodes: dict[int, Node] = {}
         self.calls: list[Call] = []
-        #: Drops a message when it says so; for faults that no stream would have.
+        #: A predicate that selects messages to drop, for faults that a real stream cannot have.
         self.drop: Callable[[int, int, Message], bool] | None = None
         self.sent_messages = 0
         self._links = {(a, b): Link() for a in self.ids for b in self.ids if a != b}
@@ -178,7 +178,7 @@ class Rig:
         self._alarm(node, self.clock.at_ms)
 
     def crash(self, node_id: int, *, power: bool = False) -> None:
-        """Kill the process wherever it is; with `power` the machine too."""
+        """Kill the process at its current step. With `power`, also simulate a power loss."""
         for peer in self.ids:
             if peer != node_id:
                 self.disconnect(node_id, peer)
@@ -243,7 +243,7 @@ class Rig:
     # Time
 
     def run(self, duration_ms: int, until: Callable[[], bool] | None = None) -> bool:
-        """Let time pass; True as soon as `until` holds."""
+        """Advance the time. Return True as soon as `until` holds."""
         end = self.clock.at_ms + duration_ms
         if until is not None and until():
             return True
@@ -256,15 +256,15 @@ class Rig:
         self.clock.at_ms = end
         return False
 
-    # Looking at it
+    # Inspection
 
     def leader(self) -> int | None:
-        """The leader of the highest term."""
+        """Return the leader with the highest term, or None."""
         leading = [(node.voter.role.term, node_id) for node_id, node in self.nodes.items() if node.voter.role.is_leader]
         return max(leading)[1] if leading else None
 
     def elect(self, timeout_ms: int = 10_000) -> int:
-        """Wait until somebody leads and everybody knows."""
+        """Wait until there is a leader that all voters know, and return its id."""
 
         def settled() -> bool:
             leader = self.leader()
@@ -285,7 +285,7 @@ class Rig:
         return self.nodes[node_id].machine.commands
 
     def log(self, node_id: int) -> list[tuple[int, int]]:
-        """Index and term of every entry in the log."""
+        """Return the index and term of every entry in the log."""
         journal = self.voter(node_id)._journal
         return [(entry.index, entry.term) for entry in journal.entries(0, len(journal))]
 
@@ -299,7 +299,7 @@ class Rig:
         return self.leader() is not None and len(last) == 1 and applied == {voters[0]._journal.last.index}
 
     def check_acknowledged(self) -> None:
-        """Every command whose caller was told of success is in the final state of the leader exactly once."""
+        """Check that every acknowledged command is in the leader's final state exactly once."""
         leader = self.leader()
         assert leader is not None
         final = self.commands(leader)
@@ -316,7 +316,7 @@ class Rig:
             if node.machine.commands != final:
                 raise Violation(f"the states of {node_id} and {leader} differ")
 
-    # Doing something with it
+    # Actions
 
     def propose(self, node_id: int, command: bytes) -> Call:
         call = Call(command)
@@ -333,7 +333,7 @@ class Rig:
         self._event(target, Received(source, [message]))
         self.run(0)
 
-    # The shell of a voter
+    # Voter I/O
 
     def _at(self, at_ms: int, action: Callable[[], None]) -> None:
         self._number += 1
@@ -358,7 +358,7 @@ class Rig:
             self._advance(node, lambda: self._after_round(node))
 
     def _advance(self, node: Node, after: Callable[[], None]) -> None:
-        """Drive the barrier to its next sync, which takes a while."""
+        """Run the barrier up to its next sync, which completes after a delay."""
         barrier = node.barrier
         if not node.is_alive or barrier is None:
             return

@@ -1,4 +1,4 @@
-"""What the asyncio shell of a quorum needs around it: a virtual-time event loop and a network in memory."""
+"""A virtual-time event loop and an in-memory network for testing the quorum's asyncio layer."""
 
 import asyncio
 import selectors
@@ -10,7 +10,7 @@ from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unav
 
 
 class _VirtualSelector(selectors.SelectSelector):
-    """Waits for no time at all, and tells the loop that it did."""
+    """A selector that advances the virtual time instead of waiting."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -34,7 +34,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 class LoopClock:
-    """A `Clock` on whatever loop runs."""
+    """A `Clock` on the running event loop."""
 
     def now_ms(self) -> int:
         return int(asyncio.get_running_loop().time() * 1000)
@@ -89,7 +89,7 @@ class Fabric:
         self.streams: list[tuple[str, Endpoint, MemoryStream]] = []
 
     def kill(self, name: str, endpoint: Endpoint) -> None:
-        """The process is gone: nobody serves, and its streams break."""
+        """Kill a process: remove its listener and break its streams."""
         self.nets.pop(endpoint, None)
         for source, target, stream in self.streams:
             if source == name or target == endpoint:

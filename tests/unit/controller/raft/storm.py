@@ -18,10 +18,10 @@ def storm(
     is_synced: bool = True,
     make_rig: Callable[..., Rig] = Rig,
 ) -> Rig:
-    """Run one. Raises Violation when an invariant is broken, also one that shows only after everything healed."""
+    """Run a storm of random faults. Raises Violation if an invariant breaks during the faults or after healing."""
     rng = random.Random(seed * 7919 + 13)
     settings = RaftSettings(
-        # Without syncs a torn snapshot is refused at the next start; here a loss is to be seen, not refused.
+        # Without syncs, a torn snapshot would be rejected at startup and hide the data loss that the test looks for.
         snapshot_entries=rng.choice([5, 20, 100_000]) if is_synced else 100_000,
         retained_entries=rng.choice([0, 3, 10]),
         snapshot_chunk_bytes=rng.choice([40, 4096]),
@@ -68,7 +68,7 @@ def storm(
 
 
 def settle(rig: Rig, down: set[int]) -> None:
-    """End all faults and check that the voters agree in time, and on what was promised."""
+    """End all faults, and check that the voters converge in time and keep every acknowledged command."""
     rig.latency_ms, rig.sync_ms = (1, 3), (0, 1)
     for node_id in sorted(down):
         rig.start(node_id)
@@ -90,7 +90,7 @@ def _propose(rig: Rig, rng: random.Random, number: int) -> int:
 
 
 def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
-    """One disk at a time: the next is lost only after everybody was a full member again."""
+    """Wipe one disk, but only after all voters have become full members again."""
     whole |= {node_id for node_id in rig.nodes if rig.standing(node_id) is VoterMembership.VOTER}
     if rig.nodes and len(whole) == len(rig.ids):
         node_id = rng.choice(sorted(rig.nodes))
@@ -99,7 +99,7 @@ def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
 
 
 def _crash(rig: Rig, rng: random.Random, down: set[int]) -> None:
-    """Mostly a minority, sometimes all; now and then the machine and not just the process."""
+    """Crash a minority or occasionally all voters, sometimes with a power loss."""
     power = rng.random() < 0.6
     if rng.random() < 0.1:
         victims = sorted(rig.nodes)

@@ -1,4 +1,4 @@
-"""Who leads, how soon, and who is left in peace."""
+"""Leader election: who wins, how quickly, and which events must not disturb a leader."""
 
 import pytest
 
@@ -20,8 +20,8 @@ def test_a_lone_voter_leads_at_once() -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_the_death_of_the_leaders_process_is_followed_by_an_election_at_once(seed: int) -> None:
-    """Broken streams shorten the election deadline; a voter that lost its stream too does not refuse."""
+def test_a_leader_crash_triggers_an_immediate_election(seed: int) -> None:
+    """A broken stream shortens the election timeout, and a voter that also lost its stream grants the pre-vote."""
     rig = Rig(seed)
     rig.run(10_000, lambda: rig.leader() is not None)
     rig.crash(rig.elect())
@@ -58,7 +58,7 @@ def test_a_leader_without_a_majority_steps_down_within_two_seconds() -> None:
     assert rig.run(2_200, lambda: not rig.voter(old).role.is_leader)
 
 
-def test_a_broken_stream_to_a_living_leader_changes_nothing() -> None:
+def test_a_broken_stream_to_a_live_leader_causes_no_election() -> None:
     """The voters that still hear the leader refuse their pre-votes, and the leader refuses too."""
     rig = Rig(4)
     leader = rig.elect()
@@ -85,7 +85,7 @@ def test_a_minority_neither_raises_terms_nor_disturbs_when_it_returns() -> None:
     assert rig.is_converged()
 
 
-def test_a_voter_that_restarts_disturbs_nobody() -> None:
+def test_a_restarting_voter_does_not_disturb_the_leader() -> None:
     rig = Rig(5)
     leader = rig.elect()
     role = rig.voter(leader).role
@@ -99,7 +99,7 @@ def test_a_voter_that_restarts_disturbs_nobody() -> None:
 
 
 def test_a_voter_in_a_higher_term_is_not_locked_out() -> None:
-    """With pre-votes it cannot depose the leader by a vote request, so its answer must tell the leader."""
+    """With pre-votes the voter cannot depose the leader by a vote request, so its responses must carry its term."""
     rig = Rig(6)
     leader = rig.elect()
     ahead = rig.followers()[0]
@@ -110,8 +110,8 @@ def test_a_voter_in_a_higher_term_is_not_locked_out() -> None:
     assert rig.voter(ahead).role.term > term
 
 
-def test_one_voter_has_one_vote() -> None:
-    """The library counts messages: the same vote twice would elect."""
+def test_duplicate_votes_count_once() -> None:
+    """The library counts messages, so a duplicate vote could win an election."""
     rig = Rig(7, 5)
     rig.drop = lambda _source, _target, message: message.HasField("response_vote")
     assert rig.run(5_000, lambda: any(node.voter._raft.is_candidate() for node in rig.nodes.values()))
@@ -166,7 +166,7 @@ def test_a_vote_survives_a_restart() -> None:
     assert rig.voter(follower).role.term == role.term
 
 
-def test_a_leader_that_stops_hands_over() -> None:
+def test_a_stopping_leader_transfers_leadership() -> None:
     rig = Rig(10)
     old = rig.elect()
     rig.run(100)
@@ -174,8 +174,8 @@ def test_a_leader_that_stops_hands_over() -> None:
     assert rig.run(300, lambda: rig.leader() not in (old, None))
 
 
-def test_an_answer_of_an_older_term_counts_for_nothing() -> None:
-    """A slow acknowledgement of a former leadership must not commit what its sender does not hold."""
+def test_a_response_from_an_older_term_is_ignored() -> None:
+    """A delayed acknowledgement from an earlier term must not commit entries that its sender does not have."""
     rig = Rig(11)
     leader = rig.elect()
     first, second = rig.followers()
@@ -197,7 +197,7 @@ def test_an_answer_of_an_older_term_counts_for_nothing() -> None:
     assert call.outcome == "ok"
 
 
-def test_a_follower_cut_off_from_the_leader_alone_deposes_nobody() -> None:
+def test_a_follower_partitioned_only_from_the_leader_causes_no_election() -> None:
     """The other follower hears the leader and refuses the pre-vote."""
     rig = Rig(12)
     leader = rig.elect()
@@ -235,7 +235,7 @@ def test_a_pre_vote_is_refused_to_a_shorter_log_and_to_a_lower_term() -> None:
     assert [answer.granted for answer in answers[:4]] == [False, False, False, True]
 
 
-def test_an_observer_gives_no_vote_whoever_asks() -> None:
+def test_an_observer_grants_no_vote() -> None:
     rig = Rig(14)
     leader = rig.elect()
     other, wiped = rig.followers()
@@ -253,8 +253,8 @@ def test_an_observer_gives_no_vote_whoever_asks() -> None:
 
 
 @pytest.mark.parametrize("seed", range(50))
-def test_two_empty_disks_do_not_begin_anew_beside_a_voter_that_has_the_log(seed: int) -> None:
-    """They start together with it, and nothing on their nodes tells them that there was a quorum before."""
+def test_two_empty_voters_do_not_bootstrap_while_another_voter_has_the_log(seed: int) -> None:
+    """All three start together, and the empty voters have no local evidence of the earlier quorum."""
     rig = Rig(seed)
     rig.propose(rig.elect(), b"x")
     rig.run(300)
@@ -272,7 +272,7 @@ def test_two_empty_disks_do_not_begin_anew_beside_a_voter_that_has_the_log(seed:
     ]
 
 
-def test_a_quorum_is_founded_although_a_voter_that_is_reached_never_answers() -> None:
+def test_a_quorum_bootstraps_although_a_connected_voter_never_responds() -> None:
     rig = Rig(1)
     rig.drop = lambda source, _target, _message: source == 3
     assert rig.run(5000, lambda: rig.leader() is not None)

@@ -1,4 +1,4 @@
-"""The library is the one that was read and tested, and reaches no clock, chance, file or pickle of its own."""
+"""The Raft library has the reviewed version, and does not use its own clock, randomness, files or pickle."""
 
 import threading
 from types import ModuleType
@@ -13,7 +13,7 @@ from tests.sim.host import SimRng
 from tests.unit.controller.raft.rig import Rig, VirtualClock
 
 
-def test_another_version_is_refused_with_the_way_out() -> None:
+def test_another_version_is_rejected_with_install_instructions() -> None:
     with pytest.raises(guard.UnsupportedLibrary, match=r"install pysyncobj==0\.3\.17"):
         guard.check(pysyncobj.syncobj, "0.3.18")
 
@@ -38,7 +38,7 @@ def test_nothing_is_pickled_or_unpickled() -> None:
             function(b"")
 
 
-def test_time_and_chance_come_from_the_voter_that_runs() -> None:
+def test_time_and_randomness_come_from_the_running_voter() -> None:
     early, late = VirtualClock(), VirtualClock()
     late.at_ms = 5000
     outer = guard.Sources(early, SimRng(1))

@@ -1,4 +1,4 @@
-"""The journal gives back what was synced, or refuses; never something else."""
+"""The journal either recovers what was synced or refuses to open. It never returns other data."""
 
 import random
 
@@ -39,7 +39,9 @@ def state(journal: Journal) -> State:
 
 
 def recorded(disk: MemoryDisk) -> tuple[bytes, list[tuple[int, State]]]:
-    """A file with all kinds of records and syncs between them, and the state after each record by its end."""
+    """Return a journal file with all record types and several syncs, and the (end position, state) after each
+    record.
+    """
     journal = new_journal(disk)
     rng = random.Random(1)
     history = [(journal.size_bytes, state(journal))]
@@ -61,7 +63,7 @@ def expected_at(history: list[tuple[int, State]], cut: int) -> State:
     return [after for end, after in history if end <= cut][-1]
 
 
-def test_a_journal_comes_back_as_it_was() -> None:
+def test_a_reopened_journal_has_the_same_state() -> None:
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 10)
@@ -73,7 +75,7 @@ def test_a_journal_comes_back_as_it_was() -> None:
     assert again.commit_index == 7
 
 
-def test_a_file_cut_at_any_byte_gives_the_records_before_the_cut_or_is_refused() -> None:
+def test_a_file_truncated_at_any_byte_recovers_the_earlier_records_or_is_rejected() -> None:
     data, history = recorded(MemoryDisk())
     initial = history[0][0]
     for cut in range(len(data)):
@@ -86,7 +88,7 @@ def test_a_file_cut_at_any_byte_gives_the_records_before_the_cut_or_is_refused()
             assert state(reopened(disk)) == expected_at(history, cut), f"cut at {cut}"
 
 
-def test_any_flipped_byte_is_refused_or_taken_for_a_torn_tail() -> None:
+def test_any_flipped_byte_is_rejected_or_treated_as_a_torn_tail() -> None:
     data, history = recorded(MemoryDisk())
     refused = 0
     for place in range(len(data)):
@@ -103,7 +105,7 @@ def test_any_flipped_byte_is_refused_or_taken_for_a_torn_tail() -> None:
     assert refused > len(data) // 2
 
 
-def test_damage_below_what_a_later_record_knows_to_be_synced_is_refused() -> None:
+def test_corruption_in_data_known_to_be_synced_is_rejected() -> None:
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 5)
@@ -117,8 +119,8 @@ def test_damage_below_what_a_later_record_knows_to_be_synced_is_refused() -> Non
         reopened(disk)
 
 
-def test_a_hole_in_the_unsynced_tail_is_cut_off() -> None:
-    """A power loss may keep later sectors of what was never synced and lose earlier ones."""
+def test_a_hole_in_the_unsynced_tail_is_truncated() -> None:
+    """A power loss may keep later unsynced sectors and lose earlier sectors."""
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 5)
@@ -175,7 +177,7 @@ def test_a_failed_sync_is_fail_stop() -> None:
 
 @pytest.mark.parametrize("loses_sectors", [False, True])
 def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(loses_sectors: bool) -> None:
-    """The system says once that a sync failed; the next one succeeds, and reads show what no disk holds, or fail."""
+    """The OS reports a failed sync only once. The next sync succeeds, and reads return unwritten data or fail."""
     disk = SimDisk(Medium(seed=1))
     journal = Journal(disk, PATH, IDENTITY)
     journal.create(VoterMembership.VOTER)
@@ -195,7 +197,7 @@ def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(los
     assert journal.last.index == 3
 
 
-def test_an_entry_that_is_there_stays_with_what_follows_it() -> None:
+def test_adding_an_existing_entry_keeps_the_later_entries() -> None:
     """Raft paper, AppendEntries step 3: delete only what conflicts."""
     journal = new_journal(MemoryDisk())
     fill(journal, 6)
@@ -204,7 +206,7 @@ def test_an_entry_that_is_there_stays_with_what_follows_it() -> None:
     assert state(journal) == before
 
 
-def test_a_conflicting_entry_cuts_off_what_follows_it_also_on_the_disk() -> None:
+def test_a_conflicting_entry_truncates_later_entries_in_memory_and_on_disk() -> None:
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 6)
@@ -221,8 +223,8 @@ def test_a_conflict_with_a_committed_entry_stops_the_voter() -> None:
         journal.add(b"other", 4, 2)
 
 
-def test_a_commit_hint_beyond_the_log_is_cut_to_the_log() -> None:
-    """Otherwise a leader would apply new entries without asking anybody."""
+def test_a_commit_hint_is_capped_at_the_log_end() -> None:
+    """Otherwise a leader would apply new entries without replicating them."""
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 10)
@@ -232,7 +234,7 @@ def test_a_commit_hint_beyond_the_log_is_cut_to_the_log() -> None:
 
 
 @pytest.mark.parametrize("power", [False, True])
-def test_a_trim_that_dies_anywhere_leaves_the_old_log_or_the_new(power: bool) -> None:
+def test_a_crash_during_a_trim_leaves_the_old_or_the_new_log(power: bool) -> None:
     steps = _steps_of_a_trim()
     for step in range(1, steps + 1):
         disk = MemoryDisk()
@@ -260,7 +262,7 @@ def _steps_of_a_trim() -> int:
     return disk.steps - before
 
 
-def test_a_trimmed_journal_keeps_term_vote_and_standing() -> None:
+def test_a_trimmed_journal_keeps_term_vote_and_membership() -> None:
     disk = MemoryDisk()
     journal = new_journal(disk)
     fill(journal, 10)

@@ -1,4 +1,4 @@
-"""The quorum as its users see it: on an event loop, over streams, with callers that wait."""
+"""The quorum's public interface, on an event loop with streams and waiting callers."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -112,10 +112,10 @@ def test_three_voters_elect_replicate_and_survive_their_leader() -> None:
     scenario(3, story)
 
 
-def test_a_voter_never_joins_a_quorum_that_others_began_anew(caplog):
-    """Two of three lost their disks and began again while the third was away.
+def test_a_voter_never_joins_a_quorum_that_was_bootstrapped_again_without_it(caplog):
+    """Two of three voters lost their disks and bootstrapped again while the third was down.
 
-    The logs have nothing in common, although indexes and terms may agree, and the third one's may be all that is left.
+    The logs are unrelated even if indexes and terms match, and the third voter's log may be the last copy.
     """
 
     async def story(cluster):
@@ -150,7 +150,7 @@ def test_a_voter_never_joins_a_quorum_that_others_began_anew(caplog):
 
 @pytest.mark.parametrize("damage", [b"firsu", b"fir", b"", b"x" * 1000])
 @pytest.mark.parametrize("damaged", [(1,), (1, 2), (1, 2, 3)])
-def test_a_damaged_founding_file_is_restored_and_nobody_is_accused(caplog, damaged, damage):
+def test_a_corrupt_founding_file_is_restored_without_reporting_a_foreign_quorum(caplog, damaged, damage):
     async def story(cluster):
         await (await cluster.leader()).propose(b"first", 1000)
         await asyncio.sleep(0.5)
@@ -170,7 +170,7 @@ def test_a_damaged_founding_file_is_restored_and_nobody_is_accused(caplog, damag
         assert caplog.text.count("/disk/raft/founding was damaged") == len(damaged)
 
 
-def test_empty_voters_beside_a_survivor_say_why_there_is_no_leader(caplog):
+def test_empty_voters_beside_a_survivor_log_why_there_is_no_leader(caplog):
     async def story(cluster):
         await (await cluster.leader()).propose(b"first", 1000)
         await asyncio.sleep(0.5)
@@ -202,7 +202,7 @@ def test_a_lone_voter_keeps_what_it_acknowledged() -> None:
     scenario(1, story)
 
 
-def test_proposals_of_one_moment_share_syncs() -> None:
+def test_concurrent_proposals_share_syncs() -> None:
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()
         await leader.barrier(1000)
@@ -213,7 +213,7 @@ def test_proposals_of_one_moment_share_syncs() -> None:
     scenario(3, story)
 
 
-def test_a_barrier_proves_leadership_and_what_was_acknowledged_before() -> None:
+def test_a_barrier_confirms_leadership_and_covers_acknowledged_entries() -> None:
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()
         index, _ = await leader.propose(b"a", 1000)
@@ -223,7 +223,7 @@ def test_a_barrier_proves_leadership_and_what_was_acknowledged_before() -> None:
     scenario(3, story)
 
 
-def test_a_follower_is_not_the_leader_and_says_who_is() -> None:
+def test_a_follower_raises_not_leader_with_the_leaders_id() -> None:
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()
         await asyncio.sleep(0.5)
@@ -253,7 +253,7 @@ def test_without_a_majority_the_outcome_is_unknown_within_the_timeout() -> None:
     scenario(3, story)
 
 
-def test_a_voter_without_a_majority_says_whom_it_lacks_and_why(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_voter_without_a_majority_logs_the_unreachable_voters_and_why(caplog: pytest.LogCaptureFixture) -> None:
     def told() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
 
@@ -323,7 +323,7 @@ def test_a_failing_disk_ends_the_process() -> None:
     run(main())
 
 
-def test_strangers_and_garbage_are_cut_off() -> None:
+def test_unknown_peers_and_malformed_frames_are_disconnected() -> None:
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()
         await asyncio.sleep(0.3)
@@ -341,7 +341,7 @@ def test_strangers_and_garbage_are_cut_off() -> None:
             try:
                 await stream.send(frame)
             except StreamBroken:
-                pass  # it was cut off before it said anything
+                pass  # the stream was closed before the first send
             with pytest.raises(StreamBroken):
                 await stream.recv()
             await asyncio.sleep(0.1)
@@ -363,7 +363,7 @@ def test_messages_are_packed_into_as_few_frames_as_fit() -> None:
     assert pack_frames([], 5000) == []
 
 
-def test_what_was_said_before_a_connection_was_known_does_not_leave_on_it() -> None:
+def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection() -> None:
     """The voter learns of a break before anything new is sent, so a gap is never silent."""
 
     async def main() -> None:
@@ -406,11 +406,11 @@ def test_what_was_said_before_a_connection_was_known_does_not_leave_on_it() -> N
     run(main())
 
 
-def test_who_comes_back_is_reached_soon_though_the_network_says_for_a_while_that_nobody_is_there() -> None:
-    """Else a quorum that was just founded stands still when its leader dies within the first second."""
+def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
+    """Otherwise a newly bootstrapped quorum would stall if its leader died within the first second."""
 
     class GrudgingNet(MemoryNet):
-        """After a failure it does not try again for 200 ms, as gRPC."""
+        """A network that, like gRPC, backs off for 200 ms after a failed connection."""
 
         sulks_until_ms = 0
 
@@ -457,8 +457,8 @@ def test_who_comes_back_is_reached_soon_though_the_network_says_for_a_while_that
     run(main())
 
 
-def test_an_idle_quorum_hardly_runs() -> None:
-    """One round a heartbeat and its answer, not a poll."""
+def test_an_idle_quorum_does_little_work() -> None:
+    """A voter runs one round per heartbeat and response, and does not poll."""
 
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()

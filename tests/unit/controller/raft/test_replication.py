@@ -1,4 +1,4 @@
-"""What is acknowledged stays, whatever the log went through; directed at each known weakness of the library."""
+"""Acknowledged entries are never lost. These tests target each known weakness of the library."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def test_a_proposal_is_applied_everywhere_and_answered_with_its_index_and_result
     assert all(rig.commands(node_id) == [b"x"] for node_id in rig.ids)
 
 
-def test_the_leader_knows_how_far_everybody_is() -> None:
+def test_the_leader_tracks_every_voters_progress() -> None:
     rig = Rig()
     leader = rig.elect()
     away, near = rig.followers()
@@ -62,7 +62,7 @@ def test_the_leader_knows_how_far_everybody_is() -> None:
     assert rig.voter(near).voter_states() == ()
 
 
-def test_a_leader_knows_nothing_of_a_voter_that_it_never_heard_of() -> None:
+def test_a_voter_that_never_responded_has_unknown_progress() -> None:
     rig = Rig()
     leader = rig.elect()
     away, _ = rig.followers()
@@ -134,7 +134,7 @@ def test_barriers_of_one_round_share_an_entry() -> None:
 
 
 def test_a_raising_state_machine_stops_the_voter() -> None:
-    """Retrying it for ever, as the library does, would wedge the quorum."""
+    """Retrying forever, as the library does, would block the quorum."""
     rig = Rig(1, 1)
     rig.elect()
 
@@ -163,10 +163,10 @@ def test_a_lone_voter_acknowledges_only_what_is_on_its_disk() -> None:
     assert rig.commands(1) == [b"x"]
 
 
-def test_a_failed_sync_ends_the_round_before_anything_leaves() -> None:
+def test_a_failed_sync_ends_the_round_before_any_message_is_sent() -> None:
     rig = Rig()
     leader = rig.elect()
-    # Until the followers have answered all that the election brought.
+    # Wait until the followers have responded to all messages from the election.
     rig.run(30)
     rig.propose(leader, b"x")
     rig.disks[leader].sync_error = OSError(5, "input/output error")
@@ -189,8 +189,8 @@ def test_a_full_disk_ends_the_round() -> None:
 # The log
 
 
-def test_a_repeated_append_does_not_cut_what_follows() -> None:
-    """The library deletes everything behind the previous entry, also what was acknowledged."""
+def test_a_duplicate_append_does_not_truncate_later_entries() -> None:
+    """The library deletes everything after the previous entry, including acknowledged entries."""
     rig = Rig()
     fill(rig, 10)
     leader = rig.elect()
@@ -205,7 +205,7 @@ def test_a_repeated_append_does_not_cut_what_follows() -> None:
     assert rig.log(follower) == before
 
 
-def test_a_heartbeat_commits_nothing_behind_what_it_compared() -> None:
+def test_a_heartbeat_commits_nothing_beyond_the_matched_index() -> None:
     rig = Rig(20)
     old = rig.elect()
     rig.run(200)
@@ -287,7 +287,7 @@ def test_a_reset_connection_and_a_dead_leader_lose_nothing_acknowledged() -> Non
 
 @pytest.mark.parametrize(("uncommitted", "committed", "size"), [(5, 200, 1024), (500, 600, 0)])
 def test_a_diverged_log_is_corrected_within_a_second(uncommitted: int, committed: int, size: int) -> None:
-    """The library steps back by one entry a heartbeat, and for ever when there is much to send."""
+    """The library steps back one entry per heartbeat, and never finishes if there is much to send."""
     rig = Rig(1, settings=RaftSettings(in_flight_max=1000))
     old = rig.elect()
     rig.partition({old})
@@ -316,8 +316,8 @@ def test_a_restart_after_a_snapshot_keeps_the_state() -> None:
 
 
 @pytest.mark.parametrize("power", [False, True])
-def test_dying_anywhere_while_compacting_loses_nothing(power: bool) -> None:
-    """Between the snapshot's rename and the log's, too: the log's tail is not in the snapshot."""
+def test_a_crash_at_any_step_of_compaction_loses_nothing(power: bool) -> None:
+    """This includes a crash between the renames of snapshot and log. The log's tail is not in the snapshot."""
     for step in range(1, 14):
         rig = Rig(step, 1, COMPACT)
         fill(rig, 18)
@@ -338,7 +338,7 @@ def test_dying_anywhere_while_compacting_loses_nothing(power: bool) -> None:
 
 
 def test_an_unreadable_snapshot_keeps_the_voter_from_starting() -> None:
-    """It would lead with an empty state."""
+    """Otherwise the voter could lead with an empty state."""
     rig = Rig(1, 1, COMPACT)
     fill(rig, 30)
     rig.crash(1)
@@ -395,7 +395,7 @@ def test_a_voter_that_is_far_behind_gets_the_snapshot_and_then_the_entries() -> 
 
 
 @pytest.mark.parametrize("power", [False, True])
-def test_dying_anywhere_while_installing_a_snapshot_loses_nothing(power: bool) -> None:
+def test_a_crash_at_any_step_of_a_snapshot_install_loses_nothing(power: bool) -> None:
     for step in range(1, 16):
         rig = Rig(step, settings=COMPACT)
         rig.elect()
@@ -418,7 +418,7 @@ def test_dying_anywhere_while_installing_a_snapshot_loses_nothing(power: bool) -
 
 
 def test_snapshot_chunks_do_not_commit_the_followers_own_tail() -> None:
-    """A deposed leader must not take its uncommitted entries for committed while it receives a snapshot."""
+    """A deposed leader must not treat its uncommitted entries as committed while it receives a snapshot."""
     rig = Rig(3, settings=COMPACT)
     old = rig.elect()
     rig.run(200)
@@ -530,7 +530,7 @@ def test_a_congested_peer_is_sent_no_entries() -> None:
 
 
 def test_a_long_snapshot_transfer_does_not_depose_the_leader() -> None:
-    """Chunks are answered, so a leader that needs that follower for its majority keeps hearing it."""
+    """Chunks are acknowledged, so a leader that needs this follower for its majority keeps getting responses."""
     rig = Rig(9, settings=RaftSettings(snapshot_entries=50, retained_entries=0, snapshot_chunk_bytes=64, batches_max=1))
     leader = rig.elect()
     first, second = rig.followers()
@@ -551,7 +551,7 @@ def test_a_long_snapshot_transfer_does_not_depose_the_leader() -> None:
 # A voter that lost its disk
 
 
-def test_a_wiped_voter_counts_for_nothing_until_a_majority_without_it_proves_the_leader() -> None:
+def test_a_wiped_voter_does_not_count_until_a_majority_without_it_confirms_the_leader() -> None:
     rig = Rig(10)
     fill(rig, 10)
     leader = rig.elect()
@@ -574,7 +574,7 @@ def test_a_wiped_voter_counts_for_nothing_until_a_majority_without_it_proves_the
     rig.check_acknowledged()
 
 
-def test_an_observer_never_stands_and_never_votes() -> None:
+def test_an_observer_never_campaigns_or_votes() -> None:
     rig = Rig(11)
     fill(rig, 10)
     leader = rig.elect()
@@ -591,7 +591,7 @@ def test_an_observer_never_stands_and_never_votes() -> None:
     assert rig.commands(other) == rig.commands(wiped)
 
 
-def test_an_empty_disk_in_an_older_quorum_makes_an_observer_although_the_operator_called_it_new() -> None:
+def test_an_empty_voter_in_an_existing_quorum_is_an_observer_even_if_configured_as_initial() -> None:
     rig = Rig(12)
     fill(rig, 10)
     leader = rig.elect()
@@ -612,7 +612,7 @@ def test_a_lone_voter_without_its_data_refuses_to_start_unless_it_is_new() -> No
         rig.wipe(1)
 
 
-def test_what_an_observer_acknowledged_before_it_lost_its_disk_counts_no_longer() -> None:
+def test_a_voters_acknowledgements_are_discarded_when_it_loses_its_disk() -> None:
     rig = Rig(14, 5)
     leader = rig.elect()
     rig.run(200)
@@ -634,7 +634,7 @@ def test_what_an_observer_acknowledged_before_it_lost_its_disk_counts_no_longer(
     assert call.outcome == "ok"
 
 
-def test_another_entry_at_a_proposals_place_means_that_it_never_will_be_applied() -> None:
+def test_a_proposal_fails_when_another_entry_is_applied_at_its_index() -> None:
     table = ProposalTable(RaftSettings())
     mine, other = Proposal(b"a", lambda _: None), Proposal(b"b", lambda _: None)
     for index, proposal in enumerate((mine, other), 5):

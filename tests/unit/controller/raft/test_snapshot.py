@@ -1,4 +1,4 @@
-"""A snapshot is whole or it is none, on the disk and on the way."""
+"""A snapshot is either complete or rejected, on disk and in transfer."""
 
 import random
 
@@ -17,7 +17,7 @@ def snapshot(last_index: int = 30) -> Snapshot:
     return Snapshot(last_index=last_index, last_term=6, state=b"some state " * 20)
 
 
-def test_a_snapshot_comes_back_as_it_was() -> None:
+def test_a_saved_snapshot_loads_unchanged() -> None:
     store = SnapshotStore(MemoryDisk(), PATH, 1000)
     assert store.load() is None
     sync_each(store.save(snapshot()))
@@ -37,7 +37,7 @@ def test_any_damage_is_refused() -> None:
         decode_snapshot(data + b"x")
 
 
-def test_an_unreadable_snapshot_is_not_taken_for_none() -> None:
+def test_an_unreadable_snapshot_is_not_treated_as_missing() -> None:
     disk = MemoryDisk()
     disk.put(PATH, encode_snapshot(snapshot())[:-1])
     with pytest.raises(StorageCorrupt, match=CURE):
@@ -46,7 +46,7 @@ def test_an_unreadable_snapshot_is_not_taken_for_none() -> None:
         SnapshotStore(disk, PATH, 3).load()
 
 
-def test_saving_that_dies_anywhere_leaves_the_old_snapshot_or_the_new() -> None:
+def test_a_crash_during_a_save_leaves_the_old_or_the_new_snapshot() -> None:
     for step in range(1, 6):
         disk = MemoryDisk()
         store = SnapshotStore(disk, PATH, 1000)
@@ -66,7 +66,7 @@ def test_a_state_beyond_the_limit_is_not_saved() -> None:
         sync_each(SnapshotStore(MemoryDisk(), PATH, 10).save(snapshot()))
 
 
-def test_chunks_make_the_file_again() -> None:
+def test_chunks_are_reassembled_into_the_file() -> None:
     data = encode_snapshot(snapshot())
     incoming = IncomingSnapshot(1000)
     whole = None

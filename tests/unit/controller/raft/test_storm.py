@@ -1,4 +1,4 @@
-"""Many faults at once: safety at every step, agreement soon after the last one. A failing seed replays by itself."""
+"""Random fault storms: safety at every step, and convergence soon after the last fault. Seeds are reproducible."""
 
 import pytest
 
@@ -16,12 +16,12 @@ def test_five_voters_survive_the_same_faults() -> None:
 
 
 def test_without_the_sync_before_sending_a_power_loss_breaks_safety() -> None:
-    """The storms have teeth: the barrier is all that differs."""
+    """This shows that the storms can detect bugs: the only change is the missing barrier."""
     violations = 0
     for seed in range(10):
         try:
             storm(seed, is_synced=False)
-        except AssertionError:  # a Violation, or the voter's own refusal to go on
+        except AssertionError:  # a Violation, or one of the voter's own assertions
             violations += 1
     assert violations >= 3, f"only {violations} of 10 seeds notice the missing barrier"
 
