@@ -1,4 +1,4 @@
-"""The state machine: total, deterministic, and applying each command once."""
+"""The controller state machine: it handles any input, is deterministic, and applies each command once."""
 
 from dataclasses import replace
 
@@ -42,7 +42,7 @@ def _topic(name: str) -> CreateTopics:
     return CreateTopics(topics=(NewTopic(name=name, replication_factor=1),))
 
 
-def test_nothing_is_decided_before_the_cluster_is_founded() -> None:
+def test_commands_are_rejected_before_bootstrap() -> None:
     machine = ControllerMachine(Recorder())
     answer = machine.apply(
         1, 1, codec(CommandEnvelope).encode(CommandEnvelope(stamp=World().stamp(), command=registration(1)))
@@ -83,7 +83,7 @@ def test_a_settled_command_that_arrives_late_is_not_applied() -> None:
     assert "late" not in world.image.topic_ids
 
 
-def test_commands_of_one_client_may_overtake_each_other() -> None:
+def test_commands_of_one_client_may_arrive_out_of_order() -> None:
     world = World()
     world.start(1)
     world.apply(_envelope(world, _topic("b"), 2))
@@ -91,7 +91,7 @@ def test_commands_of_one_client_may_overtake_each_other() -> None:
     assert set(world.image.topic_ids) == {"a", "b"}
 
 
-def test_an_answer_names_the_offset_at_which_it_can_be_seen() -> None:
+def test_a_result_includes_the_offset_at_which_it_is_visible() -> None:
     world = World()
     world.start(1)
     applied = world.apply(_envelope(world, _topic("t"), 1))
@@ -100,7 +100,7 @@ def test_an_answer_names_the_offset_at_which_it_can_be_seen() -> None:
     assert refused.offset == applied.offset
 
 
-def test_the_table_of_clients_forgets_the_one_heard_least_lately() -> None:
+def test_the_client_table_evicts_the_least_recently_seen_client() -> None:
     table = ClientTable()
     first, second = Uuid((0).to_bytes(16, "big")), Uuid((1).to_bytes(16, "big"))
     for number in range(CLIENTS_MAX):
@@ -163,8 +163,8 @@ def test_unreadable_commands_are_answered_and_change_nothing(data: bytes) -> Non
 
 @given(st.data())
 @settings(max_examples=300, deadline=None, suppress_health_check=list(HealthCheck))
-def test_any_readable_command_is_answered(data: st.DataObject) -> None:
-    """Garbage of the right types never raises, and what it changes keeps every invariant."""
+def test_any_decodable_command_gets_a_result(data: st.DataObject) -> None:
+    """A well-typed but arbitrary command never raises, and its changes preserve every invariant."""
     world = World()
     world.start(0, 1)
     world.create("t", (0, 1))
@@ -173,8 +173,8 @@ def test_any_readable_command_is_answered(data: st.DataObject) -> None:
     assert decide(Context(image=world.image, stamp=envelope.stamp, index=99), envelope.command).result is not None
 
 
-def test_a_programming_error_is_a_refusal_and_changes_nothing() -> None:
-    """An image that holds what no command can have made stands for any state that was not foreseen."""
+def test_a_programming_error_fails_the_command_and_changes_nothing() -> None:
+    """An image that no command could have produced stands in for any unforeseen state."""
     world = World()
     world.start(1)
     topic = world.create("t", (1,))
@@ -197,7 +197,7 @@ def test_producer_ids_come_in_blocks_that_never_overlap() -> None:
     assert blocks == [ProducerIdBlock(first_producer_id=first, count=1000) for first in (0, 1000, 2000)]
 
 
-def test_producer_ids_end() -> None:
+def test_allocation_fails_when_producer_ids_are_exhausted() -> None:
     world = World()
     world.start(1)
     image = MetadataImage(cluster_id="c", brokers=world.image.brokers, next_producer_id=PRODUCER_ID_MAX - 10)
@@ -206,7 +206,7 @@ def test_producer_ids_end() -> None:
     assert isinstance(decision.result, CommandFailed)
 
 
-def test_a_feature_level_is_raised_only_to_what_exists_and_never_lowered() -> None:
+def test_a_feature_level_is_raised_only_to_a_known_level_and_never_lowered() -> None:
     world = World()
     world.start(1)
     assert world.run(UpdateFeature(name="blumfeld.version", level=1)) == Done()
@@ -215,8 +215,8 @@ def test_a_feature_level_is_raised_only_to_what_exists_and_never_lowered() -> No
     assert world.image.features == {"blumfeld.version": 1, "transaction.version": 2}
 
 
-def test_transaction_versions_rise_and_fall_as_they_are_asked_to() -> None:
-    """KIP-778: who lowers a level must say so, and who raises one must not say the contrary."""
+def test_the_transaction_version_can_be_upgraded_and_downgraded() -> None:
+    """KIP-778: a downgrade must set the downgrade flag, and an upgrade must not set it."""
     world = World()
     world.start(1)
     assert world.image.transaction_version == 2
@@ -238,7 +238,7 @@ def test_transaction_versions_rise_and_fall_as_they_are_asked_to() -> None:
     assert update(2) == 2
 
 
-def test_a_cluster_of_an_earlier_release_has_transaction_version_0_until_all_brokers_know_others():
+def test_an_older_cluster_keeps_transaction_version_0_until_all_brokers_support_more():
     world = World(rules=1)
     world.start(1, 2)
     raised = UpdateFeature(name="transaction.version", level=2)
@@ -256,7 +256,7 @@ def test_a_cluster_of_an_earlier_release_has_transaction_version_0_until_all_bro
     assert refused.error_code is ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_a_founding_command_needs_an_id_and_a_level_that_exists() -> None:
+def test_bootstrap_requires_a_cluster_id_and_a_known_feature_level() -> None:
     machine_world = World()
     empty = Context(image=MetadataImage(), stamp=machine_world.stamp(), index=1)
     assert isinstance(decide(empty, Bootstrap(cluster_id="")).result, CommandFailed)
@@ -264,8 +264,10 @@ def test_a_founding_command_needs_an_id_and_a_level_that_exists() -> None:
     assert decide(empty, Bootstrap(cluster_id="c")).result == Done()
 
 
-def test_while_a_node_of_the_first_release_is_left_everybody_decides_by_its_rules():
-    """Or the states of controllers would differ during an upgrade. Kafka's name is refused by the later rules only."""
+def test_the_first_releases_rules_apply_while_any_of_its_nodes_remains():
+    """Otherwise controllers would diverge during an upgrade. Only the later rules reject Kafka's reserved topic
+    name.
+    """
     world = World(rules=1)
     world.start(1, 2)
     world.rules = RULES

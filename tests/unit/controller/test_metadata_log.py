@@ -1,4 +1,4 @@
-"""History for watchers and for people who ask why."""
+"""The metadata log: updates for watchers, and the change history for operators."""
 
 import asyncio
 
@@ -18,7 +18,7 @@ from tests.unit.controller.world import World
 
 
 def _filled(world: World) -> MetadataLog:
-    """A log that saw all that the world's machine made."""
+    """Return a metadata log with all entries that the world's machine has produced."""
     log = MetadataLog(LoopClock())
     image = MetadataImage()
     for entry in world.recorder.entries:
@@ -28,7 +28,7 @@ def _filled(world: World) -> MetadataLog:
 
 
 def _follow(log: MetadataLog, image: MetadataImage) -> MetadataImage:
-    """What a watcher makes of everything that it lacks."""
+    """Return `image` after applying all newer updates, as a watcher does."""
     while (found := log.update_after(image.offset)) is not None:
         offset, update = found
         image = image_after(image, codec(WatchUpdate).encode(update))
@@ -50,7 +50,7 @@ def _world() -> World:
     return world
 
 
-def test_entries_make_the_image_from_any_offset() -> None:
+def test_entries_rebuild_the_image_from_any_offset() -> None:
     world = _world()
     log = _filled(world)
     images = [MetadataImage()]
@@ -60,14 +60,14 @@ def test_entries_make_the_image_from_any_offset() -> None:
         assert _follow(log, image) == world.image
 
 
-def test_who_holds_everything_or_more_is_sent_nothing() -> None:
+def test_a_watcher_at_or_beyond_the_end_gets_no_update() -> None:
     world = _world()
     log = _filled(world)
     assert log.update_after(world.image.offset) is None
     assert log.update_after(world.image.offset + 5) is None
 
 
-def test_who_holds_less_than_the_history_gets_a_snapshot() -> None:
+def test_a_watcher_behind_the_retained_history_gets_a_snapshot() -> None:
     world = _world()
     log = _filled(world)
     log.on_snapshot(world.image)
@@ -86,7 +86,7 @@ def test_who_holds_less_than_the_history_gets_a_snapshot() -> None:
     assert {item.cause.event for item in entry.records} == {""}, "watchers are told no causes"
 
 
-def test_the_history_is_bounded_and_what_it_dropped_comes_as_a_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_history_is_bounded_and_a_snapshot_replaces_dropped_entries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metadata_log, "RECORDS_MAX", 100)
     world = World()
     world.start(1)
@@ -103,7 +103,7 @@ def test_the_history_is_bounded_and_what_it_dropped_comes_as_a_snapshot(monkeypa
     assert 0 < len(items) < 20
 
 
-def test_an_update_is_about_as_long_as_it_may_be(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_update_is_close_to_the_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metadata_log, "UPDATE_BYTES", 10_000)
     world = World()
     world.start(1)
@@ -116,7 +116,7 @@ def test_an_update_is_about_as_long_as_it_may_be(monkeypatch: pytest.MonkeyPatch
     assert found[0] < world.image.offset
 
 
-def test_a_watcher_gets_news_as_they_come_and_long_ones_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_watcher_gets_updates_immediately_and_large_ones_in_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metadata_log, "CHUNK_BYTES", 1000)
 
     async def scenario() -> None:
@@ -149,7 +149,7 @@ def test_a_watcher_gets_news_as_they_come_and_long_ones_in_pieces(monkeypatch: p
     run(scenario)
 
 
-def test_a_watcher_that_leaves_is_noticed_while_nothing_happens() -> None:
+def test_a_watcher_disconnect_is_detected_while_idle() -> None:
     async def scenario() -> None:
         world = World()
         log = _filled(world)
@@ -164,7 +164,7 @@ def test_a_watcher_that_leaves_is_noticed_while_nothing_happens() -> None:
     run(scenario)
 
 
-def test_a_watcher_whose_stream_takes_nothing_is_cut_off() -> None:
+def test_a_watcher_that_does_not_read_is_disconnected() -> None:
     class Stuck(Pipe):
         def __init__(self) -> None:
             super().__init__()
@@ -191,7 +191,7 @@ def test_a_watcher_whose_stream_takes_nothing_is_cut_off() -> None:
     run(scenario)
 
 
-def test_nonsense_from_a_watcher_ends_its_stream() -> None:
+def test_a_malformed_message_from_a_watcher_ends_its_stream() -> None:
     async def scenario() -> None:
         ours, theirs = _pipes()
         await ours.send(b"\xff\xff")
@@ -200,7 +200,7 @@ def test_nonsense_from_a_watcher_ends_its_stream() -> None:
     run(scenario)
 
 
-def test_the_history_of_a_partition_tells_what_happened_and_why() -> None:
+def test_a_partitions_history_lists_changes_and_their_causes() -> None:
     world = _world()
     world.create("other", (2,))
     world.create("t.more", (2,))
@@ -223,5 +223,5 @@ def test_the_history_of_a_partition_tells_what_happened_and_why() -> None:
     assert fencing.offset == world.recorder.entries[-4].offset
 
 
-def test_a_topic_that_never_was_has_no_history() -> None:
+def test_an_unknown_topic_has_no_history() -> None:
     assert _filled(_world()).history(HistoryRequest(topic="no", partition=-1)).items == ()

@@ -67,7 +67,7 @@ def test_too_few_brokers_are_an_error_with_counts(brokers: list[Candidate], fact
     assert caught.value.code is ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-def test_a_seed_fixes_the_outcome_for_ever() -> None:
-    """Voters of different versions must place alike."""
+def test_placement_for_a_given_seed_never_changes() -> None:
+    """Voters of different releases must compute the same placement."""
     assert SeededRng(bytes(16)).below(10**6) == 5603
     assert place(_brokers("a", "b", "c"), 4, 2, bytes(16)) == GOLDEN

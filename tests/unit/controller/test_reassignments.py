@@ -15,7 +15,7 @@ from tests.unit.controller.world import World
 
 
 def world_of(*replicas: int, brokers: int = 4, min_insync_replicas: int = 1) -> World:
-    """Brokers 0 up to `brokers`, and topic t with one partition on `replicas`."""
+    """Return a world with `brokers` brokers, numbered from 0, and topic t with one partition on `replicas`."""
     world = World(min_insync_replicas=min_insync_replicas)
     world.start(*range(brokers))
     world.create("t", replicas)
@@ -42,7 +42,7 @@ def cancel(world: World) -> ErrorCode:
 
 
 def sets(world: World) -> tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...], tuple[int, ...]]:
-    """Replicas, ISR, those that come, those that go."""
+    """Return the replicas, the ISR, the adding replicas and the removing replicas."""
     partition = world.partition("t")
     return partition.replicas, partition.isr, partition.adding_replicas, partition.removing_replicas
 
@@ -59,7 +59,7 @@ def test_a_partition_moves_when_the_new_replicas_have_caught_up() -> None:
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (2, epoch + 1)
 
 
-def test_the_leader_hears_that_its_epoch_ended_with_the_reassignment() -> None:
+def test_completing_a_reassignment_bumps_the_leader_epoch() -> None:
     world = world_of(0, 1)
     reassign(world, 0, 2)
     epoch = world.partition("t").leader_epoch
@@ -69,7 +69,7 @@ def test_the_leader_hears_that_its_epoch_ended_with_the_reassignment() -> None:
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (0, epoch + 1)
 
 
-def test_replicas_are_only_reordered_at_once_and_the_leader_stays() -> None:
+def test_a_pure_reordering_completes_immediately_and_keeps_the_leader() -> None:
     world = world_of(0, 1, 2)
     epoch = world.partition("t").leader_epoch
     assert reassign(world, 2, 1, 0) is ErrorCode.NONE
@@ -77,21 +77,21 @@ def test_replicas_are_only_reordered_at_once_and_the_leader_stays() -> None:
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (0, epoch)
 
 
-def test_replicas_are_only_removed_at_once() -> None:
+def test_a_pure_removal_completes_immediately() -> None:
     world = world_of(0, 1, 2)
     assert reassign(world, 1) is ErrorCode.NONE
     assert sets(world) == ((1,), (1,), (), ())
     assert world.partition("t").leader == 1
 
 
-def test_where_it_is_already_nothing_changes() -> None:
+def test_reassigning_to_the_current_replicas_changes_nothing() -> None:
     world = world_of(0, 1)
     before = world.image
     assert reassign(world, 0, 1) is ErrorCode.NONE
     assert world.image is before
 
 
-def test_a_reassignment_waits_for_the_replica_that_is_away() -> None:
+def test_a_reassignment_waits_for_a_fenced_target_replica() -> None:
     world = world_of(0, 1)
     world.fence(2)
     assert reassign(world, 1, 2) is ErrorCode.NONE
@@ -101,7 +101,7 @@ def test_a_reassignment_waits_for_the_replica_that_is_away() -> None:
     assert sets(world) == ((1, 2), (1, 2), (), ())
 
 
-def test_cancelling_leads_back() -> None:
+def test_cancelling_restores_the_original_replicas() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 3)
     world.alter("t", (0, 1, 2))
@@ -110,7 +110,7 @@ def test_cancelling_leads_back() -> None:
     assert cancel(world) is ErrorCode.NO_REASSIGNMENT_IN_PROGRESS
 
 
-def test_a_new_reassignment_replaces_the_one_under_way() -> None:
+def test_a_new_reassignment_replaces_an_ongoing_one() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 0)
     assert reassign(world, 3, 1) is ErrorCode.NONE
@@ -119,7 +119,7 @@ def test_a_new_reassignment_replaces_the_one_under_way() -> None:
     assert set(sets(world)[0]) == {0, 1}
 
 
-def test_whoever_alone_holds_what_was_acknowledged_is_not_dropped() -> None:
+def test_the_only_replica_with_all_acknowledged_records_is_not_dropped() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 3)
     world.alter("t", (0, 1, 2))
@@ -132,7 +132,7 @@ def test_whoever_alone_holds_what_was_acknowledged_is_not_dropped() -> None:
     assert world.image is before
 
 
-def test_a_reassignment_is_not_completed_into_a_broker_that_stops() -> None:
+def test_a_reassignment_to_a_stopping_broker_does_not_complete() -> None:
     world = world_of(0, 1)
     world.do(BeginControlledShutdown(broker_id=1, broker_epoch=world.epoch(1)))
     assert reassign(world, 1) is ErrorCode.NONE
@@ -147,8 +147,8 @@ def test_an_impossible_assignment_is_refused(replicas: tuple[int, ...]) -> None:
     assert sets(world) == ((0, 1), (0, 1), (), ())
 
 
-def test_the_number_of_replicas_changes_only_where_it_may() -> None:
-    """KIP-860: what a reassignment under way adds does not count."""
+def test_the_replication_factor_changes_only_if_allowed() -> None:
+    """KIP-860: replicas that an ongoing reassignment adds are not counted."""
     world = world_of(0, 1)
     assert reassign(world, 1, allow_change=False) is ErrorCode.INVALID_REPLICATION_FACTOR
     assert reassign(world, 2, 3, allow_change=False) is ErrorCode.NONE
@@ -173,14 +173,14 @@ def test_partitions_are_decided_one_by_one_and_each_once() -> None:
     assert sets(world)[0] == (1, 0)
 
 
-def test_partitions_added_meanwhile_have_the_replicas_that_the_topic_will_have() -> None:
+def test_partitions_added_during_a_reassignment_get_the_target_replication_factor() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 3)
     world.do(CreatePartitions(topics=(NewPartitions(name="t", count=2),)))
     assert len(world.partition("t", 1).replicas) == 2
 
 
-def test_a_grown_partition_has_no_eligible_leaders_that_never_had_a_record() -> None:
+def test_newly_added_replicas_do_not_enter_the_elr() -> None:
     """KIP-966."""
     world = world_of(0, min_insync_replicas=2)
     reassign(world, 0, 1, 2)
@@ -188,7 +188,7 @@ def test_a_grown_partition_has_no_eligible_leaders_that_never_had_a_record() -> 
     assert (partition.isr, partition.elr, partition.leader) == ((0,), (), 0)
 
 
-def test_the_record_says_why() -> None:
+def test_the_change_record_names_the_reassignment_as_its_cause() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 1)
     assert "a reassignment to [2, 1] was asked for" in world.last_change().cause.event

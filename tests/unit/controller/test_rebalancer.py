@@ -15,7 +15,7 @@ from tests.unit.controller.world import World
 
 
 def _away(partitions: int = 1) -> World:
-    """Broker 1 is preferred, was away, and is back in sync without leading."""
+    """Return a world in which the preferred leader, broker 1, was fenced and is back in the ISR as a follower."""
     world = World()
     world.start(1, 2)
     world.create("t", *[(1, 2)] * partitions)
@@ -26,7 +26,7 @@ def _away(partitions: int = 1) -> World:
     return world
 
 
-def test_what_the_preferred_leader_could_lead_is_to_move() -> None:
+def test_a_partition_moves_to_its_in_sync_preferred_leader() -> None:
     assert partitions_to_move(_away().image, 0) == (TopicPartition("t", 0),)
 
 
@@ -76,7 +76,7 @@ def _leader(machine: ControllerMachine) -> int:
 
 
 def _rig(settings: RebalanceSettings) -> tuple[ControllerMachine, Rebalancer]:
-    """A rebalancer over a machine in the state of `_away`."""
+    """Return a machine in the state of `_away`, and a rebalancer for it."""
     observer = _Observer()
     machine = ControllerMachine(observer)
     machine.restore(_away().machine.snapshot())
@@ -100,7 +100,7 @@ def test_a_quick_pass_follows_a_new_controller_or_a_returned_broker() -> None:
     run(scenario)
 
 
-def test_without_quick_passes_the_regular_check_does_it() -> None:
+def test_without_quick_passes_the_periodic_check_moves_leaders() -> None:
     async def scenario() -> None:
         machine, rebalancer = _rig(RebalanceSettings(quick_passes=0, check_interval_ms=60_000))
         running = asyncio.ensure_future(rebalancer.run())
@@ -127,7 +127,7 @@ def test_a_controller_that_is_not_active_moves_nothing() -> None:
     run(scenario)
 
 
-def test_switched_off_it_ends() -> None:
+def test_a_disabled_rebalancer_exits() -> None:
     async def scenario() -> None:
         _, rebalancer = _rig(RebalanceSettings(enabled=False))
         await rebalancer.run()

@@ -1,4 +1,4 @@
-"""Entries of access control lists, users' credentials and quotas: what is taken, what is refused, who can read it."""
+"""ACLs, user credentials and quotas: validation, storage and compatibility with earlier releases."""
 
 from dataclasses import replace
 
@@ -49,7 +49,7 @@ def _quota(*changes: tuple[str, float | None], **names: str) -> QuotaChanges:
     )
 
 
-def test_an_entry_is_made_once_and_removed_by_every_filter_that_matches():
+def test_an_acl_is_created_once_and_deleted_by_every_matching_filter():
     world = World()
     assert _codes(world.do(CreateAcls(acls=(READ, READ)))) == [0, 0]
     world.do(CreateAcls(acls=(READ, replace(READ, resource_name="ord", pattern_type=PatternType.PREFIXED))))
@@ -74,13 +74,13 @@ def test_an_entry_is_made_once_and_removed_by_every_filter_that_matches():
     ],
     ids=str,
 )
-def test_an_entry_without_a_meaning_is_refused_and_its_neighbour_is_not(changes):
+def test_an_invalid_acl_is_rejected_without_affecting_the_others(changes):
     world = World()
     assert _codes(world.do(CreateAcls(acls=(replace(READ, **changes), READ)))) == [ErrorCode.INVALID_REQUEST, 0]
     assert world.image.acls == {READ}
 
 
-def test_too_many_entries_are_not_removed_at_once_and_none_of_them_is():
+def test_a_deletion_that_matches_too_many_acls_deletes_none():
     world = World()
     for part in range(11):
         world.do(CreateAcls(acls=tuple(replace(READ, resource_name=f"{part}-{number}") for number in range(1000))))
@@ -104,12 +104,12 @@ def test_credentials_are_set_replaced_and_removed():
 @pytest.mark.parametrize(
     ("user", "changes"), [("", {}), ("a", {"iterations": 4095}), ("a", {"iterations": 16385}), ("a", {"salt": b""})]
 )
-def test_credentials_that_protect_nobody_are_refused(user, changes):
+def test_weak_or_invalid_credentials_are_rejected(user, changes):
     wanted = UserCredential(user=user, mechanism=SHA_256, credential=replace(SECRET, **changes))
     assert _codes(World().do(AlterScramCredentials(credentials=(wanted,)))) == [ErrorCode.UNACCEPTABLE_CREDENTIAL]
 
 
-def test_the_changes_for_an_entity_become_true_together():
+def test_quota_changes_for_an_entity_are_atomic():
     world = World()
     both = _quota(("producer_byte_rate", 1000.0), ("request_percentage", 12.5), client_id="c", user="alice")
     assert _codes(world.do(AlterClientQuotas(entities=(both,), validate_only=True))) == [0]
@@ -141,11 +141,11 @@ def test_the_changes_for_an_entity_become_true_together():
     ],
     ids=str,
 )
-def test_quotas_that_cannot_hold_are_refused(wanted):
+def test_invalid_quotas_are_rejected(wanted):
     assert _codes(World().do(AlterClientQuotas(entities=(wanted,)))) == [ErrorCode.INVALID_REQUEST]
 
 
-def test_a_cluster_begins_with_the_users_that_its_founder_names():
+def test_bootstrap_creates_the_initial_users():
     machine = ControllerMachine(Recorder())
     users = (UserCredential(user="admin", mechanism=SHA_512, credential=SECRET),)
     envelope = CommandEnvelope(stamp=World().stamp(), command=Bootstrap(cluster_id="c", credentials=users))
@@ -153,7 +153,7 @@ def test_a_cluster_begins_with_the_users_that_its_founder_names():
     assert machine.image.scram_credentials == {("admin", SHA_512): SECRET}
 
 
-def test_all_of_it_survives_in_a_snapshot():
+def test_acls_credentials_and_quotas_survive_a_snapshot():
     world = World()
     world.do(CreateAcls(acls=(READ, replace(READ, principal="User:bob"))))
     world.do(AlterScramCredentials(credentials=(UserCredential(user="a", mechanism=SHA_256, credential=SECRET),)))
@@ -162,8 +162,8 @@ def test_all_of_it_survives_in_a_snapshot():
     assert image_of(codec(MetadataSnapshot).decode(snapshot)) == world.image
 
 
-def test_nodes_of_earlier_releases_and_rights_keep_each_other_out():
-    """They cannot read such records."""
+def test_older_nodes_and_security_records_are_mutually_exclusive():
+    """Nodes of earlier releases cannot read these records."""
     old = replace(registration(1), feature_level_max=3)
     world = World()
     world.do(old)

@@ -1,4 +1,4 @@
-"""The controller's methods, and being active."""
+"""The controller service: its RPC methods, and the role of the active controller."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -30,7 +30,7 @@ from tests.unit.controller.world import registration
 
 
 class Caller:
-    """Somebody who asks controllers."""
+    """A client of the controllers' RPC methods."""
 
     def __init__(self, controllers: Controllers) -> None:
         self._hub = controllers.hub
@@ -81,7 +81,7 @@ def story(scenario: Callable[[Controllers, Caller], Awaitable[None]], leader_id:
     run(main)
 
 
-def test_the_active_controller_founds_the_cluster_once() -> None:
+def test_the_active_controller_bootstraps_the_cluster_once() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         cluster_id = controllers.image.cluster_id
         assert len(cluster_id) == 22
@@ -93,14 +93,14 @@ def test_the_active_controller_founds_the_cluster_once() -> None:
     story(scenario)
 
 
-def test_a_controller_that_does_not_lead_names_who_does() -> None:
+def test_a_follower_redirects_to_the_leader() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         assert await caller.submit(101) == NotController(leader_id=100)
 
     story(scenario)
 
 
-def test_without_a_leader_nobody_is_named() -> None:
+def test_without_a_leader_not_controller_has_no_leader_id() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         assert await caller.submit(101) == NotController(leader_id=None)
 
@@ -118,7 +118,7 @@ def test_a_broker_cannot_be_registered_by_another_one() -> None:
     story(scenario)
 
 
-def test_a_command_is_applied_once_by_whichever_controller() -> None:
+def test_a_command_is_applied_once_across_controller_changes() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         registered = await caller.register(100, 1)
         assert isinstance(registered, AppliedCommand)
@@ -133,7 +133,7 @@ def test_a_command_is_applied_once_by_whichever_controller() -> None:
     story(scenario)
 
 
-def test_nonsense_and_oversized_commands_are_refused_before_the_log() -> None:
+def test_malformed_and_oversized_commands_are_rejected_before_the_log() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         length = len(controllers.group.log)
         for data in (b"\xff\xff\xff", b"", bytes(600_000)):
@@ -146,7 +146,7 @@ def test_nonsense_and_oversized_commands_are_refused_before_the_log() -> None:
     story(scenario)
 
 
-def test_more_commands_in_flight_than_allowed_are_sent_back() -> None:
+def test_commands_over_the_in_flight_limit_are_rejected() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         calls = [caller.submit(100, sequence=number, name=f"t{number}") for number in range(IN_FLIGHT_MAX + 10)]
         outcomes = await asyncio.gather(*calls)
@@ -155,7 +155,7 @@ def test_more_commands_in_flight_than_allowed_are_sent_back() -> None:
     story(scenario)
 
 
-def test_status_tells_who_is_active() -> None:
+def test_status_reports_the_active_controller() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         active, passive = await caller.status(100), await caller.status(101)
         assert (active.active, passive.active) == (True, False)
@@ -168,8 +168,8 @@ def test_status_tells_who_is_active() -> None:
     story(scenario)
 
 
-def test_the_leader_alone_tells_how_far_the_voters_are() -> None:
-    """KIP-836; what the leader does not know is -1."""
+def test_only_the_leader_reports_voter_progress() -> None:
+    """KIP-836. Values that the leader does not know are -1."""
 
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         active, passive = await caller.status(100), await caller.status(101)
@@ -182,7 +182,7 @@ def test_the_leader_alone_tells_how_far_the_voters_are() -> None:
     story(scenario)
 
 
-def test_any_controller_tells_the_history() -> None:
+def test_any_controller_serves_the_history() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         await caller.register(100, 1)
         await caller.submit(100)

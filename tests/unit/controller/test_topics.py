@@ -59,7 +59,7 @@ def _delete(world: World, *topics: TopicReference) -> tuple[DeletedTopic, ...]:
     return result.topics
 
 
-def test_a_topic_without_numbers_gets_the_cluster_defaults() -> None:
+def test_partition_count_and_replication_factor_default_to_the_cluster_config() -> None:
     world = _world()
     (result,) = _create(world, NewTopic(name="t"))
     assert (result.error_code, result.partitions, result.replication_factor) == (ErrorCode.NONE, 1, 3)
@@ -125,7 +125,7 @@ def test_a_bad_topic_is_refused_and_changes_nothing(topic: NewTopic, code: Error
     assert _error(world, topic) is code
 
 
-def test_a_name_twice_in_one_request_refuses_both_and_spares_the_others() -> None:
+def test_a_duplicate_name_fails_both_entries_but_not_other_topics() -> None:
     world = _world()
     results = _create(world, NewTopic(name="t"), NewTopic(name="u"), NewTopic(name="t"))
     codes = [result.error_code for result in results]
@@ -133,26 +133,26 @@ def test_a_name_twice_in_one_request_refuses_both_and_spares_the_others() -> Non
     assert set(world.image.topic_ids) == {"u"}
 
 
-def test_the_log_of_the_controllers_is_no_topic() -> None:
+def test_the_cluster_metadata_topic_name_is_reserved() -> None:
     (result,) = _create(_world(), NewTopic(name="__cluster_metadata"))
     assert result.error_code is ErrorCode.INVALID_REQUEST
 
 
-def test_of_a_configuration_key_that_is_there_twice_the_last_value_holds() -> None:
+def test_the_last_value_of_a_duplicate_config_key_wins() -> None:
     world = _world()
     twice = (ConfigValue(key="retention.ms", value="1"), ConfigValue(key="retention.ms", value="2"))
     _create(world, NewTopic(name="t", configs=twice))
     assert world.image.topic_config("t") == {"retention.ms": "2"}
 
 
-def test_too_many_partitions_refuse_the_request() -> None:
+def test_too_many_partitions_fail_the_whole_request() -> None:
     world = _world()
     result = world.run(CreateTopics(topics=(NewTopic(name="a", partitions=6000), NewTopic(name="b", partitions=4001))))
     assert isinstance(result, CommandFailed)
     assert result.error_code is ErrorCode.POLICY_VIOLATION
 
 
-def test_validation_answers_as_if_and_changes_nothing() -> None:
+def test_validate_only_returns_the_result_and_changes_nothing() -> None:
     world = _world()
     before = world.image
     (result,) = _create(world, NewTopic(name="t", partitions=4), validate_only=True)
@@ -160,7 +160,7 @@ def test_validation_answers_as_if_and_changes_nothing() -> None:
     assert world.image is before
 
 
-def test_configs_are_stored_with_the_topic_and_go_with_it() -> None:
+def test_configs_are_stored_and_deleted_with_the_topic() -> None:
     world = _world()
     _create(world, NewTopic(name="t", configs=(ConfigValue(key="retention.ms", value="5"),)))
     assert world.image.topic_config("t") == {"retention.ms": "5"}
@@ -219,7 +219,7 @@ def test_topics_are_deleted_by_name_or_id() -> None:
         (TopicReference(name="t", topic_id=Uuid(b"x" * 16)), ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_deleting_what_is_not_there_is_an_error_of_its_own(reference: TopicReference, code: ErrorCode) -> None:
+def test_deleting_an_unknown_topic_is_a_per_topic_error(reference: TopicReference, code: ErrorCode) -> None:
     world = _world()
     world.create("t", (1,))
     (result,) = _delete(world, reference)
@@ -227,7 +227,7 @@ def test_deleting_what_is_not_there_is_an_error_of_its_own(reference: TopicRefer
     assert "t" in world.image.topic_ids
 
 
-def test_a_topic_that_is_to_be_deleted_twice_in_one_request_stays() -> None:
+def test_a_topic_listed_twice_is_not_deleted() -> None:
     world = _world()
     topic = world.create("t", (1,))
     results = _delete(world, TopicReference(name="t"), TopicReference(topic_id=topic.topic_id))
@@ -237,7 +237,7 @@ def test_a_topic_that_is_to_be_deleted_twice_in_one_request_stays() -> None:
     assert "t" in world.image.topic_ids
 
 
-def test_a_topic_that_is_to_be_extended_twice_in_one_request_is_answered_once() -> None:
+def test_a_topic_listed_twice_in_create_partitions_gets_one_error() -> None:
     world = _world()
     world.create("t", (1, 2))
     result = world.do(CreatePartitions(topics=(NewPartitions(name="t", count=4), NewPartitions(name="t", count=5))))
@@ -254,7 +254,7 @@ def test_partitions_are_added_up_to_a_new_total() -> None:
     assert [len(partition.replicas) for partition in topic.partitions] == [2] * 4
 
 
-def test_partitions_go_where_they_are_assigned() -> None:
+def test_new_partitions_follow_a_manual_assignment() -> None:
     world = _world()
     world.create("t", (1, 2))
     extended = _extend(world, NewPartitions(name="t", count=3, assignments=((2, 3), (3, 1))))
@@ -288,7 +288,7 @@ def test_a_validated_extension_changes_nothing() -> None:
     assert world.image is before
 
 
-def test_topics_that_were_refused_under_the_first_rules_are_not_made_by_reading_the_log() -> None:
+def test_topics_rejected_under_the_first_rules_are_not_created_on_replay() -> None:
     world = _world()
     world.rules = 0
     twice = (ConfigValue(key="retention.ms", value="1"), ConfigValue(key="retention.ms", value="2"))
@@ -298,8 +298,10 @@ def test_topics_that_were_refused_under_the_first_rules_are_not_made_by_reading_
 
 
 @pytest.mark.parametrize("more", ["", ".and" * 12], ids=["few pieces", "many pieces"])
-def test_a_name_that_is_the_same_in_metrics_collides_with_the_last_such_topic(more: str) -> None:
-    """One request can make several of them. All releases must name the same one: the answer is replicated."""
+def test_a_metric_name_collision_reports_the_last_colliding_topic(more: str) -> None:
+    """One request can create several colliding topics. All releases must report the same one, as the result is
+    replicated.
+    """
     world = _world()
     names = ("a_b.c" + more, "a.b.c" + more, "a.b_x" + more)
     _create(world, *(NewTopic(name=name) for name in names))

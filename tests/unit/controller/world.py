@@ -1,4 +1,4 @@
-"""A controller machine that checks every invariant after every command, and short ways to say common commands."""
+"""A controller machine that checks every invariant after every command, with helpers for common commands."""
 
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import (
@@ -56,7 +56,7 @@ def registration(
 
 
 class Recorder:
-    """Observes a machine."""
+    """An observer that records a machine's metadata entries."""
 
     def __init__(self) -> None:
         self.entries: list[MetadataEntry] = []
@@ -76,7 +76,7 @@ class World:
         self.recorder = Recorder()
         self.machine = ControllerMachine(self.recorder)
         self.index = 0
-        #: Those of `Stamp.rules` that commands are given.
+        #: The value of `Stamp.rules` for new commands.
         self.rules = int(stamp.get("rules", RULES))
         self._min_insync = int(stamp.get("min_insync_replicas", 1))
         self._unclean = bool(stamp.get("unclean_leader_election_enable", False))
@@ -128,7 +128,9 @@ class World:
             self.unfence(broker_id)
 
     def restart(self, broker_id: int, life: int, *, clean: bool, directory: int = 0) -> None:
-        """Register the next incarnation of a fenced broker; it stays fenced. Another `directory` is a new disk."""
+        """Register the next incarnation of a fenced broker, which stays fenced. A different `directory` means a new
+        disk.
+        """
         previous = self.epoch(broker_id) if clean else -1
         self.do(registration(broker_id, life, previous_epoch=previous, directory=directory))
 
@@ -139,7 +141,7 @@ class World:
         return self.do(FenceBroker(broker_id=broker_id, broker_epoch=self.epoch(broker_id), reason=reason))
 
     def create(self, name: str, *replicas: tuple[int, ...], **configs: str) -> TopicImage:
-        """A topic with these replicas; configuration keys are written with underscores."""
+        """Create a topic with these replicas. In config keys, underscores stand for dots."""
         topic = NewTopic(
             name=name,
             assignments=tuple(Assignment(partition=n, replicas=ids) for n, ids in enumerate(replicas)),
@@ -156,7 +158,7 @@ class World:
         return topic.partitions[number]
 
     def alteration(self, name: str, isr: tuple[int, ...], number: int = 0) -> PartitionAlteration:
-        """What the current leader would propose now."""
+        """Return the proposal for `isr` that the current leader would send."""
         topic = self.image.topic(name)
         assert topic is not None
         partition = topic.partitions[number]
@@ -170,7 +172,7 @@ class World:
         )
 
     def alter(self, name: str, isr: tuple[int, ...], number: int = 0) -> CommandResult:
-        """The current leader proposes `isr`."""
+        """Propose `isr` as the current leader."""
         leader = self.partition(name, number).leader
         return self.do(
             AlterPartitions(
@@ -181,6 +183,6 @@ class World:
         )
 
     def last_change(self) -> CausedRecord:
-        """The last partition change of the last entry."""
+        """Return the last partition change of the last entry."""
         changes = [item for item in self.last_entry.records if isinstance(item.record, PartitionChangeRecord)]
         return changes[-1]
