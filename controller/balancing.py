@@ -15,7 +15,8 @@ MOVES_MAX = 1000
 def partitions_to_move(image: MetadataImage, imbalance_percentage: int) -> tuple[TopicPartition, ...]:
     """Return the partitions whose preferred replica is eligible to lead but is not the leader.
 
-    A broker's partitions are skipped if they make up at most `imbalance_percentage` of the partitions that prefer it.
+    A broker's imbalance is the number of such partitions, as a percentage of all partitions that prefer this broker.
+    Brokers whose imbalance is at most `imbalance_percentage` are skipped.
     """
     preferred: Counter[int] = Counter()
     movable: dict[int, list[TopicPartition]] = {}

@@ -19,7 +19,7 @@ class AbortedTxn(NamedTuple):
     producer_id: int
     first_offset: int
     last_offset: int
-    #: The last stable offset once the marker was replicated.
+    #: The partition's last stable offset just after this transaction was aborted.
     last_stable_offset: int
 
 

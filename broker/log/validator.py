@@ -30,7 +30,7 @@ class AppendOrigin(Enum):
     """The source of an append. Only a coordinator of this broker may write control batches."""
 
     CLIENT = "client"
-    #: Several requests of one producer together, outside of transactions.
+    #: The batches of several non-transactional Produce requests from one producer, appended together.
     BURST = "burst"
     COORDINATOR = "coordinator"
 

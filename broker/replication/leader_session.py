@@ -1,9 +1,9 @@
 """The leader's side of one replication stream: the partitions that a follower subscribed to, and what to send it.
 
-A state machine without I/O on the stream: frames in, frames out. A frame is built only when the stream can take one, so
-it carries everything appended meanwhile, to any partition. After a small frame the session also waits a few
-milliseconds at most for the follower's acknowledgement. Many small requests then share one frame, one write on the
-follower and one acknowledgement.
+This state machine consumes and produces frames; the caller reads and writes the stream. A frame is built only when the
+stream can take one, so it carries everything appended meanwhile, to any partition. After sending a small frame, the
+session delays the next until the follower acknowledges, for at most a few milliseconds. Many small requests then share
+one frame, one write on the follower and one acknowledgement.
 """
 
 from collections import deque
@@ -32,7 +32,7 @@ from cluster.seams import Buffer, Payload
 SUBSCRIPTIONS_MAX = 100_000
 #: A throttled subscription is checked again after at most this time, as the rate may change.
 PAUSE_MS_MAX = 1000
-#: A frame with fewer bytes of batches is mostly overhead, so the next frame waits for its acknowledgement.
+#: A frame with less record data than this is mostly overhead, so the next frame waits for its acknowledgement.
 SMALL_FRAME_BYTES = 16 * 1024
 
 
@@ -42,7 +42,7 @@ class SessionLimits:
     frame_bytes: int
     #: Sending stops while this many bytes are unacknowledged.
     in_flight_bytes: int
-    #: The limit of queued refusals at which the stream is closed: two full rounds of subscriptions.
+    #: The stream is closed if more refusals than this are queued. The default allows refusing every subscription twice.
     refusals: int = 2 * SUBSCRIPTIONS_MAX
 
 
@@ -69,7 +69,8 @@ class Subscription:
         self.next_offset = next_offset
         self.high_watermark_sent = -1
         self.log_start_sent = -1
-        #: Whether it is in the session's queue, and whether records are due or only offsets.
+        #: `queued`: this subscription is in the session's send queue. `data_due`: it has records to send, and not only
+        #: a new high watermark or log start offset.
         self.queued = False
         self.data_due = False
         #: (end offset, bytes) of each send that is not acknowledged yet.
@@ -155,9 +156,10 @@ class LeaderSession:
         self._refusals: list[Refusal] = []
         #: When the timer set with `wake_after` fires.
         self._resumes_ms = 0.0
-        #: 0 <= in_flight; data is held back while it is at the limit.
+        #: Bytes sent but not yet acknowledged. No records are sent while this is at or above the limit.
         self._in_flight_bytes = 0
-        #: Whether the last frame with records was small and is unacknowledged, and whether records wait for that.
+        #: `_awaits_acknowledgement`: the last frame with records was small and is not acknowledged yet.
+        #: `_records_wait`: new records are being held back until that acknowledgement.
         self._awaits_acknowledgement = False
         self._records_wait = False
         #: Whether the frame being built has records that the follower acknowledges only after a sync.
@@ -211,7 +213,10 @@ class LeaderSession:
             self._wake_after(pause_ms)
 
     def on_pause_end(self) -> None:
-        """A timer of `wake_after` has fired. It may be early by `now_ms`, and the rest of the pause needs a new one."""
+        """Handle a timer that was set with `wake_after`.
+
+        The timer may fire slightly early. Clearing `_resumes_ms` lets `_resume` set a new one for the remaining time.
+        """
         self._resumes_ms = 0.0
         self._wake()
 

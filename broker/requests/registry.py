@@ -29,7 +29,8 @@ class ServedApi:
 
     api: Api
     versions: range
-    #: The lowest advertised version. It is below `versions` only where clients use it to detect broker features.
+    #: The lowest advertised version. It may be lower than any served version, because some clients detect broker
+    #: features from the advertised range.
     advertised_from: int
 
     @property

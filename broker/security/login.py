@@ -125,7 +125,8 @@ class Login:
             return _illegal_state("a token came, but no mechanism was agreed on")
         if self.principal is not None and self._name != self._proven_by:
             self._exchange = None
-            # As in Kafka, report this only now: clients take a failed handshake to mean an unsupported mechanism.
+            # As in Kafka, reject the changed mechanism here and not in the handshake, because clients take a failed
+            # handshake to mean an unsupported mechanism.
             reason = (
                 f"SASL mechanism '{self._name}' requested by client is not supported for re-authentication of "
                 f"mechanism '{self._proven_by}'"

@@ -42,10 +42,11 @@ class QuotaAdmin(AdminCalls):
         strict: bool = False,
         timeout_ms: int | None = None,
     ) -> list[ClientQuota]:
-        """Return the quotas that match `entity` and have any name for each entity type in `kinds`. Raises KafkaError.
+        """Return the quotas that match the filters. Raises KafkaError.
 
-        Without filters, all quotas match. With `strict`, quotas that have additional entity types are excluded:
-        {"user": "alice"} then does not match the quotas of her client ids.
+        `entity` selects quotas by entity name. `kinds` lists entity types, such as "user", that a quota must have,
+        under any name. Without filters, all quotas match. With `strict`, quotas that have additional entity types are
+        excluded: {"user": "alice"} then does not match the quotas of her client ids.
         """
         deadline = self._cluster.deadline(timeout_ms)
         components = [

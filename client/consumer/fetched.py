@@ -66,8 +66,8 @@ class FetchedBatches:
     def take(self, position: int, records_max: int) -> tuple[list[ConsumerRecord], int]:
         """Return up to `records_max` records starting at offset `position`, and the new position.
 
-        Returns fewer if the data runs out or the next batch is unreadable. In the latter case the next call raises
-        KafkaError.
+        Returns fewer if the data runs out or a batch is unreadable. An unreadable batch raises KafkaError once all
+        records before it have been returned.
         """
         if self._error is not None:
             raise self._error

@@ -47,7 +47,10 @@ class CooperativeUserData(Data, versions="0"):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberSubscription:
-    """A member's subscription and owned partitions. `generation` is when it received them, or -1 if unknown."""
+    """A member's subscription and owned partitions.
+
+    `generation` is the group generation in which the partitions were assigned, or -1 if unknown.
+    """
 
     member_id: str
     topics: frozenset[str]

@@ -29,13 +29,16 @@ class NodeLogin:
     mechanism: str
     username: str
     password: str = field(repr=False)
-    #: The passwords of the listener's other PLAIN users, by name.
+    #: The passwords of the listener's PLAIN users, by name.
     users: Mapping[str, str] = field(repr=False)
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class NodeLink:
-    """The security settings for connections to one role. Without `tls` and `login`, they are plaintext."""
+    """The security settings for connections to controllers, or to brokers.
+
+    Without `tls` and `login`, the connections are plaintext.
+    """
 
     protocol: str = "PLAINTEXT"
     tls: TlsSettings | None = None
@@ -88,9 +91,10 @@ def controller_link(properties: BrokerProperties, listener: str, listener_protoc
 
 
 def probe_link(properties: BrokerProperties) -> NodeLink:
-    """Return the settings with which a controller probes brokers.
+    """Return the settings with which a controller probes brokers for liveness.
 
-    Brokers accept probes in plaintext with their key, except those of earlier releases with `node-N` certificates.
+    A probe is plaintext, and presents the broker's key (see `node.runtime.node_auth`). Nodes with `node-N` certificates
+    use TLS instead, because brokers of earlier releases with such certificates reject plaintext probes.
     """
     link = cluster_wide_link(properties)
     return NodeLink() if link is None else replace(link, without_node_name=NodeLink())
@@ -113,7 +117,10 @@ def cluster_wide_link(properties: BrokerProperties) -> NodeLink | None:
 
 
 def _respect_listener_trust(link: NodeLink, properties: BrokerProperties, listener: str, protocol: str) -> NodeLink:
-    """Keep the node-wide trust store from admitting certificates that an SSL listener's own store excludes."""
+    """Return `link`, with the listener's own settings as `without_node_name` if it is SSL and has its own trust store.
+
+    Otherwise the node-wide trust store would admit certificates that the listener's store excludes.
+    """
     own = properties.own_of_listener(listener)
     if protocol != "SSL" or not {"ssl.truststore.location", "ssl.truststore.certificates"} & own.keys():
         return link

@@ -39,7 +39,10 @@ class NodeTls:
         return await accept_tls(connection, connect, self._server.current(), complain)
 
     def port(self, name: str, nodes: NodeServer) -> Port:
-        """Create a port for `nodes` that also completes TLS with Kafka clients, so that they can be sent an error."""
+        """Create the TLS port that serves `nodes`.
+
+        A Kafka client that connects to it also completes the TLS handshake, so that it can be sent an error.
+        """
         return TlsPort(name, self._link.protocol, self._settings, self._source, nodes)
 
     async def watch_expiry(self) -> None:

@@ -154,7 +154,7 @@ class Struct(metaclass=StructMeta):
         value = getattr(self, name)
         if not isinstance(value, Buffer):
             return repr(value)
-        # Show only the size of other bytes fields: they may be huge or contain a password.
+        # Show a UUID in full, but only the size of any other bytes value, which may be huge or contain a password.
         return format_uuid(Uuid(bytes(value))) if self.__annotations__[name] == "Uuid" else f"<{len(value)} bytes>"
 
 

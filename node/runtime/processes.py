@@ -57,8 +57,8 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
     child a process group leader, so that it and its children can be signalled together.
 
     A group leader that must outlive this process also gets its own session: Linux divides CPU time between sessions
-    first, so a busy client in our session could starve it. Other children stay in our session, because only there does
-    the kernel resume a stopped process when its parent dies.
+    first, so a busy client in our session could starve it. Other children stay in our session, because the kernel
+    resumes a stopped child on its parent's death only if both were in the same session.
     """
     parent = os.getpid()
     sys.stdout.flush()

@@ -1,16 +1,17 @@
 """Fetch (1): read record batches, and wait for more.
 
 Versions 4-18.
-- A request waits until `min_bytes` are available or `max_wait_ms` has passed. An error or a log divergence is
-  returned at once. Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
-- Consumers read up to the high watermark. With read_committed they read up to the last stable offset, and get the
-  list of aborted transactions (KIP-98).
-- 7 fetch sessions are declined: every response has session id 0, so clients send full requests (KIP-227). 9 leader
-  epochs (KIP-320), 10 zstd (KIP-110), 12 divergence (KIP-595), 13 topic ids (KIP-516), 16 the new leader with an
-  error (KIP-951). Only followers of Apache Kafka use the additions of 17 and 18.
-- 11 closest replica (KIP-392): followers serve records up to their high watermark, and with replica.selector.class a
-  leader redirects consumers to a follower in their rack. An offset past a follower's log end is out of range; for
-  one between its high watermark and its log end, the request waits.
+- A request waits until `min_bytes` are available or `max_wait_ms` has passed. An error or a log divergence is returned
+  at once. Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
+- Consumers read up to the high watermark. With read_committed they read up to the last stable offset, and get the list
+  of aborted transactions (KIP-98).
+- v7 adds fetch sessions (KIP-227). This broker declines them: every response has session id 0, so clients send full
+  requests.
+- v9 adds leader epochs (KIP-320), v10 zstd (KIP-110), v12 divergence detection (KIP-595) and v13 topic ids (KIP-516).
+  From v16, a leadership error names the new leader (KIP-951). Only Apache Kafka's followers use what v17 and v18 add.
+- v11 adds fetching from the closest replica (KIP-392). Followers serve records up to their high watermark, and with
+  replica.selector.class a leader redirects consumers to a follower in their rack. An offset past a follower's log end
+  is out of range. A request for an offset between the follower's high watermark and log end waits.
 - Records are empty rather than null, because librdkafka treats null as a malformed response.
 """
 
@@ -375,7 +376,8 @@ class _Fetch(Later[FetchResponse]):
         if self._read_committed and not part.settled:
             self._find_aborted(part)
         if part.buffers:
-            # The encoder passes a list of buffers through unchanged, and `ClientConnection` can send both buffer types.
+            # The list may hold file ranges as well as buffers. The encoder passes both through unchanged, and
+            # `ClientConnection` can send both.
             part.data.records = cast(list[Buffer], part.buffers)
         return part.data
 

@@ -91,7 +91,7 @@ def topic(field: str = "name") -> ResourceOf:
 
 
 def topic_or_id(field: str = "name") -> ResourceOf:
-    """Select the topic by name or by id. An unknown id gives None, as there is nothing to hide."""
+    """Select the topic by name or by id. An unknown id gives None, so the handler reports it as unknown."""
 
     def resource(image: MetadataImage, item: Any) -> Resource | None:
         name = getattr(item, field)
@@ -119,7 +119,7 @@ def on_each(
 
     Items without a resource are left to the handler. Errors for denied items are appended to the response's list
     `response_field`. With `ask_for_none`, the handler is called even if every item was denied. With `repeated_pass`,
-    duplicate items are passed on unchecked, because the handler rejects them without looking them up.
+    duplicate items are passed on even if denied, because the handler rejects them without looking them up.
     """
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:

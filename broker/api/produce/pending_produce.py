@@ -1,4 +1,4 @@
-"""Produce requests whose response is delayed. Counts the partitions that each waits for, and completes the response."""
+"""A Produce request whose response is delayed until all of its partitions have a result."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,8 +1,9 @@
 """TxnOffsetCommit (28): commit a group's offsets as part of a transaction.
 
-Versions 0-5: 2 leader epochs, 3 the member's id (KIP-447), 4 TRANSACTION_ABORTABLE, 5 adds the partition of
-`__consumer_offsets` to the transaction implicitly (KIP-890). In earlier versions the producer adds it with
-AddOffsetsToTxn, and the transaction coordinator verifies that. The verification happens once per transaction.
+Versions 0-5. v2 adds leader epochs, v3 the member id (KIP-447), and v4 the error TRANSACTION_ABORTABLE. With v5, the
+request itself adds the group's partition of `__consumer_offsets` to the transaction (KIP-890). In earlier versions the
+producer adds the partition with AddOffsetsToTxn, and the transaction coordinator verifies that. The verification
+happens once per transaction.
 
 The offsets take effect when a marker commits the transaction; see `coordinator.groups.shard`.
 """

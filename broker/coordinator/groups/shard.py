@@ -3,9 +3,9 @@
 The shard tracks each group's type and timers, and handles the requests that concern offsets or a whole group.
 Membership is handled by the groups. No I/O.
 
-Events return `Effects`, or an iterator of them. The runtime writes each before it takes the next, and stops at the
-first failure. Every event except `replay` comes between `on_loaded` and `unload`. Source: KIP-211, KIP-229, KIP-496,
-KIP-848 (changing a group's type); Kafka's record formats.
+Event methods return `Effects`, or an iterator of them. The runtime writes the records of one `Effects` before it
+advances the iterator, and stops at the first failed write. Every event except `replay` comes between `on_loaded` and
+`unload`. Source: KIP-211, KIP-229, KIP-496, KIP-848 (changing a group's type); Kafka's record formats.
 """
 
 import heapq
@@ -293,7 +293,10 @@ class GroupShard:
         return group
 
     def _replace_if_used(self, old: AnyGroup | None, fresh: ClassicGroup | ConsumerGroup, effects: Effects) -> Effects:
-        """Replace `old`, which is empty or None, with `fresh`, unless its first event had no lasting effect."""
+        """Store the new group `fresh` in place of `old`, which is empty or None.
+
+        Nothing is stored if the request that created `fresh` left it empty and wrote no records.
+        """
         if fresh.is_empty and not effects.records:
             return effects
         if old is not None and not isinstance(old, OffsetsOnlyGroup):
@@ -323,7 +326,7 @@ class GroupShard:
         return Effects(replies=[Reply(waiter, listed)])
 
     def describe_group(self, group_id: str, waiter: Waiter) -> Effects:
-        """Reply with a DescribedGroup, which is Dead with an error if there is no classic group with this id."""
+        """Reply with a DescribedGroup. If no classic group has this id, the reply has an error and the state Dead."""
         group = self._groups.get(group_id)
         try:
             if group is None:
@@ -619,7 +622,10 @@ class GroupShard:
 def _check_member(
     group: Group, caller: Caller, request: TxnOffsetCommitRequest, commits: Collection[OffsetRef]
 ) -> None:
-    """Validate the member, and raise KafkaError with TxnOffsetCommit's codes, which know only generations."""
+    """Validate the committing member. Raises KafkaError.
+
+    TxnOffsetCommit has no STALE_MEMBER_EPOCH, so that error becomes ILLEGAL_GENERATION.
+    """
     try:
         group.check_commit(
             caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
