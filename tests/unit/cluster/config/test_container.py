@@ -1,4 +1,6 @@
-"""What a container fills in for those who wrote their file for an image of Kafka, and what it refuses."""
+"""Tests for the defaults that the container adds to configs written for Kafka images, and for the configs it
+rejects.
+"""
 
 from pathlib import Path
 
@@ -34,7 +36,7 @@ BITNAMI = {
 
 
 def node(*volumes: str, **environment: str) -> NodeConfig:
-    """What a container runs that is given these variables and has these volumes."""
+    """Return the config of a container with these environment variables and volumes."""
     told = read_environment(environment)
     added = additions(environment, {}, hostname="c0ffee", volumes=volumes)
     return node_config(BrokerProperties.of({**told.values, **added.values}))
@@ -46,38 +48,38 @@ def listeners(config: NodeConfig) -> list[str]:
     ]
 
 
-def test_a_container_that_is_told_nothing_serves_this_machine() -> None:
+def test_an_unconfigured_container_advertises_localhost() -> None:
     config = node()
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:9092"]
     assert str(config.controller_bind) == "127.0.0.1:9093"
     assert config.log_dir == "/var/lib/blumfeld"
 
 
-def test_the_file_in_the_image_says_the_same() -> None:
+def test_the_properties_file_in_the_image_matches_the_shipped_defaults() -> None:
     file = ROOT / "deploy" / "server.properties"
     assert parse_properties(file.read_bytes(), str(file)) == SHIPPED
 
 
-def test_listeners_are_those_that_are_advertised() -> None:
-    """As in the images of Apache and Confluent."""
+def test_listeners_default_to_the_advertised_listeners() -> None:
+    """The Apache and Confluent images do the same."""
     config = node(**APACHE, KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://b:19092,PLAINTEXT_HOST://localhost:29092")
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:19092 b:19092", "PLAINTEXT_HOST 0.0.0.0:29092 localhost:29092"]
     assert str(config.controller_bind) == "0.0.0.0:9093"
 
 
-def test_a_port_that_docker_publishes_elsewhere_stays_where_it_is() -> None:
+def test_advertising_a_remapped_docker_port_does_not_change_the_bind_port() -> None:
     config = node(KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://localhost:19092")
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:19092"]
 
 
-def test_listeners_of_bitnami_have_its_defaults() -> None:
+def test_bitnami_variables_get_bitnami_default_listeners() -> None:
     config = node(**BITNAMI, KAFKA_CFG_ADVERTISED_LISTENERS="PLAINTEXT://localhost:29092")
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:29092"]
     assert str(config.controller_bind) == "0.0.0.0:9093"
 
 
 @pytest.mark.parametrize("variable", ["KAFKA_CFG_ADVERTISED_LISTENERS", "KAFKA_CFG_LISTENERS"])
-def test_an_empty_host_is_this_container(variable: str) -> None:
+def test_an_empty_host_is_replaced_by_the_container_host_name(variable: str) -> None:
     text = "PLAINTEXT://:9092" + ",CONTROLLER://:9093" * (variable == "KAFKA_CFG_LISTENERS")
     assert listeners(node(**BITNAMI, **{variable: text}))[0].endswith(" one:9092")
     alone = {**BITNAMI, "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "0@localhost:9093"}
@@ -98,25 +100,25 @@ def test_a_controller_has_no_listener_for_clients() -> None:
         ("/bitnami/kafka", "/bitnami/kafka/data"),
     ],
 )
-def test_data_goes_where_a_volume_is(volume: str, folder: str) -> None:
-    """Otherwise it would be gone with the container, though its owner mounted a volume for it."""
+def test_log_dir_defaults_to_a_mounted_volume(volume: str, folder: str) -> None:
+    """Otherwise the data would be lost with the container even though a volume was mounted for it."""
     assert node(volume).log_dir == folder
     assert node(volume, KAFKA_LOG_DIRS="/tmp/logs").log_dir == "/tmp/logs"
 
 
-def test_encryption_that_would_not_be_there_is_refused() -> None:
+def test_a_tls_listener_without_a_certificate_is_rejected() -> None:
     protocols = {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT"}
     with pytest.raises(ConfigError, match="listener CONTROLLER speaks SASL_SSL and has no certificate"):
         node(**{**APACHE, **protocols})
 
 
-def test_options_of_java_are_told_in_one_line() -> None:
+def test_jvm_options_are_reported_in_one_note() -> None:
     environment = {"KAFKA_HEAP_OPTS": "-Xmx1G", "KAFKA_JVM_PERFORMANCE_OPTS": "-server", "KAFKA_OPTS": ""}
     (note,) = additions(environment, {}, hostname="h", volumes=()).notes
     assert note.endswith(": KAFKA_HEAP_OPTS, KAFKA_JVM_PERFORMANCE_OPTS")
 
 
-def test_one_file_is_read() -> None:
+def test_only_one_config_file_is_read() -> None:
     mounted = "/mnt/shared/config/server.properties"
     own = "/etc/blumfeld/server.properties"
     assert config_file([]) is None
@@ -126,7 +128,7 @@ def test_one_file_is_read() -> None:
         config_file([mounted, "/bitnami/kafka/config/server.properties"])
 
 
-def test_topics_with_all_that_can_be_said_of_them() -> None:
+def test_topic_list_accepts_partitions_replicas_and_configs() -> None:
     assert wanted_topics("a:3:2, b:1:1:compact,c:1:1:retention.ms=5:cleanup.policy=delete,\nd,") == (
         TopicToCreate("a", 3, 2),
         TopicToCreate("b", 1, 1, {"cleanup.policy": "compact"}),
@@ -146,13 +148,13 @@ def test_topics_with_all_that_can_be_said_of_them() -> None:
         ("a:1:1,a:2:1", "names a twice"),
     ],
 )
-def test_topics_that_cannot_be_are_refused(text: str, words: str) -> None:
+def test_an_invalid_topic_list_is_rejected(text: str, words: str) -> None:
     with pytest.raises(ConfigError, match=words):
         wanted_topics(text)
 
 
 @given(st.text(max_size=60) | st.text(alphabet="ab:,=. 1", max_size=40))
-def test_any_wish_for_topics_is_understood_or_refused(text: str) -> None:
+def test_any_topic_list_is_parsed_or_rejected(text: str) -> None:
     try:
         topics = wanted_topics(text)
     except ConfigError:
@@ -173,8 +175,8 @@ _VARIABLES = st.sampled_from(
 
 
 @given(st.dictionaries(_VARIABLES, _VALUES))
-def test_what_is_added_takes_nothing_away(environment: dict[str, str]) -> None:
-    """Only an empty host is replaced; all else that was said stays as it was said."""
+def test_added_defaults_do_not_override_given_values(environment: dict[str, str]) -> None:
+    """Only an empty host is replaced; all other values are unchanged."""
     try:
         told = read_environment(environment).values
         added = additions(environment, {}, hostname="h", volumes=()).values
@@ -188,6 +190,6 @@ def test_what_is_added_takes_nothing_away(environment: dict[str, str]) -> None:
 
 @given(st.lists(st.tuples(st.sampled_from(["a", "b-1", "c_2", "d.e"]), st.integers(1, 99), st.integers(1, 9)),
                 unique_by=lambda each: each[0]))  # fmt: skip
-def test_topics_are_read_as_they_are_written(wanted: list[tuple[str, int, int]]) -> None:
+def test_topic_list_round_trips(wanted: list[tuple[str, int, int]]) -> None:
     text = ",".join(f"{name}:{partitions}:{replicas}" for name, partitions, replicas in wanted)
     assert wanted_topics(text) == tuple(TopicToCreate(*each) for each in wanted)

@@ -1,4 +1,4 @@
-"""Settings of a node in environment variables, by the conventions of the known container images."""
+"""Tests for reading a node's config from environment variables, following the conventions of common Kafka images."""
 
 import pytest
 from hypothesis import given
@@ -27,7 +27,7 @@ CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
         ("KAFKA_CFG_LISTENER_NAME_SASL_SSL_PLAIN_SASL_JAAS_CONFIG", "listener.name.sasl_ssl.plain.sasl.jaas.config"),
     ],
 )
-def test_a_variable_is_a_key(variable: str, key: str) -> None:
+def test_a_variable_maps_to_a_config_key(variable: str, key: str) -> None:
     found = read_environment({variable: "1", "PATH": "/bin"})
     assert found.values == {key: "1"}
     assert found.variables == {key: variable}
@@ -51,38 +51,38 @@ def test_a_variable_is_a_key(variable: str, key: str) -> None:
         "KAFKA_0_PORT",
     ],
 )
-def test_variables_for_others_are_let_pass(variable: str) -> None:
+def test_unrelated_variables_are_ignored(variable: str) -> None:
     found = read_environment({variable: "tcp://10.0.0.1:9092"})
     assert not found.values
     assert not found.warnings
 
 
-def test_what_is_no_key_is_told() -> None:
+def test_an_unknown_key_causes_a_warning_with_a_suggestion() -> None:
     (warning,) = read_environment({"KAFKA_NUM_PARTITION": "3"}).warnings
     assert "KAFKA_NUM_PARTITION maps to the unknown key num.partition" in warning
     assert "did you mean num.partitions?" in warning
 
 
-def test_users_that_only_an_image_takes_are_not_ignored_in_silence() -> None:
+def test_an_image_only_credential_variable_causes_a_warning_without_its_value() -> None:
     (warning,) = read_environment({"KAFKA_CLIENT_PASSWORDS": "SECRET"}).warnings
     assert "KAFKA_CLIENT_PASSWORDS" in warning
     assert "SECRET" not in warning
 
 
-def test_two_names_of_one_key_must_not_contradict_each_other() -> None:
+def test_conflicting_variables_for_one_key_are_rejected() -> None:
     assert read_environment({"KAFKA_NODE_ID": "1", "KAFKA_CFG_NODE_ID": "1"}).values == {"node.id": "1"}
     with pytest.raises(ConfigError, match=r"KAFKA_CFG_NODE_ID and KAFKA_NODE_ID set node\.id to two values"):
         read_environment({"KAFKA_NODE_ID": "1", "KAFKA_CFG_NODE_ID": "2"})
 
 
 @pytest.mark.parametrize("variable", ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])
-def test_the_id_of_the_cluster(variable: str) -> None:
+def test_cluster_id_is_read_and_validated(variable: str) -> None:
     assert read_environment({variable: CLUSTER_ID}).values == {"blumfeld.cluster.id": CLUSTER_ID}
     with pytest.raises(ConfigError, match=f"{variable}='east' is not a valid cluster id"):
         read_environment({variable: "east", "KAFKA_NODE_ID": "1"})
 
 
-def test_a_cluster_id_of_somebody_else_is_let_pass() -> None:
+def test_an_unrelated_cluster_id_variable_is_ignored() -> None:
     assert not read_environment({"CLUSTER_ID": "east"}).values
 
 
@@ -102,7 +102,7 @@ def test_a_cluster_id_of_somebody_else_is_let_pass() -> None:
         ("SSL_KEYSTORE_KEY", "-----BEGIN A-----\\nSECRET\\n\\\n-----", "-----BEGIN A-----\nSECRET\n-----", False),
     ],
 )
-def test_backslashes_are_escapes_and_a_changed_meaning_is_told(prefix, name, text, value, is_changed):
+def test_backslashes_are_escapes_and_a_changed_value_causes_a_warning(prefix, name, text, value, is_changed):
     found = read_environment({prefix + name: text})
     assert list(found.values.values()) == [value]
     assert [warning.split()[0] for warning in found.warnings] == [prefix + name] * is_changed
@@ -110,18 +110,18 @@ def test_backslashes_are_escapes_and_a_changed_meaning_is_told(prefix, name, tex
 
 
 @given(st.lists(st.sampled_from([*"an t#=:", "\\\\", "\\n", "\\ ", "\\s", "\\u00e9", "\\\n", "\\\r\n"])).map("".join))
-def test_a_variable_means_what_its_line_in_a_file_means(text):
+def test_a_variable_is_parsed_like_a_properties_line(text):
     assert read_environment({"KAFKA_BROKER_RACK": text}).values == parse_properties(f"broker.rack={text}", "file")
 
 
 @pytest.mark.parametrize("text", [r"SECRET\user", r"SECRET\uD83D"])
-def test_a_bad_escape_is_refused_without_the_value(text):
+def test_a_bad_escape_is_rejected_without_showing_the_value(text):
     with pytest.raises(ConfigError, match="KAFKA_SSL_KEY_PASSWORD: ") as refused:
         read_environment({"KAFKA_SSL_KEY_PASSWORD": text})
     assert "SECRET" not in str(refused.value)
 
 
-def test_lines_that_kafka_would_not_read_are_told():
+def test_a_multiline_value_causes_a_warning():
     found = read_environment({"KAFKA_SUPER_USERS": "User:a;\nUser:b\n"})
     assert found.values == {"super.users": "User:a;\nUser:b"}
     assert "Kafka would read only the first" in found.warnings[0]

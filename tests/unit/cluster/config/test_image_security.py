@@ -1,4 +1,6 @@
-"""Who could log in with another image of Kafka can with this one, and nobody else; what cannot be is refused."""
+"""Tests that the security variables of other Kafka images admit the same users here, and that invalid ones are
+rejected.
+"""
 
 from contextlib import suppress
 
@@ -51,7 +53,7 @@ CERTIFICATES = "/bitnami/kafka/config/certs"
 
 
 def node(environment: dict[str, str], files: dict[str, bytes] | None = None) -> NodeConfig:
-    """What a container runs that is given these variables and has these files."""
+    """Return the config of a container with these environment variables and files."""
     told = read_environment({name: value for name, value in environment.items() if not is_taken(name)})
     added = additions(environment, {}, hostname="c0ffee", volumes=(), files=files)
     return node_config(BrokerProperties.of({**told.values, **added.values, **added.secrets}))
@@ -65,7 +67,7 @@ def plain_users(config: NodeConfig, listener: str) -> dict[str, str]:
     raise AssertionError(listener)
 
 
-def test_bitnamis_users_log_in_by_all_mechanisms() -> None:
+def test_bitnami_users_are_configured_for_all_mechanisms() -> None:
     config = node({**BITNAMI, "KAFKA_CLIENT_USERS": "alice,bob", "KAFKA_CLIENT_PASSWORDS": "one;two"})
     assert plain_users(config, "EXTERNAL") == {"alice": "one", "bob": "two"}
     salted = first_users(config.properties.string("blumfeld.first.users") or "", lambda: b"salt")
@@ -74,7 +76,7 @@ def test_bitnamis_users_log_in_by_all_mechanisms() -> None:
     ]
 
 
-def test_what_is_said_by_keys_counts_more() -> None:
+def test_config_keys_take_precedence_over_image_variables() -> None:
     users = {"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS": "one"}
     module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
     keys = {
@@ -86,15 +88,15 @@ def test_what_is_said_by_keys_counts_more() -> None:
     assert config.properties.string("blumfeld.first.users") is None
 
 
-def test_passwords_may_be_in_files() -> None:
+def test_passwords_can_be_read_from_files() -> None:
     names = {"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS_FILE": "/run/secrets/passwords"}
     assert "/run/secrets/passwords" in wanted_files(names)
     config = node({**BITNAMI, **names}, {"/run/secrets/passwords": b"one\n"})
     assert plain_users(config, "EXTERNAL") == {"alice": "one"}
 
 
-def test_the_user_of_brokers_is_one_where_brokers_would_log_in() -> None:
-    """Programs use it, too."""
+def test_the_inter_broker_user_is_added_if_the_inter_broker_listener_uses_sasl() -> None:
+    """Applications also authenticate as this user."""
     protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("T:PLAINTEXT", "T:SASL_PLAINTEXT")
     brokers = {
         "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": protocols,
@@ -111,7 +113,7 @@ def test_the_user_of_brokers_is_one_where_brokers_would_log_in() -> None:
         assert (login.mechanism, login.username, login.password) == (mechanism, "broker", "three")
 
 
-def test_the_user_of_controllers_logs_in_to_controllers_and_clients_do_not() -> None:
+def test_the_controller_listener_accepts_the_controller_user_but_not_client_users() -> None:
     protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("R:PLAINTEXT", "R:SASL_PLAINTEXT")
     variables = {
         "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": protocols,
@@ -151,21 +153,21 @@ def test_nodes_log_in_with_the_credentials_in_the_jaas_file() -> None:
          "KAFKA_SSL_KEY_CREDENTIALS does not name a file in /etc/kafka/secrets"),
     ],
 )  # fmt: skip
-def test_what_would_not_be_as_it_is_said_is_refused(variables: dict[str, str], words: str) -> None:
+def test_security_variables_that_cannot_be_honored_are_rejected(variables: dict[str, str], words: str) -> None:
     files = {"/bad": b"KafkaServer { x.PlainLoginModule required SECRET; };", "/empty": b"Client { };"}
     with pytest.raises(ConfigError, match=words) as caught:
         node({**BITNAMI, **variables}, files)
     assert "SECRET" not in str(caught.value)
 
 
-def test_passwords_that_all_the_world_knows_let_nobody_in() -> None:
-    """Bitnami's image has a user and a password of its own where none is named."""
+def test_bitnami_default_credentials_are_not_accepted() -> None:
+    """Bitnami's image falls back to a well-known user and password if none is configured."""
     config = node({**BITNAMI, "KAFKA_CFG_SASL_ENABLED_MECHANISMS": "PLAIN"})
     assert plain_users(config, "EXTERNAL") == {}
     assert any("nobody can log in by PLAIN" in warning for warning in config.properties.warnings)
 
 
-def test_a_file_with_users_and_stores_of_confluents_image_are_taken() -> None:
+def test_confluent_jaas_file_and_key_stores_are_read() -> None:
     config = node(CONFLUENT, SECRETS)
     assert plain_users(config, "SASL_SSL") == {"admin": "admin-secret", "alice": "a b"}
     (listener,) = config.listeners
@@ -176,7 +178,7 @@ def test_a_file_with_users_and_stores_of_confluents_image_are_taken() -> None:
     assert set(SECRETS) <= set(wanted_files(CONFLUENT))
 
 
-def test_passwords_of_stores_have_the_escapes_of_a_properties_file():
+def test_key_store_passwords_use_properties_file_escapes():
     files = {**SECRETS, "/etc/kafka/secrets/key_creds": b"SECRET\\\\1\n"}
     assert node(CONFLUENT, files).listeners[0].tls.stores.key_password == "SECRET\\1"
     notes = " ".join(additions(CONFLUENT, {}, hostname="c0ffee", volumes=(), files=files).notes)
@@ -184,7 +186,7 @@ def test_passwords_of_stores_have_the_escapes_of_a_properties_file():
     assert "SECRET" not in notes
 
 
-def test_certificates_lie_where_bitnamis_image_has_them() -> None:
+def test_certificates_are_found_at_bitnami_paths() -> None:
     protocols = BITNAMI["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"].replace("SASL_PLAINTEXT", "SSL")
     secured = {
         **BITNAMI,
@@ -207,12 +209,12 @@ def test_certificates_lie_where_bitnamis_image_has_them() -> None:
         node(secured)
 
 
-def test_a_listener_is_not_judged_by_its_name() -> None:
+def test_ssl_in_a_listener_name_does_not_enable_tls() -> None:
     environment = {"KAFKA_LISTENERS": "NOSSL://:9092,CONTROLLER://:9093", "KAFKA_SSL_KEY_CREDENTIALS": "not there"}
     assert node(environment).listeners[0].tls is None
 
 
-def test_what_changes_nothing_is_told() -> None:
+def test_variables_without_effect_are_reported() -> None:
     variables = {"KAFKA_CLIENT_LISTENER_NAME": "EXTERNAL", "KAFKA_CONTROLLER_USER": "controller"}
     notes = additions({**BITNAMI, **variables}, {}, hostname="h", volumes=()).notes
     assert all(any(name in note for note in notes) for name in variables)
@@ -228,6 +230,6 @@ _VARIABLES = st.sampled_from(
 
 
 @given(st.dictionaries(_VARIABLES, _TEXTS), st.sampled_from([BITNAMI, CONFLUENT]))
-def test_any_variables_make_a_node_or_a_refusal(variables: dict[str, str], image: dict[str, str]) -> None:
+def test_any_variables_yield_a_config_or_a_config_error(variables: dict[str, str], image: dict[str, str]) -> None:
     with suppress(ConfigError):
         node({**image, **variables}, {**SECRETS, "/a": b"SECRET", "/etc/kafka/secrets/SECRET": b"x"})

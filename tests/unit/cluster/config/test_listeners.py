@@ -1,4 +1,4 @@
-"""Listeners that ask clients for more than their word, in Kafka's keys; what cannot run here is refused by name."""
+"""Tests for configuring TLS and SASL listeners with Kafka's keys, and for rejecting unsupported settings."""
 
 import pytest
 
@@ -23,7 +23,7 @@ BASE = {
 
 
 def config(**more: str) -> NodeConfig:
-    """Keys with dots and dashes are given as a dict."""
+    """Return the config for `BASE` plus overrides. Pass keys that contain dots or dashes by unpacking a dict."""
     return node_config(BrokerProperties.of(BASE | more))
 
 
@@ -43,7 +43,7 @@ def sasl(values: dict[str, str], name: str = "SASL_SSL") -> SaslSettings:
     return found
 
 
-def test_each_listener_speaks_its_own_protocol() -> None:
+def test_each_listener_uses_its_own_security_protocol() -> None:
     found = {each.advertised.name: (bool(each.tls), bool(each.sasl)) for each in config().listeners}
     assert found == {
         "PLAINTEXT": (False, False), "SSL": (True, False), "SASL_SSL": (True, True), "OUT": (False, True)
@@ -51,7 +51,7 @@ def test_each_listener_speaks_its_own_protocol() -> None:
     assert [each.advertised.security_protocol for each in config().listeners][-1] == "SASL_PLAINTEXT"
 
 
-def test_a_listener_may_have_keys_of_its_own() -> None:
+def test_listener_prefixed_keys_override_global_keys() -> None:
     values = {
         "listener.name.ssl.ssl.keystore.location": "/own.pem",
         "listener.name.ssl.ssl.enabled.protocols": "TLSv1.3",
@@ -61,7 +61,7 @@ def test_a_listener_may_have_keys_of_its_own() -> None:
     assert str(tls(values, "SASL_SSL").stores.key_store) == "/k.pem"
 
 
-def test_certificates_of_clients_on_a_listener_with_logins_are_asked_for_there_alone() -> None:
+def test_a_sasl_listener_uses_only_its_prefixed_client_auth_key() -> None:
     """KIP-684."""
     values = {"ssl.client.auth": "required", "ssl.truststore.location": "/t.pem"}
     assert tls(values).client_auth is ClientAuth.REQUIRED
@@ -70,7 +70,7 @@ def test_certificates_of_clients_on_a_listener_with_logins_are_asked_for_there_a
     assert tls(values, "SASL_SSL").client_auth is ClientAuth.REQUESTED
 
 
-def test_keys_and_certificates_may_stand_in_the_configuration_itself() -> None:
+def test_keys_and_certificates_can_be_given_inline() -> None:
     values = {
         "ssl.keystore.location": "",
         "ssl.keystore.key": "KEY",
@@ -82,7 +82,7 @@ def test_keys_and_certificates_may_stand_in_the_configuration_itself() -> None:
     assert (stores.key_store.text, stores.trust_store and stores.trust_store.text) == ("KEY\nCHAIN", "TRUSTED")
 
 
-def test_users_of_plain_come_from_a_plain_key_or_from_a_login_module() -> None:
+def test_plain_users_come_from_a_config_key_or_a_login_module() -> None:
     assert sasl({}).mechanisms[PLAIN].users == {"alice": "SECRET:1", "bob": "SECRET2"}
     values = {
         "blumfeld.sasl.plain.users": "",
@@ -93,7 +93,7 @@ def test_users_of_plain_come_from_a_plain_key_or_from_a_login_module() -> None:
     assert sasl(values, "OUT").mechanisms[PLAIN].users == {"carol": "c"}
 
 
-def test_each_mechanism_may_have_its_own_session() -> None:
+def test_session_lifetime_can_be_set_per_mechanism() -> None:
     values = {"connections.max.reauth.ms": "5000", "listener.name.out.scram-sha-512.connections.max.reauth.ms": "7000"}
     found = {name: each.session_ms_max for name, each in sasl(values, "OUT").mechanisms.items()}
     assert found == {"PLAIN": 5000, "SCRAM-SHA-512": 7000}
@@ -102,7 +102,7 @@ def test_each_mechanism_may_have_its_own_session() -> None:
 TOKENS = {"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": "https://issuer.example/keys"}
 
 
-def test_tokens_are_checked_with_the_keys_of_an_address() -> None:
+def test_tokens_are_validated_with_keys_from_the_jwks_url() -> None:
     values = {**TOKENS, "sasl.oauthbearer.expected.audience": "a,b", "sasl.oauthbearer.clock.skew.seconds": "5"}
     values["listener.name.out.oauthbearer.sasl.server.callback.handler.class"] = (
         f"{SECURITY}oauthbearer.OAuthBearerValidatorCallbackHandler"
@@ -121,7 +121,7 @@ def test_tokens_are_checked_with_the_keys_of_an_address() -> None:
             f"{SECURITY}oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"},
     ],
 )  # fmt: skip
-def test_tokens_without_a_signature_are_taken_only_when_that_is_said(values: dict[str, str]) -> None:
+def test_unsigned_tokens_are_accepted_only_if_configured(values: dict[str, str]) -> None:
     found = sasl({**TOKENS, "sasl.oauthbearer.jwks.endpoint.url": "", **values}).mechanisms[OAUTHBEARER].tokens
     assert found is not None
     assert found.keys is None
@@ -167,8 +167,8 @@ def test_refused(values: dict[str, str], words: str) -> None:
     assert "SECRET" not in str(caught.value)
 
 
-def test_what_is_refused_on_secured_listeners_alone_changes_nothing_on_others() -> None:
-    """As it did before there were any."""
+def test_unsupported_security_settings_are_ignored_without_secured_listeners() -> None:
+    """Such configs were accepted before secured listeners were supported, and must keep working."""
     plain = {"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093", "principal.builder.class": "com.example.Own"}
     assert len(config(**plain, **{"ssl.cipher.suites": "X", "sasl.enabled.mechanisms": "GSSAPI"}).listeners) == 1
 
@@ -183,12 +183,12 @@ def test_what_is_refused_on_secured_listeners_alone_changes_nothing_on_others() 
         ({"super.users": "User:admin"}, "everybody may do everything"),
     ],
 )
-def test_what_may_be_a_mistake_is_said(values: dict[str, str], words: str) -> None:
+def test_likely_mistakes_cause_a_warning(values: dict[str, str], words: str) -> None:
     assert any(words in warning for warning in config(**values).properties.warnings)
     assert not any(words in warning for warning in config().properties.warnings)
 
 
-def test_no_secret_is_shown_by_what_holds_it() -> None:
+def test_repr_does_not_show_secrets() -> None:
     values = {
         "ssl.key.password": "SECRET", "ssl.keystore.password": "SECRET", "ssl.truststore.location": "/t",
         "ssl.truststore.password": "SECRET", "sasl.jaas.config": f'{MODULE} user_a="SECRET";',
@@ -199,5 +199,5 @@ def test_no_secret_is_shown_by_what_holds_it() -> None:
     assert "SECRET" not in repr(found.properties.of_listener("out", "plain"))
 
 
-def test_old_versions_of_tls_may_be_named_and_are_not_used():
+def test_old_tls_versions_are_accepted_in_the_config_but_not_enabled():
     assert tls({"ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1"}).versions == {"TLSv1.2"}

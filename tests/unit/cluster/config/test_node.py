@@ -1,4 +1,4 @@
-"""A server.properties that cannot be meant is refused before anything starts, in words that name key and value."""
+"""Tests that an invalid server.properties is rejected before startup, with an error that names the key and value."""
 
 import pytest
 
@@ -64,18 +64,18 @@ def test_refused(values: dict[str, str], words: tuple[str, ...]) -> None:
         assert word in str(caught.value)
 
 
-def test_an_unknown_key_is_a_warning_with_the_key_that_was_meant() -> None:
+def test_an_unknown_key_causes_a_warning_with_a_suggestion() -> None:
     (warning,) = BrokerProperties.of({"num.partition": "3"}).warnings
     assert "num.partition is not a key" in warning
     assert "did you mean num.partitions?" in warning
 
 
-def test_listeners_on_any_free_port_are_not_the_same() -> None:
+def test_listeners_on_port_zero_do_not_conflict() -> None:
     found = config(listeners="PLAINTEXT://127.0.0.1:0,OTHER://127.0.0.1:0,CONTROLLER://127.0.0.1:0")
     assert [listener.bind.port for listener in found.listeners] == [0, 0]
 
 
-def test_a_voter_may_be_known_by_another_address_than_it_binds() -> None:
+def test_a_voter_address_may_differ_from_its_bind_address() -> None:
     found = config(
         listeners="PLAINTEXT://:9092,CONTROLLER://0.0.0.0:9093", controller_quorum_voters="1@outside.example:19093"
     )
@@ -83,14 +83,14 @@ def test_a_voter_may_be_known_by_another_address_than_it_binds() -> None:
     assert found.controller_bind == Endpoint("0.0.0.0", 9093)
 
 
-def test_a_broker_without_a_number_is_refused() -> None:
+def test_a_negative_broker_id_is_rejected() -> None:
     with pytest.raises(ConfigError, match=r"broker\.id=-1 is not a valid node id"):
         node_config(BrokerProperties.of({"broker.id": "-1"}))
 
 
 @pytest.mark.parametrize("server", ["localhost:9093", "127.0.0.1:9093", "kafka:9093"])
-def test_the_only_controller_may_be_known_by_its_address(server: str) -> None:
-    """As in the server.properties that Kafka 4 brings."""
+def test_a_single_controller_can_be_configured_by_bootstrap_server(server: str) -> None:
+    """The server.properties shipped with Kafka 4 does this."""
     found = config(
         listeners="PLAINTEXT://:9092,CONTROLLER://:9093",
         advertised_listeners="PLAINTEXT://kafka:9092,CONTROLLER://localhost:9093",
@@ -100,7 +100,7 @@ def test_the_only_controller_may_be_known_by_its_address(server: str) -> None:
     assert not found.properties.warnings
 
 
-def test_voters_count_more_than_addresses_without_ids() -> None:
+def test_quorum_voters_take_precedence_over_bootstrap_servers() -> None:
     found = config(controller_quorum_bootstrap_servers="a:1,b:2", controller_quorum_voters="1@127.0.0.1:9093")
     assert found.voters == {1: Endpoint("127.0.0.1", 9093)}
 
@@ -118,7 +118,7 @@ EVERYWHERE = "PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093"
         ("1@localhost:9093,2@b.example:9093", "localhost"),
     ],
 )
-def test_who_listens_everywhere_tells_the_name_that_other_machines_know(voters: str, host: str) -> None:
+def test_a_wildcard_listener_advertises_a_host_name_and_warns(voters: str, host: str) -> None:
     found = config(listeners=EVERYWHERE, controller_quorum_voters=voters)
     assert (found.listeners[0].advertised.host, found.node_host) == (host, host)
     (warning,) = found.properties.warnings

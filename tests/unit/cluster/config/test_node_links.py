@@ -1,4 +1,4 @@
-"""Where nodes reach each other, how they prove themselves, and what is said of each port."""
+"""Tests for the addresses and authentication that nodes use with each other, and for the description of each port."""
 
 import pytest
 
@@ -35,13 +35,13 @@ def config(listeners, values=None):
         ("SASL_SSL", {NAME: "SASL_SSL", PROTOCOL: "PLAINTEXT"}, "SASL_SSL", "PLAINTEXT"),
     ],
 )
-def test_brokers_meet_on_the_listener_that_kafka_would_use(listeners, values, listener, protocol):
+def test_the_inter_broker_listener_is_chosen_as_in_kafka(listeners, values, listener, protocol):
     found = config(listeners, values)
     assert (found.inter_broker_listener.advertised.name, found.broker_link.protocol) == (listener, protocol)
     assert found.node_bind is None
 
 
-def test_a_port_of_their_own_is_on_the_host_of_that_listener():
+def test_a_dedicated_node_port_binds_to_the_inter_broker_listener_host():
     found = config("HOST INTERNAL", {NAME: "INTERNAL", "blumfeld.node.port": "9094"})
     assert (found.node_bind, found.node_host) == (Endpoint("10.0.0.2", 9094), "10.0.0.2")
 
@@ -55,7 +55,7 @@ def test_a_port_of_their_own_is_on_the_host_of_that_listener():
         ({PROTOCOL: "SSL"}, "SSL"),
     ],
 )
-def test_controllers_speak_the_protocol_of_their_listener_also_for_a_pure_broker(values, protocol):
+def test_the_controller_link_uses_the_controller_listener_protocol_also_on_broker_only_nodes(values, protocol):
     broker = {"process.roles": "broker", "listeners": "PLAINTEXT://:9092", "controller.quorum.voters": "9@c:9093"}
     for more in ({}, broker):
         assert config("PLAINTEXT", values | more).controller_link.protocol == protocol
@@ -70,7 +70,7 @@ def test_controllers_speak_the_protocol_of_their_listener_also_for_a_pure_broker
         ("SSL", {NAME: "SSL", "ssl.truststore.location": ""}, "ssl.truststore.location"),
     ],
 )
-def test_security_between_nodes_that_cannot_work_is_refused(listeners, values, words):
+def test_invalid_inter_node_security_is_rejected(listeners, values, words):
     with pytest.raises(ConfigError, match=words):
         config(listeners, values)
 
@@ -86,14 +86,14 @@ def test_security_between_nodes_that_cannot_work_is_refused(listeners, values, w
         ("SASL_SSL", {PROTOCOL: "SASL_SSL", MAP: "CONTROLLER:SASL_PLAINTEXT"}, []),
     ],
 )
-def test_every_port_is_listed_and_the_unprotected_ones_are_called_so(listeners, values, unprotected):
+def test_every_port_is_listed_and_unprotected_ports_are_marked(listeners, values, unprotected):
     lines = list(describe_ports(config(listeners, values)))
     assert len(lines) == 3
     assert [line.split()[0] for line in lines if "unprotected" in line] == unprotected
     assert "SECRET" not in "".join(lines)
 
 
-def test_an_open_controller_beside_checked_clients_is_warned_of_also_on_a_single_node():
+def test_an_unprotected_controller_with_authenticated_clients_warns_even_on_a_single_node():
     def warns(found):
         return any("anyone who reaches the controller" in warning for warning in found.properties.warnings)
 
@@ -102,7 +102,7 @@ def test_an_open_controller_beside_checked_clients_is_warned_of_also_on_a_single
     assert not warns(config("", {"listeners": "SASL_SSL://a:9092,CONTROLLER://127.0.0.1:9093"}))
 
 
-def test_a_broker_that_other_machines_cannot_reach_is_warned_of():
+def test_a_broker_unreachable_from_other_machines_causes_a_warning():
     values = {"advertised.listeners": "HOST://localhost:9092", "controller.quorum.voters": "1@a:9093,2@b:9093"}
     assert "cannot replicate from this one" in "".join(config("HOST INTERNAL", values).properties.warnings)
     assert "cannot replicate" not in "".join(config("HOST INTERNAL", values | {NAME: "INTERNAL"}).properties.warnings)

@@ -1,4 +1,4 @@
-"""server.properties is read as Java reads it, however it was saved."""
+"""Tests that server.properties is parsed as Java parses it, regardless of encoding and line endings."""
 
 import pytest
 from hypothesis import given
@@ -38,7 +38,7 @@ PLAIN = "node.id=7\nlisteners=PLAINTEXT://h:9092\n"
         "node.id=1\n" + PLAIN,
     ],
 )
-def test_forms_of_the_same_file(content: str | bytes) -> None:
+def test_equivalent_files_parse_to_the_same_values(content: str | bytes) -> None:
     assert parse_properties(content, "f") == WANTED
 
 
@@ -59,7 +59,7 @@ def test_forms_of_the_same_file(content: str | bytes) -> None:
         ("k=a\\\n\nj=1", "a"),
     ],
 )
-def test_values(content: str | bytes, value: str) -> None:
+def test_values_are_parsed_as_in_java(content: str | bytes, value: str) -> None:
     assert parse_properties(content, "f")["k"] == value
 
 
@@ -78,7 +78,7 @@ def test_refused(content: str | bytes, words: str) -> None:
 
 
 @given(st.dictionaries(st.sampled_from(["a", "b.c"]), st.text().map(str.strip)))
-def test_what_is_written_is_read_again(values: dict[str, str]) -> None:
+def test_rendered_properties_round_trip(values: dict[str, str]) -> None:
     assert parse_properties(render_properties(values), "f") == values
 
 
@@ -98,29 +98,29 @@ def test_what_is_written_is_read_again(values: dict[str, str]) -> None:
         ("group.initial.rebalance.delay.ms", "-1", 0),
     ],
 )
-def test_values_that_kafka_takes_are_taken(key: str, text: str, value: object) -> None:
+def test_values_that_kafka_accepts_are_accepted(key: str, text: str, value: object) -> None:
     assert BrokerProperties.of({key: text}).get(key) == value
 
 
 @pytest.mark.parametrize("text", ["", "+", "+-5", "1_000", "1e3", "٣", "5 6", "0x10", "9" * 30])
-def test_what_is_no_number_is_refused(text: str) -> None:
+def test_an_invalid_number_is_rejected(text: str) -> None:
     with pytest.raises(ConfigError, match=r"num\.partitions"):
         BrokerProperties.of({"num.partitions": text})
 
 
-def test_keys_of_kafka_that_change_nothing_are_one_line() -> None:
+def test_kafka_keys_without_effect_are_listed_in_one_warning() -> None:
     given = {"offsets.load.buffer.size": "2", "socket.send.buffer.bytes": "1", "num.replica.fetchers": "2"}
     (warning,) = BrokerProperties.of(given).warnings
     assert "change nothing here: offsets.load.buffer.size, socket.send.buffer.bytes" in warning
 
 
-def test_an_authorizer_that_is_not_there_is_refused() -> None:
-    """Who wrote it would believe that somebody decides."""
+def test_an_unsupported_authorizer_is_rejected() -> None:
+    """If the key were ignored, the operator would assume that requests are being authorized."""
     with pytest.raises(ConfigError, match=r"authorizer\.class\.name.*it takes one of org\.apache.*StandardAuthorizer"):
         BrokerProperties.of({"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer"})
 
 
-def test_names_of_super_users_may_hold_commas() -> None:
+def test_super_user_names_may_contain_commas() -> None:
     given = {"super.users": "User:CN=alice,O=example; User:bob;"}
     assert BrokerProperties.of(given).list("super.users") == ("User:CN=alice,O=example", "User:bob")
     with pytest.raises(ConfigError, match=r"super\.users.*User:alice;User:bob"):

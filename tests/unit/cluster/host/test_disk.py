@@ -1,4 +1,4 @@
-"""What every Disk promises, whichever it is: each implementation runs the whole suite."""
+"""Contract tests for `Disk`. Each implementation runs the whole suite."""
 
 import asyncio
 import errno
@@ -17,7 +17,7 @@ from cluster.seams import Buffer, Disk, Payload, Unreadable
 from cluster.storage import TEMPORARY_SUFFIX, read_file, replace_file
 from tests.sim.disk import Health, Medium, SimDisk
 
-#: Name -> a new, empty disk.
+#: Factories for a new, empty disk, by implementation name.
 DISKS: dict[str, Callable[[Path], Disk]] = {
     "host": lambda root: HostDisk(str(root / "disk")),
     "simulated": lambda _root: SimDisk(Medium(seed=1)),
@@ -29,7 +29,7 @@ def disk(request: pytest.FixtureRequest, tmp_path: Path) -> Disk:
     return DISKS[request.param](tmp_path)
 
 
-def test_a_file_is_made_only_when_asked_for(disk: Disk) -> None:
+def test_a_file_is_created_only_with_the_create_flag(disk: Disk) -> None:
     for look in (disk.open, disk.file_size):
         with pytest.raises(FileNotFoundError):
             look("a")
@@ -43,20 +43,20 @@ def test_creating_an_existing_file_keeps_its_content(disk: Disk) -> None:
     assert disk.open("a", create=True).pread(100, 0) == b"content"
 
 
-def test_a_write_is_seen_at_once_through_every_open_file(disk: Disk) -> None:
+def test_a_write_is_immediately_visible_through_every_handle(disk: Disk) -> None:
     one, other = disk.open("a", create=True), disk.open("a")
     assert one.pwrite([b"hello"], 0) == 5
     assert other.pread(5, 0) == b"hello"
     assert other.size() == disk.file_size("a") == 5
 
 
-def test_buffers_of_every_kind_are_written_one_behind_the_other(disk: Disk) -> None:
+def test_buffers_of_every_type_are_written_consecutively(disk: Disk) -> None:
     file = disk.open("a", create=True)
     assert file.pwrite([b"ab", bytearray(b"cd"), memoryview(b"xefx")[1:3], b""], 3) == 6
     assert file.pread(100, 0) == b"\0\0\0abcdef"
 
 
-def test_more_buffers_than_one_system_call_takes(disk: Disk) -> None:
+def test_a_write_may_have_more_buffers_than_one_system_call_accepts(disk: Disk) -> None:
     file = disk.open("a", create=True)
     assert file.pwrite([b"xy"] * 3_000, 0) == 6_000
     assert file.pread(6_001, 0) == b"xy" * 3_000
@@ -70,7 +70,7 @@ def test_a_read_is_short_only_at_the_end(disk: Disk) -> None:
     assert file.pread(0, 0) == b""
 
 
-def test_truncation_cuts_and_extends_with_zeros(disk: Disk) -> None:
+def test_truncate_shortens_or_extends_with_zeros(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"0123456789"], 0)
     file.truncate(4)
@@ -79,7 +79,7 @@ def test_truncation_cuts_and_extends_with_zeros(disk: Disk) -> None:
     assert file.pread(10, 0) == b"0123\0\0"
 
 
-def test_both_syncs_return_and_leave_the_content(disk: Disk) -> None:
+def test_both_sync_methods_preserve_the_content(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"x"], 0)
     file.sync()
@@ -87,7 +87,7 @@ def test_both_syncs_return_and_leave_the_content(disk: Disk) -> None:
     assert file.pread(2, 0) == b"x"
 
 
-def test_a_settled_file_is_what_was_written(disk: Disk) -> None:
+def test_settle_preserves_the_content(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"x" * 200_000], 0)
     file.settle(100_000)
@@ -99,8 +99,8 @@ def test_a_settled_file_is_what_was_written(disk: Disk) -> None:
         file.settle()
 
 
-def test_a_simulated_sync_that_failed_is_forgotten_until_the_file_is_settled() -> None:
-    """Linux says once that it could not write, and shows what is not there."""
+def test_data_lost_in_a_failed_simulated_sync_stays_readable_until_settle() -> None:
+    """Linux reports a write-back error only once, and keeps serving the unwritten data from the page cache."""
     disk = SimDisk(Medium(seed=1))
     file = disk.open("a", create=True)
     file.pwrite([b"on disk"], 0)
@@ -116,7 +116,7 @@ def test_a_simulated_sync_that_failed_is_forgotten_until_the_file_is_settled() -
 
 
 def test_files_are_synced_on_macos_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It has no fdatasync; F_GETFD stands in for its F_FULLFSYNC."""
+    """macOS has no fdatasync. The test substitutes F_GETFD for F_FULLFSYNC."""
     monkeypatch.delattr(os, "fdatasync")
     monkeypatch.delattr(os, "posix_fadvise")
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", fcntl.F_GETFD, raising=False)
@@ -126,7 +126,7 @@ def test_files_are_synced_on_macos_too(tmp_path: Path, monkeypatch: pytest.Monke
     asyncio.run(file.sync_async())
 
 
-def test_a_file_may_be_closed_while_it_is_synced(disk: Disk) -> None:
+def test_a_file_may_be_closed_during_a_sync(disk: Disk) -> None:
     async def close_during_sync() -> None:
         file = disk.open("a", create=True)
         file.pwrite([b"x" * 100_000], 0)
@@ -139,7 +139,7 @@ def test_a_file_may_be_closed_while_it_is_synced(disk: Disk) -> None:
     assert disk.open("a").size() == 100_000
 
 
-def test_a_second_close_is_nothing_and_a_closed_file_is_an_error(disk: Disk) -> None:
+def test_close_is_idempotent_and_using_a_closed_file_raises(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.close()
     file.close()
@@ -153,7 +153,7 @@ def test_a_second_close_is_nothing_and_a_closed_file_is_an_error(disk: Disk) -> 
         asyncio.run(file.sync_async())
 
 
-def test_an_open_file_outlives_its_name(disk: Disk) -> None:
+def test_an_open_file_stays_readable_after_unlink(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"still here"], 0)
     disk.unlink("a")
@@ -169,7 +169,7 @@ def test_a_rename_replaces_a_file(disk: Disk) -> None:
     assert not disk.exists("new")
 
 
-def test_a_folder_may_be_renamed_with_what_is_in_it(disk: Disk) -> None:
+def test_a_directory_is_renamed_with_its_contents(disk: Disk) -> None:
     disk.mkdir("a/b")
     disk.open("a/b/file", create=True).pwrite([b"x"], 0)
     disk.rename("a", "c")
@@ -177,7 +177,7 @@ def test_a_folder_may_be_renamed_with_what_is_in_it(disk: Disk) -> None:
     assert not disk.exists("a")
 
 
-def test_what_is_not_there_cannot_be_renamed_unlinked_or_listed(disk: Disk) -> None:
+def test_a_missing_path_cannot_be_renamed_unlinked_or_listed(disk: Disk) -> None:
     with pytest.raises(FileNotFoundError):
         disk.rename("a", "b")
     with pytest.raises(FileNotFoundError):
@@ -186,7 +186,7 @@ def test_what_is_not_there_cannot_be_renamed_unlinked_or_listed(disk: Disk) -> N
         disk.listdir("a")
 
 
-def test_folders_are_made_with_their_parents_and_listed_in_order(disk: Disk) -> None:
+def test_directories_are_created_with_parents_and_listed_in_order(disk: Disk) -> None:
     disk.mkdir("a/b")
     disk.mkdir("a/b")
     for name in ("z", "a", "m"):
@@ -198,7 +198,7 @@ def test_folders_are_made_with_their_parents_and_listed_in_order(disk: Disk) -> 
     assert not disk.is_dir("nothing")
 
 
-def test_only_an_empty_folder_is_removed(disk: Disk) -> None:
+def test_only_an_empty_directory_can_be_removed(disk: Disk) -> None:
     disk.mkdir("a")
     disk.open("a/file", create=True).close()
     with pytest.raises(OSError) as caught:
@@ -209,7 +209,7 @@ def test_only_an_empty_folder_is_removed(disk: Disk) -> None:
     assert not disk.exists("a")
 
 
-def test_names_are_synced_by_folder_and_the_root_is_the_empty_path(disk: Disk) -> None:
+def test_fsync_dir_accepts_existing_directories_and_the_empty_path_as_root(disk: Disk) -> None:
     disk.mkdir("a")
     disk.fsync_dir("a")
     disk.fsync_dir("")
@@ -217,7 +217,7 @@ def test_names_are_synced_by_folder_and_the_root_is_the_empty_path(disk: Disk) -
         disk.fsync_dir("b")
 
 
-def test_names_are_synced_off_the_event_loop_too(disk: Disk) -> None:
+def test_directories_can_be_synced_asynchronously(disk: Disk) -> None:
     async def sync() -> None:
         disk.mkdir("a")
         await asyncio.gather(disk.fsync_dir_async("a"), disk.fsync_dir_async(""))
@@ -227,7 +227,7 @@ def test_names_are_synced_off_the_event_loop_too(disk: Disk) -> None:
     asyncio.run(sync())
 
 
-def test_a_lock_is_held_by_one_until_it_is_closed(disk: Disk) -> None:
+def test_a_lock_is_exclusive_until_closed(disk: Disk) -> None:
     lock = disk.lock("lock")
     with pytest.raises(BlockingIOError):
         disk.lock("lock")
@@ -236,19 +236,19 @@ def test_a_lock_is_held_by_one_until_it_is_closed(disk: Disk) -> None:
 
 
 @pytest.mark.parametrize("path", ["../x", "a/../../x", "/etc", "a//b", ".", "a/./b"])
-def test_no_path_leaves_the_disk(disk: Disk, path: str) -> None:
+def test_absolute_and_non_normalized_paths_are_rejected(disk: Disk, path: str) -> None:
     with pytest.raises(AssertionError):
         disk.open(path, create=True)
 
 
-def test_there_is_room(disk: Disk) -> None:
+def test_a_new_disk_reports_free_space(disk: Disk) -> None:
     assert disk.size_bytes() >= disk.free_bytes() > 0
     assert disk.has_room(1 << 20)
     assert disk.listdir("") == []
 
 
 @pytest.mark.parametrize("durable", [True, False])
-def test_a_replaced_file_has_the_new_content_and_no_leftover(disk: Disk, durable: bool) -> None:
+def test_replace_file_writes_the_new_content_and_leaves_no_temporary_file(disk: Disk, durable: bool) -> None:
     disk.mkdir("a")
     replace_file(disk, "a/file", b"a longer first content", durable=durable)
     replace_file(disk, "a/file", b"second", durable=durable)
@@ -256,7 +256,7 @@ def test_a_replaced_file_has_the_new_content_and_no_leftover(disk: Disk, durable
     assert disk.listdir("a") == ["file"]
 
 
-def test_a_leftover_of_an_interrupted_replacement_does_no_harm(disk: Disk) -> None:
+def test_replace_file_ignores_a_stale_temporary_file(disk: Disk) -> None:
     disk.open("file" + TEMPORARY_SUFFIX, create=True).pwrite([b"half of something much longer"], 0)
     replace_file(disk, "file", b"whole")
     assert read_file(disk, "file", 100) == b"whole"
@@ -269,14 +269,14 @@ def test_a_file_is_read_whole_or_not_at_all(disk: Disk) -> None:
     assert read_file(disk, "nothing", 4) is None
 
 
-def test_a_simulated_sync_does_not_outlive_a_slow_disk_by_much() -> None:
-    """One of a minute passed for groups that never come to rest, and for a replica that never joins its ISR."""
+def test_simulated_sync_delay_on_a_slow_disk_is_bounded() -> None:
+    """A minute-long sync caused false reports of groups that never stabilize and replicas that never join the ISR."""
     medium = Medium(seed=1)
     medium.health = Health(sync_s=(0.04, 0.04), hiccup=1.0, slowness=100.0)
     assert medium.sync_delay_s() == pytest.approx(4.0)
 
 
-def test_work_that_is_done_together_is_all_done_though_some_fails(disk: Disk) -> None:
+def test_all_jobs_in_a_batch_run_even_if_one_fails(disk: Disk) -> None:
     done = []
 
     def work(number: int) -> None:
@@ -291,7 +291,7 @@ def test_work_that_is_done_together_is_all_done_though_some_fails(disk: Disk) ->
     assert done[-1] == "last"
 
 
-# What is sent without being read.
+# File ranges that are sent without being read into memory (zero-copy).
 
 
 def read_all(unread: Payload, step: int) -> bytes:
@@ -303,7 +303,7 @@ def read_all(unread: Payload, step: int) -> bytes:
     return b"".join(pieces)
 
 
-def test_unread_bytes_are_those_of_the_file_even_when_it_is_gone(disk: Disk) -> None:
+def test_a_file_range_stays_readable_after_the_file_is_deleted(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"0123456789"], 0)
     unread = file.unread(5, 2)
@@ -314,9 +314,7 @@ def test_unread_bytes_are_those_of_the_file_even_when_it_is_gone(disk: Disk) -> 
     assert read_all(unread, 2) == b"23456"
 
 
-def test_what_a_disk_cannot_read_is_told_with_the_name_of_the_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_read_error_names_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([b"0123456789"], 0)
     unread = file.unread(5, 2)
@@ -331,7 +329,7 @@ def test_what_a_disk_cannot_read_is_told_with_the_name_of_the_file(
         unread.read(5)
 
 
-def test_a_socket_takes_unread_bytes_as_it_has_room(tmp_path: Path) -> None:
+def test_a_file_range_is_sent_as_the_socket_becomes_writable(tmp_path: Path) -> None:
     content = random.Random(1).randbytes(5_000_000)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([content], 0)
@@ -353,9 +351,7 @@ def test_a_socket_takes_unread_bytes_as_it_has_room(tmp_path: Path) -> None:
     assert received == content[7:]
 
 
-def test_files_that_wait_for_slow_sockets_are_bounded_in_number(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_number_of_open_file_ranges_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.host.disk.UNREAD_MAX", HostFileRange.count + 2)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([b"0123456789"], 0)

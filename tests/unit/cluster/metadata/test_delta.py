@@ -1,4 +1,4 @@
-"""What a broker has to do to get from one image to the next."""
+"""Tests for the changes that a broker must apply to get from one metadata image to the next."""
 
 from cluster.metadata.commands import (
     ConfigChange,
@@ -27,12 +27,12 @@ def _numbers(changes: tuple[PartitionDelta, ...]) -> list[tuple[str, int]]:
     return [(change.topic, change.partition) for change in changes]
 
 
-def test_equal_images_differ_in_nothing() -> None:
+def test_equal_images_have_an_empty_delta() -> None:
     image = _world().image
     assert delta_of(1, image, image) == MetadataDelta()
 
 
-def test_a_broker_that_starts_takes_every_partition_it_holds() -> None:
+def test_the_first_delta_contains_every_partition_of_the_broker() -> None:
     image = _world().image
     delta = delta_of(2, MetadataImage(), image)
     assert _numbers(delta.to_lead) == [("t", 1)]
@@ -41,7 +41,7 @@ def test_a_broker_that_starts_takes_every_partition_it_holds() -> None:
     assert all(change.old is None for change in (*delta.to_lead, *delta.to_follow))
 
 
-def test_an_election_makes_leaders_and_followers() -> None:
+def test_an_election_changes_leader_and_follower_roles() -> None:
     world = _world()
     before = world.image
     world.fence(1)
@@ -54,7 +54,7 @@ def test_an_election_makes_leaders_and_followers() -> None:
     assert delta_of(3, before, world.image) == MetadataDelta(brokers=(1,))
 
 
-def test_a_partition_without_leader_is_followed() -> None:
+def test_replicas_of_a_leaderless_partition_become_followers() -> None:
     world = _world()
     world.fence(1)
     before = world.image
@@ -73,7 +73,7 @@ def test_an_isr_change_keeps_the_role() -> None:
         assert (delta.to_lead, delta.to_follow) == ((), ())
 
 
-def test_a_leader_elected_again_leads_anew() -> None:
+def test_a_reelected_leader_becomes_leader_again() -> None:
     world = _world()
     before = world.image
     world.fence(1)
@@ -84,7 +84,7 @@ def test_a_leader_elected_again_leads_anew() -> None:
     assert _numbers(delta.to_lead) == [("t", 0)]
 
 
-def test_new_partitions_and_only_those_are_taken() -> None:
+def test_adding_partitions_yields_only_the_new_partitions() -> None:
     world = _world()
     before = world.image
     world.do(CreatePartitions(topics=(NewPartitions(name="t", count=3, assignments=((3, 1),)),)))
@@ -93,7 +93,7 @@ def test_new_partitions_and_only_those_are_taken() -> None:
     assert _numbers(delta_of(3, before, world.image).to_lead) == [("t", 2)]
 
 
-def test_a_deleted_topic_is_deleted_where_it_was_held() -> None:
+def test_a_deleted_topic_is_deleted_on_its_replicas() -> None:
     world = _world()
     before = world.image
     world.do(DeleteTopics(topics=(TopicReference(name="t"),)))
@@ -124,7 +124,7 @@ def _configured(world: World, kind: ResourceType, name: str, key: str) -> Metada
     return delta_of(1, before, world.image)
 
 
-def test_configurations_that_changed_are_named() -> None:
+def test_the_delta_lists_changed_configs() -> None:
     world = _world()
     world.create("u", (1,))
     assert _configured(world, ResourceType.TOPIC, "t", "retention.ms") == MetadataDelta(topic_configs=("t",))

@@ -1,4 +1,4 @@
-"""Every metadata class and its message say the same, both ways, and bytes from outside are never trusted."""
+"""Tests that every metadata class round-trips through its protobuf message, and that decoding validates its input."""
 
 from typing import Any, get_type_hints
 
@@ -41,7 +41,7 @@ def test_a_value_survives_the_round_trip(cls: type[Any], data: st.DataObject) ->
     assert codec(cls).encode(codec(cls).decode(encoded)) == encoded
 
 
-def test_no_message_is_without_a_class_except_lists_and_unions() -> None:
+def test_every_message_except_lists_and_unions_has_a_class() -> None:
     named = {cls.__name__ for cls in value_classes()}
     rest = set(controller_pb2.DESCRIPTOR.message_types_by_name) - named
     assert rest == {"Int32List", "MetadataRecord", "Command", "CommandResult", "SubmitOutcome"}
@@ -77,45 +77,45 @@ def test_an_absent_list_differs_from_an_empty_one() -> None:
     assert codec(PartitionChangeRecord).decode(codec(PartitionChangeRecord).encode(empty)).isr == ()
 
 
-def test_an_id_of_the_wrong_length_is_named() -> None:
+def test_an_id_of_the_wrong_length_is_named_in_the_error() -> None:
     raw = controller_pb2.TopicRecord(topic_id=b"short", name="t").SerializeToString()
     with pytest.raises(ValueError, match=r"Topic.*topic_id.*16 bytes, not 5"):
         codec(TopicRecord).decode(raw)
 
 
-def test_an_unknown_enumeration_value_is_named() -> None:
+def test_an_unknown_enum_value_is_named_in_the_error() -> None:
     raw = controller_pb2.ElectLeaders(election=7).SerializeToString()
     with pytest.raises(ValueError, match=r"election: 7 is not a valid ElectionType"):
         codec(ElectLeaders).decode(raw)
 
 
-def test_a_missing_part_is_named() -> None:
+def test_a_missing_field_is_named_in_the_error() -> None:
     raw = controller_pb2.CausedRecord(cause=controller_pb2.Cause(event="e")).SerializeToString()
     with pytest.raises(ValueError, match=r"CausedRecord.record is missing"):
         codec(CausedRecord).decode(raw)
 
 
-def test_of_several_missing_parts_the_first_is_named() -> None:
+def test_the_error_names_the_first_of_several_missing_fields() -> None:
     with pytest.raises(ValueError, match=r"CausedRecord.record is missing"):
         codec(CausedRecord).decode(b"")
 
 
-def test_a_default_that_is_sent_says_more_than_a_field_that_is_left_out() -> None:
+def test_an_explicit_default_differs_from_an_absent_field() -> None:
     raw = controller_pb2.PartitionChangeRecord(topic_id=bytes(16), leader=0).SerializeToString()
     assert codec(PartitionChangeRecord).decode(raw).leader == 0
     raw = controller_pb2.PartitionChangeRecord(topic_id=bytes(16)).SerializeToString()
     assert codec(PartitionChangeRecord).decode(raw).leader is None
 
 
-def test_a_command_of_a_kind_that_is_not_known_is_an_error() -> None:
-    """What an older version of the software does with a newer command."""
+def test_an_unknown_command_type_is_an_error() -> None:
+    """This happens when an older version receives a command from a newer version."""
     raw = controller_pb2.CommandEnvelope(command=controller_pb2.Command(), client=bytes(16))
     raw.stamp.seed = bytes(16)
     with pytest.raises(ValueError, match="of a kind that this version does not know"):
         codec(CommandEnvelope).decode(raw.SerializeToString())
 
 
-def test_a_number_that_does_not_fit_is_an_error() -> None:
+def test_an_out_of_range_number_is_an_error() -> None:
     envelope = CommandEnvelope(
         stamp=Stamp(wall_ms=0, seed=ZERO_UUID),
         command=FenceBroker(broker_id=2**31, broker_epoch=0, reason="r"),

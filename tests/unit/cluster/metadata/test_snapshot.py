@@ -56,21 +56,21 @@ def _image() -> MetadataImage:
     return MetadataImage().apply(records, 7, 2)
 
 
-def test_an_image_survives_its_snapshot() -> None:
+def test_an_image_round_trips_through_a_snapshot() -> None:
     image = _image()
     snapshot = codec(MetadataSnapshot).decode(codec(MetadataSnapshot).encode(snapshot_of(image)))
     assert image_of(snapshot) == image
     assert image.removed_topics == {"gone": 5}
 
 
-def test_the_order_of_history_does_not_show_in_a_snapshot() -> None:
+def test_snapshot_bytes_do_not_depend_on_insertion_order() -> None:
     image = _image()
     other = image_of(snapshot_of(image))
     assert list(other.brokers) != list(image.brokers)
     assert codec(MetadataSnapshot).encode(snapshot_of(other)) == codec(MetadataSnapshot).encode(snapshot_of(image))
 
 
-def test_a_snapshot_with_a_topic_twice_is_refused() -> None:
+def test_a_snapshot_with_a_duplicate_topic_is_rejected() -> None:
     snapshot = snapshot_of(_image())
     twice = MetadataSnapshot(
         offset=snapshot.offset,

@@ -1,4 +1,4 @@
-"""What a watcher makes of an update."""
+"""Tests for applying a watch update to a metadata image."""
 
 import pytest
 
@@ -21,18 +21,18 @@ def _update(*entries: bytes, snapshot: bytes | None = None) -> bytes:
     return codec(WatchUpdate).encode(WatchUpdate(entries=entries, snapshot=snapshot))
 
 
-def test_entries_are_folded_in_order() -> None:
+def test_entries_are_applied_in_order() -> None:
     image = image_after(MetadataImage(), _update(_entry(3), _entry(5)))
     assert (image.offset, image.next_producer_id) == (5, 5)
 
 
-def test_what_is_held_already_is_skipped() -> None:
+def test_entries_already_applied_are_skipped() -> None:
     held = image_after(MetadataImage(), _update(_entry(5)))
     assert image_after(held, _update(_entry(3), _entry(5))) is held
     assert image_after(held, _update(_entry(5), _entry(6))).offset == 6
 
 
-def test_a_snapshot_replaces_and_an_older_one_does_not() -> None:
+def test_only_a_newer_snapshot_replaces_the_image() -> None:
     held = image_after(MetadataImage(), _update(_entry(5)))
     newer = MetadataImage(offset=9, controller_epoch=2, cluster_id="c")
     snapshot = codec(MetadataSnapshot).encode(snapshot_of(newer))
@@ -42,6 +42,6 @@ def test_a_snapshot_replaces_and_an_older_one_does_not() -> None:
 
 
 @pytest.mark.parametrize("data", [b"\xff", _update(b"\xff"), _update(snapshot=b"\xff")])
-def test_what_cannot_be_read_is_an_error(data: bytes) -> None:
+def test_a_malformed_update_is_an_error(data: bytes) -> None:
     with pytest.raises(ValueError):
         image_after(MetadataImage(), data)

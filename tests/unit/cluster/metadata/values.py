@@ -1,4 +1,4 @@
-"""Random values of every metadata class, within what its message can hold."""
+"""Hypothesis strategies for every metadata class, limited to values that its protobuf message can represent."""
 
 import types
 from dataclasses import is_dataclass
@@ -17,7 +17,7 @@ _MODULES = (records, image, snapshot, commands, results, messages, acls, quotas,
 
 
 def value_classes() -> list[type]:
-    """Every class that has a message; the image itself travels as its snapshot."""
+    """Return every class that has a protobuf message. `MetadataImage` is excluded because it is sent as a snapshot."""
     found: list[type] = [Endpoint, TopicPartition]
     for module in _MODULES:
         found += [

@@ -1,4 +1,4 @@
-"""Certificates of nodes, by an authority that exists for one test."""
+"""Node certificates issued by a temporary CA, for tests."""
 
 import tempfile
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from node.local.certificate_authority import make_certificates
 
 
 def files_of(folder: Path, *node_ids: int) -> dict[int, CertificateStores]:
-    """Files of nodes that are dialled at 127.0.0.1 and trust one another, by id."""
+    """Create certificate files for nodes at 127.0.0.1 that trust each other, and return the stores by node id."""
     key_stores = {node_id: folder / f"{node_id}.pem" for node_id in node_ids}
     make_certificates(folder / "ca.pem", key_stores, "127.0.0.1")
     return {

@@ -1,4 +1,4 @@
-"""Nodes reach each other whatever the environment, the distance, the names and the age of their certificates."""
+"""Tests that nodes connect despite proxy variables, high latency, DNS failures and certificate renewal."""
 
 import asyncio
 import logging
@@ -63,8 +63,8 @@ def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("tls", [False, True])
-def test_nodes_that_are_far_apart_connect(tmp_path: Path, tls: bool) -> None:
-    """Whatever is sent arrives a quarter of a second later."""
+def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> None:
+    """The link delays all data by 250 ms."""
 
     async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         loop = asyncio.get_running_loop()
@@ -97,7 +97,7 @@ def test_nodes_that_are_far_apart_connect(tmp_path: Path, tls: bool) -> None:
 
 
 @pytest.mark.parametrize(("listens", "dialled"), [("", "::1"), ("", "127.0.0.1"), ("::", "::1"), ("::1", "::1")])
-def test_ipv6_alone_is_enough(listens: str, dialled: str) -> None:
+def test_nodes_connect_over_ipv6_and_dual_stack_listeners(listens: str, dialled: str) -> None:
     async def main() -> None:
         client = GrpcNet("broker-2")
         async with serving(GrpcNet("broker-1"), listens) as endpoint:
@@ -107,7 +107,7 @@ def test_ipv6_alone_is_enough(listens: str, dialled: str) -> None:
     asyncio.run(main())
 
 
-#: A node that stops while it is asked twenty questions.
+#: A script that stops a node while 20 calls are in flight.
 STOP_WHILE_ASKED = """
 import asyncio
 from cluster.ids import Endpoint
@@ -135,10 +135,11 @@ print("stopped")
 """
 
 
-def test_who_stops_while_it_is_asked_says_nothing_of_it() -> None:
-    """gRPC's library writes a traceback for each question that it is still busy with when the event loop ends.
+def test_stopping_with_calls_in_flight_prints_no_traceback() -> None:
+    """grpcio prints a traceback for each call that is still in progress when the event loop ends.
 
-    Each time in a process of its own, as nodes are: of several loops in one, gRPC tells one about the end of another.
+    Each run uses its own process, as a node does: with several loops in one process, gRPC reports the shutdown of one
+    loop to another.
     """
     for _ in range(5):
         node = subprocess.run(
@@ -149,7 +150,7 @@ def test_who_stops_while_it_is_asked_says_nothing_of_it() -> None:
 
 
 class FakeChannel:
-    """Fails, like one whose name nobody knows."""
+    """A channel that always fails, as if its host name did not resolve."""
 
     state = grpc.ChannelConnectivity.TRANSIENT_FAILURE
     closed = False
@@ -161,8 +162,8 @@ class FakeChannel:
         self.closed = True
 
 
-def test_a_connection_that_failed_is_made_anew_after_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A name that was unknown is looked up again: gRPC itself would wait for up to two minutes."""
+def test_a_failed_channel_is_recreated_after_a_delay(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Recreating the channel resolves the host name again. gRPC alone would wait for up to two minutes."""
 
     async def main() -> None:
         made: list[FakeChannel] = []
@@ -188,8 +189,8 @@ def test_a_connection_that_failed_is_made_anew_after_a_while(monkeypatch: pytest
     asyncio.run(main())
 
 
-def test_renewed_certificates_are_used_without_a_restart_and_break_nothing(tmp_path: Path) -> None:
-    """Here even the authority is another one, so that neither side could connect with what it had at first."""
+def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path: Path) -> None:
+    """The CA changes too, so neither side could connect with its original certificates."""
     files = files_of(tmp_path, 1, 2)
 
     async def main() -> None:
@@ -218,10 +219,10 @@ def test_renewed_certificates_are_used_without_a_restart_and_break_nothing(tmp_p
     asyncio.run(main())
 
 
-def test_nodes_whose_certificates_expired_find_each_other_as_soon_as_they_are_renewed(
+def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Also while they try again and again: nobody restarts them."""
+    """The nodes keep retrying during the renewal and are not restarted."""
     long_ago = datetime.now(UTC) - timedelta(days=2)
 
     class LongAgo(datetime):
@@ -266,7 +267,7 @@ def test_nodes_whose_certificates_expired_find_each_other_as_soon_as_they_are_re
 
 
 def test_a_server_is_given_certificates_only_when_they_were_renewed(tmp_path: Path) -> None:
-    """Given the same ones for each connection, gRPC crashed when two came at once."""
+    """When given the same certificates for every connection, gRPC crashed on two concurrent connections."""
     files = files_of(tmp_path, 1)
     renewals = Renewals(RenewableCertificates(files[1], 1))
     assert renewals() is renewals() is None
@@ -276,7 +277,7 @@ def test_a_server_is_given_certificates_only_when_they_were_renewed(tmp_path: Pa
 
 
 def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
-    """This used to end the process, and with it the run of the tests."""
+    """Regression test: this used to crash the process, and the test run with it."""
     files = files_of(tmp_path, 1, 2)
 
     async def connect(endpoint: Endpoint) -> bytes:
@@ -294,7 +295,7 @@ def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
     asyncio.run(main())
 
 
-def test_a_certificate_file_that_proves_nothing_is_told_of_once_and_the_earlier_one_stays(
+def test_an_invalid_certificate_file_is_logged_once_and_the_previous_certificate_is_kept(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     files = files_of(tmp_path, 1)[1]
@@ -310,9 +311,7 @@ def test_a_certificate_file_that_proves_nothing_is_told_of_once_and_the_earlier_
     assert source.current() is before
 
 
-def test_a_certificate_that_is_about_to_expire_is_told_of_by_name_once_a_day(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_an_expiring_certificate_is_logged_by_name_once_a_day(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     now = datetime.now(UTC)
     source = RenewableCertificates(files_of(tmp_path, 7)[7], 7, lambda: now)

@@ -1,4 +1,4 @@
-"""Nodes with certificates hear only those who prove who they are."""
+"""Tests that nodes with certificates accept only authenticated peers."""
 
 import asyncio
 import ssl
@@ -24,7 +24,7 @@ ANY_PORT = Endpoint("127.0.0.1", 0)
 
 
 def _refusal(server: GrpcNet, client: GrpcNet) -> str:
-    """What a client hears whose question and stream must not reach the server's handlers."""
+    """Assert that the client's call and stream do not reach the server's handlers, and return the client's error."""
     reached: list[str] = []
 
     async def answer(peer: str, _request: bytes) -> bytes:
@@ -54,31 +54,31 @@ def _refusal(server: GrpcNet, client: GrpcNet) -> str:
     return refusal
 
 
-def test_a_node_cannot_pass_itself_off_as_another() -> None:
+def test_a_node_cannot_impersonate_another() -> None:
     with certificates(1, 2) as proofs:
         refusal = _refusal(GrpcNet("broker-1", proofs[1]), GrpcNet("controller-3", proofs[2]))
     assert "the certificate of node-2, localhost, 127.0.0.1 is not controller-3's" in refusal
 
 
-def test_a_certificate_of_another_authority_is_not_heard() -> None:
+def test_a_client_certificate_from_another_ca_is_rejected() -> None:
     with certificates(1) as ours, certificates(1, 2) as theirs:
         mixed = NodeCertificates(theirs[2].private_key, theirs[2].chain, ours[1].authorities)
         _refusal(GrpcNet("broker-1", ours[1]), GrpcNet("broker-2", mixed))
 
 
-def test_a_server_of_another_authority_is_not_spoken_to() -> None:
+def test_a_server_certificate_from_another_ca_is_rejected() -> None:
     with certificates(1, 2) as ours, certificates(1) as theirs:
         mixed = NodeCertificates(theirs[1].private_key, theirs[1].chain, ours[1].authorities)
         _refusal(GrpcNet("broker-1", mixed), GrpcNet("broker-2", ours[2]))
 
 
-def test_who_speaks_in_the_clear_is_not_heard() -> None:
+def test_a_plaintext_client_is_rejected() -> None:
     with certificates(1) as proofs:
         _refusal(GrpcNet("broker-1", proofs[1]), GrpcNet("broker-2"))
 
 
-def test_a_tls_client_without_a_certificate_is_not_heard() -> None:
-    """It is the server that ends the connection: TLS 1.3 lets a client believe for a moment that all is well."""
+def test_a_tls_client_without_a_certificate_is_rejected() -> None:
+    """With TLS 1.3 the handshake appears to succeed on the client, and the server then closes the connection."""
 
     async def main(authorities: bytes) -> None:
         server = GrpcNet("broker-1", proofs[1])
@@ -96,14 +96,14 @@ def test_a_tls_client_without_a_certificate_is_not_heard() -> None:
 
 
 async def _greeting(endpoint: Endpoint, context: ssl.SSLContext) -> bytes:
-    """The header of the first frame that an HTTP/2 server sends."""
+    """Connect and return the header of the first frame that the HTTP/2 server sends."""
     reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port, ssl=context)
     writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes(9))
     return await reader.readexactly(9)
 
 
 @pytest.mark.parametrize("role", ["", "node-2", "broker-3", "broker-22", "broker-2 ", "broker--2", "admin-2"])
-def test_a_certificate_proves_the_two_roles_of_its_node_and_no_other_name(role: str) -> None:
+def test_a_certificate_authenticates_only_the_two_roles_of_its_node(role: str) -> None:
     names = ["node-2", "localhost"]
     assert proves(names, "broker-2")
     assert proves(names, "controller-2")
@@ -147,7 +147,7 @@ def _without_authority(files: CertificateStores) -> CertificateStores:
         (_without_authority, "neither PEM nor PKCS#12"),
     ],
 )
-def test_files_that_prove_nothing_are_refused(
+def test_invalid_certificate_files_are_rejected(
     tmp_path: Path, spoil: Callable[[CertificateStores], CertificateStores], words: str
 ) -> None:
     files = spoil(files_of(tmp_path, 1, 2)[1])
@@ -168,7 +168,7 @@ def test_an_expired_certificate_is_refused(tmp_path: Path, monkeypatch: pytest.M
         load_certificates(files, 1)
 
 
-def test_an_encrypted_key_needs_its_password_and_never_asks_for_it(tmp_path: Path) -> None:
+def test_an_encrypted_key_requires_its_password_and_never_prompts(tmp_path: Path) -> None:
     files = files_of(tmp_path, 1)[1]
     pem = key_file(files).read_bytes()
     secret = serialization.load_pem_private_key(pem, None).private_bytes(

@@ -1,4 +1,4 @@
-"""Connections to where nodes were do not pile up."""
+"""Tests that idle connections to former node addresses do not accumulate."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ def at(port: int) -> Endpoint:
     return Endpoint("127.0.0.1", port)
 
 
-def test_idle_connections_beyond_the_limit_are_closed_the_oldest_first_and_those_in_use_never() -> None:
+def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
     async def scene() -> None:
         dialled: list[str] = []
 
@@ -39,7 +39,7 @@ def test_idle_connections_beyond_the_limit_are_closed_the_oldest_first_and_those
     asyncio.run(scene())
 
 
-def test_a_connection_is_in_use_as_long_as_its_streams_and_calls() -> None:
+def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
     async def scene() -> None:
         server, client = GrpcNet("broker-1"), GrpcNet("broker-2")
 

@@ -1,4 +1,4 @@
-"""A shared port tells nodes from Kafka clients by their first bytes."""
+"""Tests for distinguishing nodes from Kafka clients on a shared port by their first bytes."""
 
 import ssl
 from contextlib import suppress
@@ -35,12 +35,12 @@ def client_hello(*protocols, version=ssl.TLSVersion.TLSv1_3):
     ],
     ids=["h2c", "h2", "old-grpc", "kafka-tls", "shared-with-http", "kafka", "http"],
 )
-def test_the_verdict_is_the_same_however_the_bytes_arrive(first, expected):
+def test_classification_does_not_depend_on_how_the_bytes_are_split(first, expected):
     assert is_node(first) is expected
     assert {is_node(first[:size]) for size in range(1, len(first))} <= {None, expected}
 
 
 @given(st.binary(max_size=40), st.integers(0, 600))
-def test_a_damaged_hello_gets_a_verdict_once_a_record_has_arrived(noise, at):
+def test_a_corrupt_client_hello_is_classified_once_a_full_record_has_arrived(noise, at):
     hello = client_hello("h2")
     assert is_node((hello[:at] + noise + hello[at:]).ljust(FIRST_BYTES_MAX, b"\xff")) is not None

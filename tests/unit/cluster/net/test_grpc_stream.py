@@ -1,4 +1,4 @@
-"""What gRPC raises when the other side is gone is the end of the stream, whichever of its errors it is."""
+"""Tests that any error that gRPC raises after the peer disconnects ends the stream."""
 
 import asyncio
 
@@ -21,7 +21,7 @@ NO_WINDOW = bytes.fromhex("0004 00000000")
     "error", [grpc.aio.InternalError("write"), grpc.aio.UsageError("done"), grpc.RpcError("reset")]
 )
 def test_a_library_error_breaks_the_stream(error: Exception) -> None:
-    """On the serving side a peer that dies during a write shows as an internal error of the library."""
+    """On the server, a peer that dies during a write surfaces as an internal grpcio error."""
     ended = []
 
     async def fail(*_: object) -> None:
@@ -38,8 +38,10 @@ def test_a_library_error_breaks_the_stream(error: Exception) -> None:
     assert ended == [True], "the call is ended once"
 
 
-def test_who_is_cancelled_while_the_stream_breaks_is_cancelled() -> None:
-    """It did not wake by `abort`; taken for that, it would go on for ever, and whoever ends it wait as long."""
+def test_cancellation_propagates_while_the_stream_breaks() -> None:
+    """If the cancellation were mistaken for a wakeup by `abort`, the task would keep running and its owner would
+    hang.
+    """
 
     async def fail(_: bytes) -> None:
         raise grpc.RpcError("reset")
@@ -60,7 +62,7 @@ def test_who_is_cancelled_while_the_stream_breaks_is_cancelled() -> None:
     asyncio.run(scenario())
 
 
-def test_a_stream_that_is_aborted_and_left_wakes_its_receiver_once() -> None:
+def test_aborting_and_exiting_a_stream_wakes_its_receiver_once() -> None:
     async def wait() -> None:
         await asyncio.Event().wait()
 
@@ -79,8 +81,8 @@ def test_a_stream_that_is_aborted_and_left_wakes_its_receiver_once() -> None:
     asyncio.run(scenario())
 
 
-def test_a_caller_that_leaves_before_it_is_greeted_gets_no_handler_and_leaves_no_error(caplog) -> None:
-    """The caller gives the server no room to send, so that the greeting is still under way when it leaves."""
+def test_a_disconnect_before_the_greeting_runs_no_handler_and_logs_no_error(caplog) -> None:
+    """The caller advertises a zero flow-control window, so the greeting is still pending when it disconnects."""
     handled = []
 
     async def handler(peer: str, _stream: Stream) -> None:

@@ -1,4 +1,4 @@
-"""Frames that our side of gRPC writes and reads: whatever comes, in whatever pieces, and how much of it is kept."""
+"""Tests for our HTTP/2 transport for gRPC: framing, malformed and fragmented input, flow control and memory limits."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -21,7 +21,7 @@ REQUEST = ((":method", "POST"), (":path", "/t.T/Talk"))
 
 
 class Wire(asyncio.Transport):
-    """Keeps what is written until somebody carries it."""
+    """A transport that buffers written bytes until the test delivers them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -45,7 +45,7 @@ class Wire(asyncio.Transport):
 
 
 class Listener:
-    """Takes what asks for `t.T/Talk`."""
+    """Accepts streams for `t.T/Talk`."""
 
     def __init__(self) -> None:
         self.streams: list[Http2Stream] = []
@@ -56,7 +56,7 @@ class Listener:
 
 
 class Pair:
-    """A client, a server, and the wires between them."""
+    """A client and a server connected by in-memory transports."""
 
     def __init__(self) -> None:
         self.listener = Listener()
@@ -66,7 +66,7 @@ class Pair:
         self.server.connection_made(self.from_server)
 
     def carry(self, sizes: Callable[[], int] = lambda: 1 << 30) -> None:
-        """Until neither says anything, in pieces of `sizes`."""
+        """Deliver bytes in both directions, in chunks sized by `sizes`, until none are pending."""
         while self.from_client.written or self.from_server.written:
             for wire, other in ((self.from_client, self.server), (self.from_server, self.client)):
                 data, wire.written = memoryview(bytes(wire.written)), bytearray()
@@ -96,7 +96,7 @@ def run(scenario: Callable[[], Awaitable[None]]) -> None:
 
 
 @given(st.lists(st.integers(0, 200_000), max_size=6), st.randoms(use_true_random=False))
-def test_messages_arrive_whole_however_the_network_cuts_them(sizes, random) -> None:
+def test_messages_arrive_intact_however_they_are_fragmented(sizes, random) -> None:
     async def scenario() -> None:
         pair = Pair()
         stream, served = pair.talk()
@@ -116,7 +116,7 @@ def test_messages_arrive_whole_however_the_network_cuts_them(sizes, random) -> N
 
 
 @given(st.binary(max_size=300), st.integers(0, 500), st.booleans())
-def test_what_is_no_grpc_ends_the_connection_and_nothing_else(noise, at, is_preceded) -> None:
+def test_garbage_input_at_most_closes_the_connection(noise, at, is_preceded) -> None:
     async def scenario() -> None:
         pair = Pair()
         if is_preceded:
@@ -133,7 +133,7 @@ def frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes:
 
 
 NAMES = st.sampled_from([b":path", b"grpc-status", b"grpc-message", b":status", b"\xff"])
-#: Headers without an index: a name and a value of less than 127 bytes each, as they are.
+#: HPACK literal headers without indexing or Huffman coding. Each name and value is shorter than 127 bytes.
 LITERALS = st.lists(st.tuples(NAMES, st.binary(max_size=20)), max_size=3).map(
     lambda pairs: b"".join(b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value for name, value in pairs)
 )
@@ -147,7 +147,7 @@ FRAMES = st.builds(
 
 
 @given(st.lists(FRAMES, max_size=12), st.booleans())
-def test_frames_in_any_order_end_the_connection_or_go_on(frames, from_server) -> None:
+def test_arbitrary_frames_raise_no_exception(frames, from_server) -> None:
     async def scenario() -> None:
         pair = Pair()
         pair.talk()
@@ -157,7 +157,7 @@ def test_frames_in_any_order_end_the_connection_or_go_on(frames, from_server) ->
     run(scenario)
 
 
-def test_who_does_not_read_is_not_sent_more_than_two_windows() -> None:
+def test_a_peer_that_does_not_read_is_sent_at_most_two_windows() -> None:
     async def scenario() -> None:
         pair = Pair()
         stream, served = pair.talk()
@@ -187,8 +187,8 @@ def test_who_does_not_read_is_not_sent_more_than_two_windows() -> None:
     run(scenario)
 
 
-def test_who_gives_up_in_the_middle_of_a_message_ends_the_stream() -> None:
-    """The next message would be taken for the rest of it."""
+def test_cancelling_in_the_middle_of_a_message_ends_the_stream() -> None:
+    """Otherwise the next message would be read as the rest of the partial message."""
 
     async def scenario() -> None:
         pair = Pair()
@@ -206,7 +206,7 @@ def test_who_gives_up_in_the_middle_of_a_message_ends_the_stream() -> None:
     run(scenario)
 
 
-def test_messages_are_taken_where_they_were_received_and_an_error_reaches_who_takes_them() -> None:
+def test_messages_are_consumed_in_the_receive_callback_and_errors_reach_the_consumer() -> None:
     async def scenario() -> None:
         pair = Pair()
         stream, served = pair.talk()
@@ -231,8 +231,8 @@ def test_messages_are_taken_where_they_were_received_and_an_error_reaches_who_ta
     run(scenario)
 
 
-def test_silence_ends_a_connection_but_not_the_silence_of_who_could_not_read(monkeypatch) -> None:
-    """A process that was held up has unread answers: it reads before it judges."""
+def test_keepalive_closes_a_silent_connection_unless_the_local_process_was_stalled(monkeypatch) -> None:
+    """A stalled process has unread responses, so it must read them before declaring the peer dead."""
     monkeypatch.setattr(http2, "KEEPALIVE_S", 0.001)
 
     async def scenario() -> None:
@@ -248,7 +248,7 @@ def test_silence_ends_a_connection_but_not_the_silence_of_who_could_not_read(mon
     run(scenario)
 
 
-def test_an_announced_length_alone_takes_no_memory() -> None:
+def test_a_length_prefix_alone_allocates_no_memory() -> None:
     async def scenario() -> None:
         pair = Pair()
         _, served = pair.talk()
@@ -258,8 +258,8 @@ def test_an_announced_length_alone_takes_no_memory() -> None:
     run(scenario)
 
 
-def test_who_gives_up_at_the_moment_of_connecting_leaves_nothing_behind(monkeypatch) -> None:
-    """The loop closes such a transport, and tells nobody."""
+def test_cancelling_just_as_the_connection_is_made_leaks_nothing(monkeypatch) -> None:
+    """The event loop closes such a transport without notifying the protocol."""
     monkeypatch.setattr(http2, "KEEPALIVE_S", 0.001)
     made = Http2Connection.connection_made
     complaints = []
@@ -286,8 +286,10 @@ def test_who_gives_up_at_the_moment_of_connecting_leaves_nothing_behind(monkeypa
     assert not complaints
 
 
-def test_who_is_gone_before_its_stream_has_a_handler_is_no_failure() -> None:
-    """A follower that gives up its last partition of a leader closes the stream, perhaps at once."""
+def test_a_stream_closed_before_its_handler_starts_is_not_an_error() -> None:
+    """A follower closes the stream, possibly right after opening it, when it stops following that leader's last
+    partition.
+    """
     handled = []
 
     async def handler(peer: str, _: Http2Stream) -> None:
@@ -319,7 +321,7 @@ def test_who_is_gone_before_its_stream_has_a_handler_is_no_failure() -> None:
 
 
 @pytest.mark.skipif(not http2.__file__.endswith(".py"), reason="a compiled module has its constants built in")
-def test_an_answer_that_is_too_long_is_refused_in_words(monkeypatch) -> None:
+def test_an_oversized_response_is_rejected_with_a_clear_error(monkeypatch) -> None:
     monkeypatch.setattr(http2, "MAX_MESSAGE_BYTES", 1000)
 
     async def double(_: str, request: bytes) -> bytes:
@@ -338,8 +340,8 @@ def test_an_answer_that_is_too_long_is_refused_in_words(monkeypatch) -> None:
     run(scenario)
 
 
-def test_all_that_a_leader_sends_ahead_fits_the_window_whenever_that_was_last_renewed():
-    """A frame that does not fit cannot go from its file to the socket, and is put together again by the follower."""
+def test_a_leaders_in_flight_frames_always_fit_the_flow_control_window():
+    """A frame that does not fit cannot be sent zero-copy from its file, and the follower has to reassemble it."""
     defaults = BrokerProperties.of({})
     frame = bytes(defaults.integer("replica.fetch.max.bytes"))
     ahead = defaults.integer("blumfeld.replica.in.flight.max.bytes") + 2 * len(frame)
@@ -357,15 +359,15 @@ def test_all_that_a_leader_sends_ahead_fits_the_window_whenever_that_was_last_re
 
 
 @pytest.mark.parametrize("is_upload", [False, True])
-def test_a_connection_outlives_its_first_window(is_upload):
-    """The window of a whole connection is 2 GiB. Unless it is renewed, the connection stalls but answers pings."""
+def test_the_connection_window_is_replenished(is_upload):
+    """The connection-level window is 2 GiB. Without a window update, the connection stalls but still answers pings."""
     message = bytes(8 << 20)
 
     async def scenario():
         pair = Pair()
         sender, receiver = pair.talk() if is_upload else reversed(pair.talk())
         sending, receiving = (pair.client, pair.server) if is_upload else (pair.server, pair.client)
-        # As after all but a few messages of the first window's first half.
+        # Skip ahead to a few messages before half of the initial window is used.
         skipped = 2**30 - 3 * len(message)
         sending._window -= skipped
         receiving._unacknowledged += skipped
@@ -379,7 +381,7 @@ def test_a_connection_outlives_its_first_window(is_upload):
     run(scenario)
 
 
-def test_a_connection_whose_stream_ids_run_low_takes_no_more_streams():
+def test_a_connection_low_on_stream_ids_accepts_no_new_streams():
     async def scenario():
         pair = Pair()
         assert pair.client.takes_streams

@@ -1,4 +1,4 @@
-"""Claims about the forms in which private keys and certificates are taken."""
+"""Tests for the supported formats of private keys and certificates."""
 
 import os
 import ssl
@@ -34,12 +34,12 @@ def server() -> ssl.SSLContext:
 
 
 def joined(pem: bytes) -> bytes:
-    """As it stands in a properties file whose lines were joined."""
+    """Return the PEM on a single line, as it appears in a properties file with line continuations."""
     return pem.replace(b"\n", b" ")
 
 
 def of_old(issued: Issued, password: str = "") -> bytes:
-    """The form of `openssl ec`, with the block that OpenSSL puts in front."""
+    """Return the key in the legacy `openssl ec` format, including the leading EC PARAMETERS block."""
     encryption = serialization.BestAvailableEncryption(password.encode()) if password else serialization.NoEncryption()
     key = issued.key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, encryption
@@ -47,7 +47,7 @@ def of_old(issued: Issued, password: str = "") -> bytes:
     return b"-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n" + key
 
 
-#: Keys are new in each run, so that tests go by the name of a form.
+#: Key stores by format name. Tests are parametrized by name because the keys differ in each run.
 KEY_STORES = {
     "in one": (ALICE.pem(), ALICE.pem(), {}),
     "in two, the chain in any order": (ALICE.key_pem(), AUTHORITY.pem + ALICE.chain, {}),
@@ -62,7 +62,7 @@ KEY_STORES = {
 
 
 @pytest.mark.parametrize("form", KEY_STORES)
-def test_a_private_key_proves_its_owner_in_every_form(form: str) -> None:
+def test_a_key_store_authenticates_its_owner_in_every_format(form: str) -> None:
     key, chain, passwords = KEY_STORES[form]
     pair = read_key_pair(key, chain, "ssl.keystore.location=x", **passwords)
     assert shake_hands(client(pair), server()) == ALICE.certificate
@@ -80,7 +80,7 @@ TRUST_STORES = {
 
 
 @pytest.mark.parametrize("form", TRUST_STORES)
-def test_authorities_are_believed_in_every_form(form: str) -> None:
+def test_a_trust_store_works_in_every_format(form: str) -> None:
     authorities, password = TRUST_STORES[form]
     assert shake_hands(client(None, authorities, password), server()) is None
 
@@ -105,7 +105,7 @@ USELESS = [
 
 
 @pytest.mark.parametrize("number", range(len(USELESS)))
-def test_what_proves_nobody_is_refused_in_words(number: int) -> None:
+def test_an_invalid_key_store_is_rejected_with_a_clear_error(number: int) -> None:
     key, chain, passwords, told = USELESS[number]
     with pytest.raises(ConfigError) as refused:
         read_key_pair(key, chain, "ssl.keystore.location=x", **passwords)
@@ -115,7 +115,7 @@ def test_what_proves_nobody_is_refused_in_words(number: int) -> None:
     assert "wr0ng" not in str(refused.value)
 
 
-def test_what_names_no_authority_is_refused() -> None:
+def test_a_trust_store_without_a_ca_is_rejected() -> None:
     for authorities, told in (
         (ALICE.key_pem(), "holds no certificate"),
         (AUTHORITY.pem.replace(b"MI", b"NI", 1), "a certificate that cannot be read"),
@@ -125,16 +125,16 @@ def test_what_names_no_authority_is_refused() -> None:
             client(None, authorities)
 
 
-def test_a_file_that_is_not_there_is_named_by_its_key() -> None:
+def test_the_error_for_a_missing_file_names_the_config_key() -> None:
     with pytest.raises(ConfigError, match=r"ssl\.keystore\.location=/no/such cannot be read: No such file"):
         read_file("/no/such", "ssl.keystore.location")
 
 
-def test_a_file_is_seen_to_change_even_if_it_keeps_its_size_and_time(tmp_path):
+def test_a_file_change_is_detected_despite_equal_size_and_mtime(tmp_path):
     file = tmp_path / "store"
     file.write_bytes(b"old")
     before, status = file_states([str(file)]), file.stat()
-    # The clock of a file system moves in steps of some milliseconds.
+    # File system timestamps have a granularity of a few milliseconds.
     while file.stat().st_ctime_ns == status.st_ctime_ns:
         file.write_bytes(b"new")
     os.utime(file, ns=(status.st_atime_ns, status.st_mtime_ns))
@@ -142,7 +142,7 @@ def test_a_file_is_seen_to_change_even_if_it_keeps_its_size_and_time(tmp_path):
 
 
 @given(st.binary() | st.text().map(lambda text: f"-----BEGIN {text}".encode()))
-def test_whatever_a_file_holds_is_read_or_refused(content: bytes) -> None:
+def test_arbitrary_file_content_raises_only_config_error(content: bytes) -> None:
     with pytest.raises(ConfigError):
         read_key_pair(content, content, "x", key_password="p")
     with pytest.raises(ConfigError):

@@ -1,4 +1,4 @@
-"""Only connections that stay on this machine get another congestion control than the system's."""
+"""Tests that only loopback connections override the system's congestion control algorithm."""
 
 import socket
 
@@ -20,7 +20,7 @@ def test_connections_to_a_loopback_port_are_not_paced():
             assert congestion_control(accepted) == b"reno"
 
 
-def test_a_port_on_all_addresses_keeps_the_choice_of_the_system():
+def test_a_wildcard_port_keeps_the_system_congestion_control():
     with socket.socket() as bound:
         bound.bind(("", 0))
         before = congestion_control(bound)

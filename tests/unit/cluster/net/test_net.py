@@ -1,4 +1,4 @@
-"""The contract of the Net seam. Every adapter must pass it."""
+"""Contract tests for the `Net` interface. Every implementation must pass them."""
 
 import asyncio
 import random
@@ -18,7 +18,7 @@ from tests.sim.wire import Network
 from tests.unit.cluster.net.node_certificates import certificates
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
-#: For what must come: a machine that is busy with other things takes its time.
+#: Timeout for events that must happen. It is generous because the machine may be busy.
 PATIENCE_MS = 10_000
 
 Scenario = Callable[[Net, Net], Awaitable[None]]
@@ -88,12 +88,14 @@ def _run_simulated(scenario: Scenario) -> None:
     ids=["grpc", "tls", "simulated", "loop", "loop-to-grpc", "grpc-to-loop"],
 )
 def run(request: pytest.FixtureRequest) -> Run:
-    """Runs a scenario with (server, client); it starts the server itself, after registering handlers."""
+    """Return a function that runs a scenario with (server, client). The scenario registers handlers and starts the
+    server.
+    """
     chosen: Run = request.param
     return chosen
 
 
-def test_a_call_is_answered_and_the_handler_hears_who_asks(run: Run) -> None:
+def test_a_call_is_answered_and_the_handler_gets_the_peer_name(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def echo(peer: str, request: bytes) -> bytes:
             return peer.encode() + b":" + request
@@ -105,7 +107,7 @@ def test_a_call_is_answered_and_the_handler_hears_who_asks(run: Run) -> None:
     run(scenario)
 
 
-def test_a_call_that_fails_in_any_way_is_unavailable(run: Run) -> None:
+def test_any_call_failure_raises_unavailable(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def broken(peer: str, request: bytes) -> bytes:
             raise ValueError("inside")
@@ -145,7 +147,7 @@ def test_a_stream_carries_messages_both_ways_in_order(run: Run) -> None:
     run(scenario)
 
 
-def test_what_is_sent_at_once_keeps_its_place_or_is_not_sent(run: Run) -> None:
+def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
     messages = [b"%d," % number * (100_000 if number % 10 == 0 else 1) for number in range(100)]
 
     async def scenario(server: Net, client: Net) -> None:
@@ -164,7 +166,7 @@ def test_what_is_sent_at_once_keeps_its_place_or_is_not_sent(run: Run) -> None:
     run(scenario)
 
 
-def test_a_message_that_comes_in_pieces_is_one_and_keeps_its_place(run: Run, tmp_path: Path) -> None:
+def test_a_multipart_message_arrives_whole_and_in_order(run: Run, tmp_path: Path) -> None:
     content = random.Random(1).randbytes(3_000_000)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([content], 0)
@@ -275,7 +277,7 @@ def test_a_stream_breaks_when_the_handler_returns_or_raises_or_the_server_stops(
     run(scenario)
 
 
-def test_a_message_over_the_limit_is_refused_at_the_sender(run: Run) -> None:
+def test_a_message_over_the_limit_is_rejected_by_the_sender(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def echo(peer: str, request: bytes) -> bytes:
             return b"%d" % len(request)
@@ -298,8 +300,8 @@ def test_a_port_in_use_is_an_os_error(run: Run) -> None:
     run(scenario)
 
 
-def test_who_is_cancelled_while_it_asks_nobody_is_cancelled(run: Run) -> None:
-    """However far the attempt to connect got; else a task that tries for ever would outlive whoever ends it."""
+def test_cancellation_propagates_while_calling_an_unreachable_peer(run: Run) -> None:
+    """This must hold at every stage of connecting, or a task that retries forever could not be stopped."""
 
     async def scenario(_server: Net, client: Net) -> None:
         async def ask_for_ever() -> None:

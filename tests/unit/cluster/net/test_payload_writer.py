@@ -1,4 +1,4 @@
-"""What lies in files arrives in its place among what does not, however slowly the other side reads."""
+"""Tests that file ranges and in-memory buffers arrive in order, however slowly the peer reads."""
 
 import asyncio
 import random
@@ -26,7 +26,7 @@ class Sender(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         self.transport = transport
-        # The writer comes when something may be waiting already.
+        # The transport may already have buffered data when the writer is created.
         transport.write(b"before")
         self.writer = PayloadWriter(transport)
         self.resume_writing()
@@ -66,7 +66,7 @@ def test_everything_arrives_in_order(
         sender = Sender(payloads)
         server = await loop.create_server(lambda: sender, "127.0.0.1", 0, ssl=served)
         reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname(), ssl=trusted)
-        # More than the sockets hold was sent before anything is read.
+        # Start reading only after the socket buffers are full.
         await sender.paused.wait()
         received = bytearray()
         async with asyncio.timeout(20):
@@ -82,8 +82,8 @@ def test_everything_arrives_in_order(
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_CORK"), reason="only Linux holds back short packets on request")
-def test_the_socket_holds_back_short_packets_only_while_more_is_to_come(tmp_path):
-    """Left corked, it would delay the end of every response by 200 ms."""
+def test_the_socket_is_corked_only_while_more_data_is_pending(tmp_path):
+    """A socket that stayed corked would delay the end of every response by 200 ms."""
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([CONTENT], 0)
     corked = {}

@@ -1,4 +1,4 @@
-"""A port that clients share with nodes."""
+"""Tests for a port shared by clients and nodes."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -65,7 +65,7 @@ def test_nodes_and_clients_are_both_served_and_only_clients_are_counted():
     run(scenario)
 
 
-def test_a_node_gets_in_when_no_more_clients_do(monkeypatch):
+def test_a_node_can_connect_when_the_client_limit_is_reached(monkeypatch):
     monkeypatch.setattr(port_module, "_FIRST_BYTES_WHEN_FULL_S", 10.0)
 
     async def scenario():
@@ -78,8 +78,8 @@ def test_a_node_gets_in_when_no_more_clients_do(monkeypatch):
 
 
 @pytest.mark.parametrize("first", [b"", b"PR", b"\x16\x03\x01\x02\0"])
-def test_a_connection_that_stays_undecided_is_a_clients(monkeypatch, first):
-    """Then the timeouts for clients end it."""
+def test_an_unclassified_connection_is_treated_as_a_client(monkeypatch, first):
+    """The client timeouts then apply to the connection."""
     monkeypatch.setattr(port_module, "FIRST_BYTES_S", 0.02)
 
     async def scenario():
@@ -89,7 +89,7 @@ def test_a_connection_that_stays_undecided_is_a_clients(monkeypatch, first):
     run(scenario)
 
 
-def test_any_free_port_on_all_addresses_is_one_port_for_ipv4_and_ipv6():
+def test_port_zero_on_all_addresses_binds_the_same_port_for_ipv4_and_ipv6():
     async def scenario():
         async with shared_port("") as (_, ask_as_node, _):
             assert await ask_as_node("127.0.0.1") == await ask_as_node("::1") == b"node"

@@ -1,4 +1,4 @@
-"""The buffer grows with the frames that arrive, and no more often than it must."""
+"""Tests that the receive buffer grows to fit incoming frames without needless reallocation."""
 
 from cluster.net.receive_buffer import ReceiveBuffer
 

@@ -1,4 +1,4 @@
-"""A slow link is not taken for a dead peer, and a frozen peer is not taken for a slow one."""
+"""Tests that keepalive distinguishes a slow link from a frozen peer."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -13,7 +13,7 @@ from cluster.seams import StreamBroken
 
 METHOD = "t.T/Talk"
 DELAY_S = 0.1
-#: Far below the minute that grpcio waits by default, and far above what it should take.
+#: Time limit for detecting a frozen peer: well below grpcio's default of one minute, and well above the expected time.
 FROZEN_S = 30
 
 
@@ -23,7 +23,9 @@ def on_loop(name):
 
 @asynccontextmanager
 async def link_to(server, bits_a_second, frozen):
-    """The address of a proxy that delays and throttles both directions, and carries nothing once `frozen` is set."""
+    """Yield the address of a proxy that delays and throttles both directions, and stops forwarding once `frozen` is
+    set.
+    """
     loop = asyncio.get_running_loop()
     carriers = []
 
@@ -81,7 +83,7 @@ def test_a_message_that_takes_longer_than_the_keepalive_timeout_arrives():
     assert asyncio.run(main()) == [b"whole"] * 4
 
 
-def test_a_stream_to_a_frozen_peer_breaks_whichever_library_carries_it():
+def test_a_stream_to_a_frozen_peer_breaks_with_either_transport():
     async def freeze(client):
         server, frozen = on_loop("broker-1"), asyncio.Event()
         server.serve_stream(METHOD, lambda _, stream: stream.recv())

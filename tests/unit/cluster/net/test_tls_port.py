@@ -1,4 +1,4 @@
-"""Clients over TLS: who is let in and under which name, by the certificates of this moment, and why others are not."""
+"""Tests for TLS client connections: authentication, principal names, certificate renewal and rejection messages."""
 
 import asyncio
 import socket
@@ -23,7 +23,7 @@ BROKER, ALICE = AUTHORITY.issue("broker"), AUTHORITY.issue("alice")
 
 
 def on_both_loops(test: Callable[..., Coroutine[None, None, None]]) -> Callable[..., None]:
-    """They treat connections in ways of their own."""
+    """Run the test on both asyncio and uvloop, which handle connections differently."""
 
     @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
     @wraps(test)
@@ -36,7 +36,7 @@ def on_both_loops(test: Callable[..., Coroutine[None, None, None]]) -> Callable[
 
 
 class Echo(asyncio.BufferedProtocol):
-    """Says who somebody is, and then what it hears."""
+    """Sends the client's principal, then echoes all input."""
 
     def __init__(self, port: TlsPort) -> None:
         self._port = port
@@ -53,7 +53,7 @@ class Echo(asyncio.BufferedProtocol):
         self._transport.write(bytes(self._buffer[:nbytes]))  # type: ignore[attr-defined]
 
 
-#: By which a client that does not speak TLS can tell that others do here.
+#: The TLS alert that lets a plaintext client detect that the port requires TLS.
 ALERT = b"\x15\x03\x03\0\x02\x02\x0a"
 
 
@@ -78,7 +78,7 @@ class Guests:
 
 
 class Door:
-    """A port on this machine, and its guests."""
+    """A local TLS port and a record of its connections."""
 
     def __init__(self, folder: Path, client_auth: ClientAuth = ClientAuth.NONE, rules: str = "DEFAULT") -> None:
         self.key_store, self.trust_store = folder / "broker.pem", folder / "trusted.pem"
@@ -111,7 +111,7 @@ class Door:
             self.port.stop()
 
     async def hear(self, context: ssl.SSLContext | None, said: bytes = b"hello\n", lines: int = 2) -> list[bytes]:
-        """What comes back. Raises OSError."""
+        """Connect, send `said` and return the response lines. Raises OSError."""
         reader, writer = await asyncio.open_connection(
             "127.0.0.1", self.number, ssl=context, server_hostname="localhost" if context else None
         )
@@ -122,7 +122,7 @@ class Door:
             writer.close()
 
     async def refused(self, context: ssl.SSLContext | None, said: bytes = b"hello\n") -> str:
-        """Why a client was not let in."""
+        """Assert that the client is rejected, and return the logged reason."""
         try:
             assert await self.hear(context, said, 1) in ([b""], [ALERT])
         except OSError:
@@ -141,7 +141,7 @@ def client(issued: Issued | None = None, authority: Authority = AUTHORITY, folde
 
 
 @on_both_loops
-async def test_a_client_without_a_certificate_is_nobody(folder: Path) -> None:
+async def test_a_client_without_a_certificate_is_anonymous(folder: Path) -> None:
     async with Door(folder).open() as door:
         for number in range(20):
             said = b"%d\n" % number
@@ -150,7 +150,7 @@ async def test_a_client_without_a_certificate_is_nobody(folder: Path) -> None:
 
 
 @on_both_loops
-async def test_a_client_is_who_its_certificate_says(folder: Path) -> None:
+async def test_the_principal_comes_from_the_client_certificate(folder: Path) -> None:
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
         assert (await door.hear(client(ALICE, folder=folder)))[0] == b"User:CN=alice\n"
     async with Door(folder, ClientAuth.REQUESTED, "RULE:CN=(.*)/$1/U").open() as door:
@@ -161,7 +161,7 @@ async def test_a_client_is_who_its_certificate_says(folder: Path) -> None:
 
 
 @on_both_loops
-async def test_certificates_that_prove_nothing_are_refused_in_words(folder: Path) -> None:
+async def test_invalid_client_certificates_are_rejected_with_a_reason(folder: Path) -> None:
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
         assert "it shows no certificate, and ssl.client.auth=required" in await door.refused(client())
         stranger = client(STRANGER.issue("alice"), folder=folder)
@@ -171,13 +171,13 @@ async def test_certificates_that_prove_nothing_are_refused_in_words(folder: Path
 
 
 @on_both_loops
-async def test_who_does_not_believe_this_node_is_told_of(folder: Path) -> None:
+async def test_a_client_that_does_not_trust_the_node_is_logged(folder: Path) -> None:
     async with Door(folder).open() as door:
         assert "does not trust the certificate of this node" in await door.refused(client(authority=STRANGER))
 
 
 @on_both_loops
-async def test_a_client_without_tls_is_told_of_with_what_it_needs(folder: Path) -> None:
+async def test_a_plaintext_client_is_logged_with_a_hint_and_gets_an_alert(folder: Path) -> None:
     async with Door(folder).open() as door:
         found = await door.refused(None, b"\0\0\0\x17\0\x12\0\3")
         assert "a client without TLS on a port with TLS: it needs security.protocol=SSL" in found
@@ -186,17 +186,17 @@ async def test_a_client_without_tls_is_told_of_with_what_it_needs(folder: Path) 
 
 
 @on_both_loops
-async def test_whoever_looks_whether_the_port_is_open_is_no_news(folder: Path) -> None:
+async def test_a_port_check_is_not_logged(folder: Path) -> None:
     async with Door(folder).open() as door:
         socket.create_connection(("127.0.0.1", door.number)).close()
         await door.hear(client())
         assert door.guests.complaints.empty()
-        # The connection has kept its place, and nobody else has one.
+        # Only the connection that completed its handshake is still counted.
         assert door.guests.count == 1
 
 
 @on_both_loops
-async def test_where_there_is_no_room_nobody_shakes_hands(folder: Path) -> None:
+async def test_no_handshake_happens_at_the_connection_limit(folder: Path) -> None:
     async with Door(folder).open() as door:
         door.guests.full = True
         with pytest.raises(OSError):
@@ -204,8 +204,8 @@ async def test_where_there_is_no_room_nobody_shakes_hands(folder: Path) -> None:
 
 
 @on_both_loops
-async def test_renewed_certificates_count_from_the_next_connection_on(folder: Path) -> None:
-    """Here all is new, the authorities on both sides too: what was valid before is not any more."""
+async def test_renewed_certificates_apply_to_new_connections(folder: Path) -> None:
+    """The CAs on both sides are replaced too, so the old certificates are no longer valid."""
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
         before = client(ALICE, folder=folder)
         reader, writer = await asyncio.open_connection(
