@@ -4,7 +4,7 @@ import gc
 from cluster.await_shared import await_shared
 
 
-def test_all_who_wait_get_the_result():
+def test_all_waiters_get_the_result():
     async def scenario():
         shared = asyncio.get_running_loop().create_future()
         waiting = [asyncio.create_task(await_shared(shared)) for _ in range(3)]
@@ -15,7 +15,7 @@ def test_all_who_wait_get_the_result():
     assert asyncio.run(scenario()) == ["here"] * 4
 
 
-def test_one_who_gives_up_takes_it_from_nobody():
+def test_cancelling_one_waiter_does_not_affect_the_others():
     async def scenario():
         shared = asyncio.get_running_loop().create_future()
         staying, leaving = (asyncio.create_task(await_shared(shared)) for _ in range(2))
@@ -28,7 +28,7 @@ def test_one_who_gives_up_takes_it_from_nobody():
     assert asyncio.run(scenario()) == (True, "here")
 
 
-def test_an_error_after_all_gave_up_is_not_logged():
+def test_an_error_after_all_waiters_are_cancelled_is_not_logged():
     logged = []
 
     async def scenario():

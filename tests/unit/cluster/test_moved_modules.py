@@ -20,7 +20,7 @@ def test_a_former_name_gives_the_same_objects(former):
         assert getattr(old, name) is getattr(new, name) is starred[name], name
 
 
-def test_a_name_that_never_existed_is_not_found():
+def test_importing_a_name_that_never_existed_fails():
     with pytest.raises(ImportError):
         import_module("client.nothing")
     with pytest.raises(ImportError):

@@ -1,4 +1,4 @@
-"""Whoever waits for work hears of all of it, and of nothing twice."""
+"""Tests that `Wakeup` delivers every notification, and none twice."""
 
 import asyncio
 
@@ -6,7 +6,7 @@ from cluster.wakeup import Wakeup
 from tests.unit.controller.fakes import run
 
 
-def test_each_reason_is_heard_of_once_whenever_it_came() -> None:
+def test_each_reason_is_delivered_once_regardless_of_timing() -> None:
     async def scene() -> None:
         wakeup, heard = Wakeup(), []
 
@@ -18,7 +18,7 @@ def test_each_reason_is_heard_of_once_whenever_it_came() -> None:
 
         task = asyncio.create_task(work())
         began_s = asyncio.get_running_loop().time()
-        # At once, while it works, twice, and while it waits.
+        # Notify immediately, twice while the task is busy, and once while it is waiting.
         for at_s in (0, 1, 1, 7):
             asyncio.get_running_loop().call_later(at_s, wakeup.set)
         await asyncio.sleep(10)
@@ -28,7 +28,7 @@ def test_each_reason_is_heard_of_once_whenever_it_came() -> None:
     run(scene)
 
 
-def test_a_reason_outlives_the_one_who_gave_up_waiting() -> None:
+def test_a_reason_is_not_lost_when_the_waiter_is_cancelled() -> None:
     async def scene() -> None:
         wakeup = Wakeup()
         waiting = asyncio.create_task(wakeup.wait())

@@ -1,4 +1,4 @@
-"""The header of a batch can be read, checked and stamped without its records."""
+"""Tests for parsing, validating and stamping a batch header without decoding the records."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def two_records() -> bytearray:
     )
 
 
-def test_the_header_says_what_the_batch_holds() -> None:
+def test_the_header_describes_the_batch() -> None:
     header = batch.parse_header(two_records())
     assert (header.base_offset, header.last_offset, header.next_offset) == (0, 1, 2)
     assert (header.base_timestamp, header.max_timestamp, header.record_count) == (1_000, 3_000, 2)
@@ -42,7 +42,7 @@ def test_a_stamp_works_in_the_middle_of_a_larger_buffer() -> None:
     assert batch.parse_header(data, 5).base_offset == 0
 
 
-def test_every_flipped_byte_behind_the_checksum_is_noticed() -> None:
+def test_any_flipped_byte_from_the_checksum_onward_is_detected() -> None:
     good = two_records()
     for position in range(batch.CRC_START - 4, len(good)):
         data = bytearray(good)
@@ -50,7 +50,7 @@ def test_every_flipped_byte_behind_the_checksum_is_noticed() -> None:
         assert not batch.checksum_matches(data, batch.parse_header(data)), position
 
 
-def test_the_append_time_is_set_under_a_new_checksum_and_leaves_the_deltas() -> None:
+def test_setting_log_append_time_updates_the_checksum_and_keeps_the_deltas() -> None:
     data = two_records()
     batch.set_timestamp(data, batch.parse_header(data), TimestampType.LOG_APPEND_TIME, 9_999)
     header = batch.parse_header(data)
@@ -66,14 +66,14 @@ def test_iteration_finds_every_batch_and_copies_nothing() -> None:
 
 
 @pytest.mark.parametrize("cut", [1, 16, 60, 61, 70])
-def test_a_batch_that_is_cut_off_is_corrupt(cut: int) -> None:
+def test_a_truncated_batch_is_corrupt(cut: int) -> None:
     with pytest.raises(KafkaError) as caught:
         batch.parse_header(two_records()[:cut])
     assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
 
 
 @pytest.mark.parametrize("length", [-1, 0, 48, 1 << 30])
-def test_a_length_that_cannot_be_is_corrupt(length: int) -> None:
+def test_an_impossible_length_is_corrupt(length: int) -> None:
     data = two_records()
     data[8:12] = length.to_bytes(4, "big", signed=True)
     with pytest.raises(KafkaError) as caught:
@@ -82,7 +82,7 @@ def test_a_length_that_cannot_be_is_corrupt(length: int) -> None:
 
 
 @pytest.mark.parametrize("size", [30, 100])
-def test_an_older_format_is_an_invalid_record_also_when_it_is_short(size: int) -> None:
+def test_an_older_format_is_an_invalid_record_even_if_short(size: int) -> None:
     data = bytearray(size)
     data[16] = 1
     with pytest.raises(KafkaError) as caught:

@@ -1,4 +1,4 @@
-"""Records survive a batch, other codecs read ours and we theirs, and malformed payloads are refused."""
+"""Tests for record encoding: round trips, compatibility with another library, and malformed payloads."""
 
 from collections.abc import Callable, Sequence
 
@@ -36,7 +36,7 @@ new_records = st.lists(
 
 
 @given(records=new_records, codec=st.sampled_from(list(CompressionType)), base_offset=st.integers(0, 1 << 50))
-def test_records_come_out_as_they_went_in(records: list[NewRecord], codec: CompressionType, base_offset: int) -> None:
+def test_records_round_trip(records: list[NewRecord], codec: CompressionType, base_offset: int) -> None:
     data = build_batch(records, base_offset=base_offset, compression=codec)
     header = batch.parse_header(data)
     assert batch.checksum_matches(data, header)
@@ -76,19 +76,19 @@ def test_we_write_the_same_bytes_as_another_library(records: list[NewRecord]) ->
 @example(0x40)
 @example(0x7FF)
 @example(0x800)
-def test_numbers_come_out_as_they_went_in(value: int) -> None:
+def test_varints_round_trip(value: int) -> None:
     encoded = encode_varint(value)
     assert decode_varint(b"\xff" + encoded, 1) == (value, 1 + len(encoded))
 
 
-def test_a_number_of_more_than_64_bits_is_refused() -> None:
+def test_a_varint_of_more_than_64_bits_is_rejected() -> None:
     for endless in (b"\xff" * 11, b"\xff" * 9 + b"\x7f"):
         with pytest.raises(KafkaError):
             decode_varint(endless, 0)
 
 
 @given(st.binary(max_size=120), st.integers(-3, 20))
-def test_noise_is_no_payload_and_no_crash(noise: bytes, record_count: int) -> None:
+def test_a_random_payload_is_decoded_or_rejected(noise: bytes, record_count: int) -> None:
     header = batch.parse_header(build_batch([NewRecord(None, None, 1)]))._replace(record_count=record_count)
     data = assemble(header, noise)
     header = batch.parse_header(data)
@@ -106,7 +106,7 @@ def test_noise_is_no_payload_and_no_crash(noise: bytes, record_count: int) -> No
 
 
 @pytest.mark.parametrize("difference", [-1, 1, 1 << 29])
-def test_the_number_of_records_must_be_the_one_announced(difference: int) -> None:
+def test_the_record_count_must_match_the_header(difference: int) -> None:
     data = build_batch([NewRecord(b"k", b"v", 1)] * 4)
     payload = records_payload(data, batch.parse_header(data))
     with pytest.raises(KafkaError) as caught:
@@ -114,13 +114,13 @@ def test_the_number_of_records_must_be_the_one_announced(difference: int) -> Non
     assert caught.value.code is ErrorCode.INVALID_RECORD
 
 
-def test_shapes_tell_keys_and_deltas() -> None:
+def test_shapes_report_deltas_and_key_presence() -> None:
     data = build_batch([NewRecord(b"k", b"v", 50), NewRecord(None, b"v", 40, (("h", None),))])
     shapes = list(iterate_shapes(records_payload(data, batch.parse_header(data)), 2))
     assert [tuple(shape) for shape in shapes] == [(0, 0, True), (1, -10, False)]
 
 
-def test_under_append_time_every_record_has_the_batches_time() -> None:
+def test_with_log_append_time_every_record_has_the_batch_timestamp() -> None:
     data = build_batch([NewRecord(None, b"a", 5), NewRecord(None, b"b", 6)])
     batch.set_timestamp(data, batch.parse_header(data), batch.TimestampType.LOG_APPEND_TIME, 1_000)
     assert [record.timestamp for record in decode_records(data, batch.parse_header(data))] == [1_000, 1_000]
@@ -151,12 +151,12 @@ def test_a_marker_is_one_control_record(control_type: ControlType) -> None:
     assert parse_end_txn_marker(decode_records(data, header)) == EndTxnMarker(control_type, 12)
 
 
-def test_control_records_of_other_kinds_are_no_markers() -> None:
+def test_other_control_records_are_not_transaction_markers() -> None:
     data = build_batch([NewRecord(b"\x00\x00\x00\x02", b"\x00\x00", 1)])
     assert parse_end_txn_marker(decode_records(data, batch.parse_header(data))) is None
 
 
-def test_a_marker_without_its_key_is_refused() -> None:
+def test_a_marker_without_a_key_is_rejected() -> None:
     data = build_batch([NewRecord(None, b"\x00\x00", 1)])
     with pytest.raises(KafkaError):
         parse_end_txn_marker(decode_records(data, batch.parse_header(data)))

@@ -1,4 +1,4 @@
-"""The walk that every produced batch goes through finds what decoding its records would, in C and in Python."""
+"""Tests that the fast scan of produced batches, in both C and Python, agrees with fully decoding the records."""
 
 from collections.abc import Callable
 
@@ -24,7 +24,7 @@ shapes = st.builds(
     timestamp=st.sampled_from([0, 1, 40, 63, 64, 100, 8_191, 8_192, 1 << 40]),
     headers=st.sampled_from([(), (), (("k", None),), (("k", b"v"), ("", b""))]),
 )
-#: Records of one shape come in runs, across the offsets where a delta gets another byte.
+#: Runs of records with the same shape, long enough to cross the offsets at which a varint delta grows by a byte.
 runs = st.lists(st.tuples(shapes, st.integers(1, 150), st.integers(-2, 3)), min_size=1, max_size=4)
 
 
@@ -38,7 +38,7 @@ def payload_of(runs: list[tuple[NewRecord, int, int]]) -> tuple[bytes, int]:
 
 
 def look_at_each(payload: bytes, record_count: int) -> RecordsSummary:
-    """What is to be found, slowly."""
+    """Compute the expected summary by decoding every record."""
     found = list(iterate_shapes(payload, record_count))
     if [shape.offset_delta for shape in found] != list(range(record_count)) or not found:
         raise KafkaError(ErrorCode.INVALID_RECORD)
@@ -69,13 +69,15 @@ def check(payload: bytes, record_count: int) -> RecordsSummary | ErrorCode:
 @example(runs=[(NewRecord(None, b"x" * 100, 5), 150, 1)] * 3)
 @example(runs=[(NewRecord(None, b"x", 0), 16_500, 0), (NewRecord(None, b"x", 0), 2, 1)])
 @example(runs=[(NewRecord(b"k", b"x", 0), 9_000, 1)])
-def test_good_records(runs: list[tuple[NewRecord, int, int]]) -> None:
+def test_the_scan_matches_decoding_for_valid_records(runs: list[tuple[NewRecord, int, int]]) -> None:
     payload, record_count = payload_of(runs)
     assert isinstance(check(payload, record_count), RecordsSummary)
 
 
 @given(runs=runs, at=st.integers(0), byte=st.integers(0, 255), more=st.sampled_from([-1, 0, 0, 0, 1]))
-def test_a_changed_byte_or_count(runs: list[tuple[NewRecord, int, int]], at: int, byte: int, more: int) -> None:
+def test_the_scan_matches_decoding_after_a_changed_byte_or_count(
+    runs: list[tuple[NewRecord, int, int]], at: int, byte: int, more: int
+) -> None:
     payload, record_count = payload_of(runs)
     changed = bytearray(payload)
     changed[at % len(changed)] = byte
@@ -83,11 +85,11 @@ def test_a_changed_byte_or_count(runs: list[tuple[NewRecord, int, int]], at: int
 
 
 @given(payload=st.binary(max_size=60), record_count=st.integers(-1, 9))
-def test_noise(payload: bytes, record_count: int) -> None:
+def test_the_scan_matches_decoding_for_random_bytes(payload: bytes, record_count: int) -> None:
     check(payload, record_count)
 
 
-def test_every_value_of_every_byte_and_every_cut() -> None:
+def test_the_scan_matches_decoding_for_every_byte_value_and_truncation() -> None:
     payload, record_count = payload_of([(NewRecord(b"k", b"vv", 7, (("h", b"1"), ("", None))), 3, 70)])
     for at in range(len(payload)):
         assert check(payload[:at], record_count) is ErrorCode.INVALID_RECORD
@@ -95,7 +97,7 @@ def test_every_value_of_every_byte_and_every_cut() -> None:
             check(payload[:at] + bytes((byte,)) + payload[at + 1 :], record_count)
 
 
-#: Numbers at the limits of 32 and 64 bits, with needless bytes, of more than 64 bits, and without an end.
+#: Edge-case varints: at the 32-bit and 64-bit limits, with redundant bytes, over 64 bits, and unterminated.
 ODD_NUMBERS = [
     *(encode_varint(sign * (1 << bits) + step) for bits in (31, 32, 62) for sign in (1, -1) for step in (-1, 0)),
     *map(encode_varint, (-2, -1, 0, 1, 2, (1 << 63) - 1, -1 << 63)),
@@ -106,8 +108,8 @@ ODD_NUMBERS = [
 
 
 @pytest.mark.parametrize("number", ODD_NUMBERS, ids=bytes.hex)
-def test_an_odd_number_in_each_field(number: bytes) -> None:
-    # Attributes, deltas of timestamp and offset, key, value, one header.
+def test_the_scan_matches_decoding_for_edge_case_varints_in_each_field(number: bytes) -> None:
+    # Attributes, timestamp delta, offset delta, key, value and one header.
     fields = [b"\0", b"\0", b"\0", b"\2", b"k", b"\2", b"v", b"\2", b"\2", b"h", b"\1"]
     assert check(encode_varint(len(fields)) + b"".join(fields), 1) == (0, 0, True)
     check(number + b"".join(fields), 1)

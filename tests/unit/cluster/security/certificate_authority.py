@@ -1,4 +1,4 @@
-"""An authority for tests, certificates that it signs, and a TLS handshake without a network."""
+"""A CA for tests, the certificates that it issues, and an in-memory TLS handshake."""
 
 import ipaddress
 import ssl
@@ -37,7 +37,7 @@ class Issued:
         )
 
     def pem(self, password: str = "") -> bytes:
-        """Both in one, as Kafka's key stores have them."""
+        """Return the key and the certificate in one PEM, as in Kafka's key stores."""
         return self.key_pem(password) + self.chain
 
     def p12(self, password: str = "") -> bytes:
@@ -58,14 +58,14 @@ class Authority:
         return self.own.chain
 
     def p12(self, password: str = "") -> bytes:
-        """A trust store: certificates without a key."""
+        """Return a PKCS#12 trust store that contains the CA certificate and no key."""
         entry = pkcs12.PKCS12Certificate(self.own.certificate, b"authority")
         return pkcs12.serialize_java_truststore([entry], _encryption(password))
 
     def issue(
         self, name: str, hosts: Iterable[str] = ("localhost", "127.0.0.1"), days: tuple[int, int] = (-1, 1)
     ) -> Issued:
-        """Valid from `days[0]` to `days[1]`, in days from now."""
+        """Issue a certificate that is valid from `days[0]` to `days[1]` days from now."""
         key = ec.generate_private_key(ec.SECP256R1())
         return Issued(key, self._sign(key, _name(name), self.own.key, is_authority=False, days=days, hosts=hosts))
 
@@ -91,7 +91,7 @@ class Authority:
             .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
             .add_extension(key_usage(signs_certificates=is_authority), critical=True)
             .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-            # Python 3.13 does not believe certificates without it.
+            # Python 3.13 rejects certificates without this extension.
             .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
         )
         names = [_alternative(host) for host in hosts]
@@ -109,13 +109,13 @@ def _encryption(password: str) -> serialization.KeySerializationEncryption:
 
 
 def shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, host: str = "localhost") -> x509.Certificate | None:
-    """The client's certificate as the server got it. Raises what either side objects to."""
+    """Run a TLS handshake and return the client certificate that the server received. Raises either side's error."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     sides = [
         client.wrap_bio(to_client, to_server, server_hostname=host),
         server.wrap_bio(to_server, to_client, server_side=True),
     ]
-    # The last message of TLS 1.3 has the client's certificate, so that both have two turns.
+    # In TLS 1.3 the client certificate is in the last message, so each side needs two turns.
     for side in sides * 2:
         try:
             side.do_handshake()

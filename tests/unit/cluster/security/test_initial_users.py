@@ -1,4 +1,4 @@
-"""Users that a cluster begins with, as people write them for Kafka's storage tool."""
+"""Tests for parsing a cluster's initial SCRAM users, in the syntax of Kafka's storage tool."""
 
 from base64 import b64encode
 
@@ -17,7 +17,7 @@ def _users(text: str):
     return first_users(text, lambda: SALT)
 
 
-def test_users_have_the_credentials_of_their_passwords():
+def test_credentials_are_derived_from_the_passwords():
     found = _users(
         "SCRAM-SHA-256=[name=alice,password=a,b=c;]d];\n SCRAM-SHA-512=[iterations=8192,name=bob,password=x]"
     )
@@ -41,13 +41,13 @@ def test_users_have_the_credentials_of_their_passwords():
         ("name='alice',password=\"a", "'alice'", '"a'),
     ],
 )
-def test_one_pair_of_double_quotes_is_no_part_of_a_value(fields, name, password):
+def test_one_pair_of_double_quotes_is_stripped_from_a_value(fields, name, password):
     mechanism = ScramMechanism.SCRAM_SHA_256
     expected = credential(mechanism, salted_password(mechanism, password, SALT, 4096), SALT, 4096)
     assert _users(f"SCRAM-SHA-256=[{fields}]") == ((name, mechanism, expected),)
 
 
-def test_a_salted_password_takes_the_place_of_a_password():
+def test_a_salted_password_can_replace_the_password():
     salted = b64encode(salted_password(ScramMechanism.SCRAM_SHA_512, "secret", b"salt", 8192)).decode()
     (user,) = _users(f'SCRAM-SHA-512=[name=a,iterations=8192,salt="c2FsdA==",saltedpassword="{salted}"]')
     assert (user,) == _users("SCRAM-SHA-512=[name=a,password=secret,salt=c2FsdA,iterations=8192]")
@@ -70,7 +70,7 @@ def test_a_salted_password_takes_the_place_of_a_password():
         "SCRAM-SHA-256=[name=alice,password=topsecret];SCRAM-SHA-256=[name=alice,password=topsecret2]",
     ],
 )
-def test_what_is_none_is_refused_without_telling_the_password(text):
+def test_an_invalid_user_is_rejected_without_showing_the_password(text):
     with pytest.raises(ConfigError) as refused:
         _users(text)
     assert "blumfeld.first.users: entry" in str(refused.value)
@@ -78,7 +78,7 @@ def test_what_is_none_is_refused_without_telling_the_password(text):
 
 
 @given(st.text("SCRAM-H256=[]name,password;iters \n", max_size=80))
-def test_any_text_is_read_or_refused(text):
+def test_any_text_is_parsed_or_rejected(text):
     try:
         _users(text)
     except ConfigError:

@@ -1,4 +1,4 @@
-"""`sasl.jaas.config` is read as Java reads it, and no error shows a value."""
+"""Tests that `sasl.jaas.config` is parsed as in Java, and that errors never show a value."""
 
 from contextlib import suppress
 
@@ -25,7 +25,7 @@ SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
         (f'KafkaServer {{\n {PLAIN} required\n a="b";\n}};', {"a": "b"}),
     ],
 )  # fmt: skip
-def test_what_kafka_takes_is_taken(text: str, options: dict[str, str]) -> None:
+def test_configs_that_kafka_accepts_are_accepted(text: str, options: dict[str, str]) -> None:
     assert parse(text) == LoginModule(PLAIN, "required", options)
 
 
@@ -45,14 +45,14 @@ def test_what_kafka_takes_is_taken(text: str, options: dict[str, str]) -> None:
         (f"{PLAIN} required a=b; {PLAIN} required;", "one login module"),
     ],
 )
-def test_what_cannot_be_meant_is_refused_without_showing_a_value(text: str, words: str) -> None:
+def test_an_invalid_config_is_rejected_without_showing_a_value(text: str, words: str) -> None:
     with pytest.raises(JaasError) as caught:
         parse(text)
     assert words in str(caught.value)
     assert "SECRET" not in str(caught.value)
 
 
-def test_a_module_does_not_show_its_options() -> None:
+def test_repr_of_a_module_does_not_show_its_options() -> None:
     assert "SECRET" not in repr(parse(f"{PLAIN} required password=SECRET;"))
 
 
@@ -60,7 +60,7 @@ NAMES = st.text(min_size=1)
 
 
 @given(st.dictionaries(NAMES, st.text()))
-def test_any_text_fits_into_quotes(options: dict[str, str]) -> None:
+def test_any_text_can_be_quoted(options: dict[str, str]) -> None:
     def quoted(text: str) -> str:
         escapes = {"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"}
         return '"' + "".join(escapes.get(letter, letter) for letter in text) + '"'
@@ -70,7 +70,7 @@ def test_any_text_fits_into_quotes(options: dict[str, str]) -> None:
 
 
 @given(st.dictionaries(st.text(), st.text()))
-def test_what_is_written_is_read(options: dict[str, str]) -> None:
+def test_a_rendered_module_round_trips(options: dict[str, str]) -> None:
     assert parse(render(LoginModule(PLAIN, "required", options))).options == options
 
 
@@ -94,19 +94,19 @@ def test_a_file_has_modules_in_sections() -> None:
 @pytest.mark.parametrize(
     "text", [f"{PLAIN} required;", "KafkaServer", "KafkaServer {", f"A {{ {PLAIN} required }}", "{};", "A { B; };"]
 )
-def test_a_file_that_cannot_be_meant_is_refused(text: str) -> None:
+def test_an_invalid_file_is_rejected(text: str) -> None:
     with pytest.raises(JaasError):
         parse_file(text)
 
 
 @given(st.text(alphabet="ab \"'\\=;{}/*\n1-é"))
-def test_any_file_is_read_or_refused(text: str) -> None:
+def test_any_file_is_parsed_or_rejected(text: str) -> None:
     with suppress(JaasError):
         parse_file(text)
 
 
 @given(st.text(alphabet="ab \"'\\=;{}/*\n1-é"))
-def test_any_text_is_read_or_refused(text: str) -> None:
+def test_any_text_is_parsed_or_rejected(text: str) -> None:
     try:
         parse(f"{PLAIN} required {text}")
     except JaasError:

@@ -1,4 +1,4 @@
-"""Key stores and trust stores that Java's keytool makes are read."""
+"""Tests for reading key stores and trust stores created by Java's keytool."""
 
 import shutil
 import subprocess
@@ -22,7 +22,7 @@ STORE, KEY = "store-s3cret", "key-s3cret"
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    """trust.jks with the authority; key.jks with that, and with Alice's key under a password of its own."""
+    """Create trust.jks with the CA, and key.jks with the CA and Alice's key, which has its own password."""
     folder = tmp_path_factory.mktemp("jks")
 
     def keytool(arguments):
@@ -40,7 +40,7 @@ def folder(tmp_path_factory):
 
 
 @needs_keytool
-def test_the_client_proves_itself_and_trusts_by_jks(folder):
+def test_the_client_uses_jks_key_and_trust_stores(folder):
     settings = {
         "bootstrap.servers": "broker:9092",
         "security.protocol": "SSL",
@@ -55,7 +55,7 @@ def test_the_client_proves_itself_and_trusts_by_jks(folder):
 
 
 @needs_keytool
-def test_a_node_reads_them_and_needs_no_password_of_the_trust_store(folder):
+def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
     found = read_stores(
         CertificateStores(
             key_store=Store(key="ssl.keystore.location", path=str(folder / "key.jks"), password=STORE),
@@ -78,7 +78,7 @@ def test_a_node_reads_them_and_needs_no_password_of_the_trust_store(folder):
         ("trust.jks", STORE, None, "holds no private key"),
     ],
 )
-def test_a_wrong_password_or_store_is_named(folder, file, store_password, key_password, told):
+def test_a_wrong_password_or_store_is_named_in_the_error(folder, file, store_password, key_password, told):
     content = (folder / file).read_bytes()
     with pytest.raises(ConfigError, match=told) as refused:
         read_key_pair(content, content, "x", store_password=store_password, key_password=key_password)
@@ -87,7 +87,7 @@ def test_a_wrong_password_or_store_is_named(folder, file, store_password, key_pa
 
 @needs_keytool
 @given(place=st.integers(0, 600), removed=st.integers(0, 8), added=st.binary(max_size=8))
-def test_a_damaged_store_is_read_or_refused(folder, place, removed, added):
+def test_a_corrupt_store_is_read_or_rejected(folder, place, removed, added):
     whole = (folder / "key.jks").read_bytes()
     content = whole[:place] + added + whole[place + removed :]
     for read in (

@@ -1,4 +1,4 @@
-"""Random messages of every table, from seeds that the names of the tables determine."""
+"""Random messages for every schema, seeded deterministically from the schema name."""
 
 import random
 import zlib
@@ -12,7 +12,7 @@ from cluster.wire.schema import ArrayOf, Column, Data, Fixed, Message, Struct, V
 StructT = TypeVar("StructT", bound=Struct)
 MessageT = TypeVar("MessageT", bound=Message)
 
-#: Every table that stands alone on the wire.
+#: Every top-level message schema.
 MESSAGES: list[type[Message]] = [
     *(message for api in APIS.values() for message in (api.request, api.response)),
     *(
@@ -28,14 +28,14 @@ _BITS = {"b": 7, "h": 15, "i": 31, "q": 63, "H": 16, "I": 32}
 
 
 def random_messages(cls: type[MessageT], version: int, count: int) -> Iterator[MessageT]:
-    """`count` messages, the first with every nullable and tagged field set."""
+    """Yield `count` random messages. The first has every nullable and tagged field set."""
     rng = random.Random(zlib.crc32(f"{cls.__name__} {version}".encode()))
     for number in range(count):
         yield random_struct(cls, version, rng, complete=number == 0)
 
 
 def random_struct(cls: type[StructT], version: int, rng: random.Random, *, complete: bool = False) -> StructT:
-    """A `cls` with random values in the fields that `version` carries, and defaults in the others."""
+    """Return a `cls` with random values in the fields of `version` and defaults in the other fields."""
     struct = cls()
     for column in columns(cls):
         if version in column.versions:
@@ -77,6 +77,6 @@ def _random_integer(name: str, code: str, rng: random.Random) -> int:
         return rng.randrange(100)
     bits = _BITS[code]
     if "time" in name or "period" in name:
-        # Other codecs turn these into times, which do not reach as far as the integers do.
+        # Other codecs convert these fields to time types, which have a smaller range than the integers.
         return rng.randrange(1, 1 << min(bits, 40))
     return rng.choice((0, 1, 90, rng.randrange(1 << bits), rng.randrange(1 << bits) - ((1 << bits) if bits % 2 else 0)))

@@ -1,4 +1,4 @@
-"""Data with its version in front: the consumer protocol, and the records of internal topics."""
+"""Tests for version-prefixed data: the consumer protocol and the records of internal topics."""
 
 import pytest
 
@@ -25,7 +25,7 @@ from cluster.wire.messages.internal_records import (
 from cluster.wire.primitives import DecodeError
 
 
-def test_an_offset_commit_has_the_bytes_of_kafka() -> None:
+def test_an_offset_commit_is_encoded_as_in_kafka() -> None:
     key = OffsetCommitKey(group="g", topic="orders", partition=7)
     assert encode_versioned(key, 1) == bytes.fromhex("0001 0001 67 0006 6f7264657273 00000007")
     value = OffsetCommitValue(offset=42, leader_epoch=3, metadata="m", commit_timestamp=0x0102030405)
@@ -34,7 +34,7 @@ def test_an_offset_commit_has_the_bytes_of_kafka() -> None:
     assert encode_versioned(value, 4) == bytes.fromhex("0004 000000000000002a 00000003 02 6d 0000000102030405 00")
 
 
-def test_group_metadata_has_the_bytes_of_kafka() -> None:
+def test_group_metadata_is_encoded_as_in_kafka() -> None:
     member = MemberMetadata(member_id="m", client_id="c", client_host="/h", rebalance_timeout=1, session_timeout=2)
     value = GroupMetadataValue(
         protocol_type="consumer",
@@ -51,7 +51,7 @@ def test_group_metadata_has_the_bytes_of_kafka() -> None:
     )
 
 
-def test_a_transaction_has_the_bytes_of_kafka() -> None:
+def test_a_transaction_is_encoded_as_in_kafka() -> None:
     assert encode_versioned(TransactionLogKey(transactional_id="t"), 0) == bytes.fromhex("0000 0001 74")
     value = TransactionLogValue(
         producer_id=4000,
@@ -80,33 +80,33 @@ def test_a_transaction_has_the_bytes_of_kafka() -> None:
         (ConsumerGroupMemberMetadataKey(group_id="g", member_id="m"), 5),
     ],
 )
-def test_the_version_of_a_key_says_what_it_is_the_key_of(key: OffsetCommitKey, version: int) -> None:
+def test_the_version_of_a_key_determines_its_type(key: OffsetCommitKey, version: int) -> None:
     assert decode_group_key(encode_versioned(key, version)) == key
 
 
-def test_a_key_of_a_kind_that_is_not_known_is_no_error() -> None:
-    """Brokers that come later write records of kinds that this one can only ignore."""
+def test_an_unknown_key_type_is_ignored() -> None:
+    """Newer brokers may write record types that this version does not know."""
     assert decode_group_key(b"\x00\x63\x00\x01g") is None
 
 
 @pytest.mark.parametrize("key", [b"", b"\x00", b"\x00\x02\x00", b"\x00\x02\x00\x01gg"])
-def test_a_broken_key_is_refused(key: bytes) -> None:
+def test_a_malformed_key_is_rejected(key: bytes) -> None:
     with pytest.raises(DecodeError):
         decode_group_key(key)
 
 
-def test_a_value_with_a_tagged_field_of_a_later_broker_is_read() -> None:
-    """KIP-915: so that a broker can be rolled back."""
+def test_a_value_with_a_tagged_field_from_a_newer_broker_is_decoded() -> None:
+    """KIP-915: this allows a broker to be downgraded."""
     value = bytes.fromhex("0000 00000005 02 00 08 00000000000000ff 01 08 0000000000000001")
     assert decode_versioned(ConsumerGroupMetadataValue, value) == ConsumerGroupMetadataValue(epoch=5, metadata_hash=255)
 
 
-def test_a_value_of_a_later_version_is_refused() -> None:
+def test_a_value_of_a_newer_version_is_rejected() -> None:
     with pytest.raises(DecodeError, match="there is no version 5"):
         decode_versioned(OffsetCommitValue, b"\x00\x05" + bytes(30))
 
 
-def test_a_subscription_of_a_later_version_is_read_as_far_as_it_is_known() -> None:
+def test_the_known_fields_of_a_newer_subscription_are_decoded() -> None:
     topic = ConsumerProtocolTopic(topic="orders", partitions=[0, 1])
     subscription = ConsumerProtocolSubscription(
         topics=["orders"], user_data=b"sticky", owned_partitions=[topic], generation_id=4, rack_id="a"
@@ -117,7 +117,7 @@ def test_a_subscription_of_a_later_version_is_read_as_far_as_it_is_known() -> No
         decode_versioned(ConsumerProtocolSubscription, later[:20], newer=True)
 
 
-def test_an_assignment_has_the_bytes_of_kafka() -> None:
+def test_an_assignment_is_encoded_as_in_kafka() -> None:
     topic = ConsumerProtocolTopic(topic="t", partitions=[0, 1])
     data = encode_versioned(ConsumerProtocolAssignment(assigned_partitions=[topic]), 0)
     assert data == bytes.fromhex("0000 00000001 0001 74 00000002 00000000 00000001 ffffffff")

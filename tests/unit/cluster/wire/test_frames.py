@@ -1,4 +1,4 @@
-"""Where frames start and end, and who does not speak in frames."""
+"""Tests for finding frame boundaries and for detecting other protocols."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from cluster.wire.frames import Frame, FrameError, NeedMore, find_frame
 _LIMIT = 100 * 1024 * 1024
 
 
-def test_frames_follow_each_other() -> None:
+def test_consecutive_frames_are_found() -> None:
     buffer = b"??\x00\x00\x00\x03abc\x00\x00\x00\x01d"
     first = find_frame(buffer, 2, len(buffer), _LIMIT)
     assert first == Frame(6, 9)
@@ -15,7 +15,7 @@ def test_frames_follow_each_other() -> None:
     assert find_frame(buffer, 14, len(buffer), _LIMIT) == NeedMore(4)
 
 
-def test_what_is_missing_is_known_as_soon_as_the_size_is() -> None:
+def test_the_needed_length_is_known_once_the_size_prefix_arrives() -> None:
     frame = b"\x00\x00\x00\x03abc"
     wanted = [find_frame(frame, 0, end, _LIMIT) for end in range(len(frame) + 1)]
     assert wanted == [NeedMore(4)] * 4 + [NeedMore(7)] * 3 + [Frame(4, 7)]
@@ -27,14 +27,14 @@ def test_only_the_filled_part_of_a_buffer_counts() -> None:
     assert find_frame(buffer, 0, 5, _LIMIT) == Frame(4, 5)
 
 
-def test_the_limit_is_inclusive_and_comes_before_the_content() -> None:
+def test_the_size_limit_is_inclusive_and_checked_before_the_body_arrives() -> None:
     assert find_frame(b"\x00\x00\x00\x0a", 0, 4, size_max=10) == NeedMore(14)
     with pytest.raises(FrameError, match="a frame of 11 bytes is larger than the limit of 10"):
         find_frame(b"\x00\x00\x00\x0b", 0, 4, size_max=10)
 
 
 @pytest.mark.parametrize("size", [0, -1, -(1 << 31)])
-def test_a_size_that_is_not_positive_is_refused(size: int) -> None:
+def test_a_non_positive_size_is_rejected(size: int) -> None:
     with pytest.raises(FrameError, match=f"a frame of {size} bytes is impossible"):
         find_frame(size.to_bytes(4, "big", signed=True), 0, 4, _LIMIT)
 
@@ -57,6 +57,6 @@ def test_a_bare_sasl_token_may_be_empty() -> None:
         (b"SSH-2.0-OpenSSH_9.6\r\n", "an SSH client"),
     ],
 )
-def test_another_protocol_on_the_port_is_called_by_its_name(seen: bytes, stranger: str) -> None:
+def test_another_protocol_on_the_port_is_named_in_the_error(seen: bytes, stranger: str) -> None:
     with pytest.raises(FrameError, match=stranger):
         find_frame(seen, 0, len(seen), _LIMIT)

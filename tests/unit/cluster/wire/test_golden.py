@@ -1,4 +1,4 @@
-"""Frames that real clients sent are understood, and would have been sent by us bit for bit."""
+"""Tests that frames captured from real clients decode, and re-encode to identical bytes."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ _FRAMES = [
 
 
 @pytest.mark.parametrize(("name", "version", "frame"), _FRAMES)
-def test_a_request_of_a_real_client_is_read_and_written_alike(name: str, version: int, frame: bytes) -> None:
+def test_a_captured_request_round_trips_byte_for_byte(name: str, version: int, frame: bytes) -> None:
     header = decode_request_header(frame)
     assert (api_name(header.api_key), header.api_version, header.client_id) == (name, version, "golden")
     request = decode_request(APIS[header.api_key].request, version, frame, header.body_offset)
@@ -27,7 +27,7 @@ def test_a_request_of_a_real_client_is_read_and_written_alike(name: str, version
 
 
 @pytest.mark.parametrize("frame", [frame.values[2] for frame in _FRAMES if frame.values[0] == "Produce"])
-def test_a_produced_batch_is_a_view_of_the_frame_it_came_in(frame: bytes) -> None:
+def test_a_produced_batch_is_a_view_of_its_frame(frame: bytes) -> None:
     header = decode_request_header(frame)
     request = decode_request(ProduceRequest, header.api_version, frame, header.body_offset)
     records = records_view(request.topic_data[0].partition_data[0].records)

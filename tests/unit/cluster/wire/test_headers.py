@@ -1,4 +1,4 @@
-"""Headers, sizes, and records that are sent without being copied."""
+"""Tests for request and response headers, size prefixes and zero-copy records."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def _fetch_response(*records: Records | None) -> FetchResponse:
 
 @pytest.mark.parametrize("client_id", [None, "", "rdkafka", "é"])
 @pytest.mark.parametrize("version", [3, 4])
-def test_a_request_comes_back_with_its_header(client_id: str | None, version: int) -> None:
+def test_a_request_round_trips_with_its_header(client_id: str | None, version: int) -> None:
     request = HeartbeatRequest(group_id="g", generation_id=7, member_id="m", group_instance_id="i")
     frame = _content(encode_request(request, version, 0x01020304, client_id))
     header = decode_request_header(frame)
@@ -39,8 +39,8 @@ def test_a_request_comes_back_with_its_header(client_id: str | None, version: in
     assert decode_request(HeartbeatRequest, version, frame, header.body_offset) == request
 
 
-def test_the_client_id_never_becomes_compact() -> None:
-    """KIP-482: brokers read it before they know whether they know the version."""
+def test_the_client_id_is_never_a_compact_string() -> None:
+    """KIP-482: a broker reads the client id before checking whether it supports the version."""
     frame = _content(encode_request(HeartbeatRequest(), 4, 1, "abc"))
     assert frame[:14] == b"\x00\x0c\x00\x04\x00\x00\x00\x01\x00\x03abc\x00"
 
@@ -70,7 +70,7 @@ def test_the_header_of_an_unknown_api_or_version_can_be_read() -> None:
         b"\x00\x12\x00\x03\x00\x00\x00\x01\x00\x01x\x01\x00\x7f",
     ],
 )
-def test_a_broken_request_header_is_refused(frame: bytes) -> None:
+def test_a_malformed_request_header_is_rejected(frame: bytes) -> None:
     with pytest.raises(DecodeError, match="request header"):
         decode_request_header(frame)
 
@@ -85,14 +85,14 @@ def test_a_flexible_response_has_tagged_fields_in_its_header(version: int, heade
 
 
 def test_api_versions_responses_have_a_header_without_tagged_fields() -> None:
-    """KIP-511: a client reads them before it knows the broker."""
+    """KIP-511: a client reads this response before it knows which versions the broker supports."""
     response = ApiVersionsResponse(api_keys=[ApiVersion(api_key=18, min_version=0, max_version=4)])
     frame = _content(encode_response(response, 3, 9))
     assert frame == bytes.fromhex("00000009 0000 02 001200000004 00 00000000 00")
     assert decode_response(ApiVersionsResponse, 3, frame) == response
 
 
-def test_an_api_versions_response_in_version_0_tells_that_the_version_is_not_supported() -> None:
+def test_an_unsupported_version_api_versions_response_is_decoded_as_version_0() -> None:
     """KIP-511."""
     response = ApiVersionsResponse(
         error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[ApiVersion(api_key=18, min_version=0, max_version=4)]
@@ -106,17 +106,17 @@ def test_other_errors_of_api_versions_keep_their_version() -> None:
 
 
 @pytest.mark.parametrize("frame", [b"", b"\x00\x00\x00", b"\x00\x00\x00\x01", b"\x00\x00\x00\x01\x01\x00\x7f"])
-def test_a_broken_response_is_refused(frame: bytes) -> None:
+def test_a_malformed_response_is_rejected(frame: bytes) -> None:
     with pytest.raises(DecodeError):
         decode_response(HeartbeatResponse, 4, frame)
 
 
-def test_a_response_without_its_correlation_id_is_refused() -> None:
+def test_a_response_without_a_correlation_id_is_rejected() -> None:
     with pytest.raises(DecodeError, match="correlation_id"):
         decode_correlation_id(b"\x00\x00\x00")
 
 
-def test_messages_without_records_are_one_piece() -> None:
+def test_a_message_without_records_is_encoded_as_one_buffer() -> None:
     for api in APIS.values():
         version = api.versions[-1]
         assert len(encode_request(api.request(), version, 1, "x")) == 1
@@ -133,11 +133,11 @@ def test_large_records_are_sent_by_reference(version: int) -> None:
     assert records == [_LARGE, b"", bytes(_LARGE) * 2, b"small", None]
 
 
-def test_small_records_are_sent_in_one_piece_with_their_surroundings() -> None:
+def test_small_records_are_copied_into_the_surrounding_buffer() -> None:
     assert len(encode_response(_fetch_response(b"x" * 1024, [b"y" * 512, b"z" * 512]), 12, 1)) == 1
 
 
-def test_records_at_the_end_of_a_message_leave_nothing_behind() -> None:
+def test_records_at_the_end_of_a_message_are_the_last_buffer() -> None:
     response = _fetch_response(_LARGE)
     buffers = encode_response(response, 11, 1)
     assert len(buffers) == 2
@@ -155,7 +155,7 @@ def test_records_are_read_without_being_copied() -> None:
     assert frame.count(0xEE) == len(_LARGE) // 256 + 1, "a broker stamps offsets in place"
 
 
-def test_a_value_that_its_field_cannot_carry_is_refused_by_name() -> None:
+def test_an_out_of_range_value_is_rejected_with_the_field_name() -> None:
     with pytest.raises(EncodeError, match=r"^HeartbeatRequest v3: generation_id to member_id: "):
         encode_request(HeartbeatRequest(generation_id=1 << 31), 3, 1, "x")
     with pytest.raises(EncodeError, match=r"^HeartbeatRequest v4: group_id: "):

@@ -1,4 +1,4 @@
-"""Bytes that are not a message end in DecodeError, never in another exception or in memory for what they promise."""
+"""Tests that malformed input raises only `DecodeError`, and that claimed lengths cause no large allocations."""
 
 import random
 import tracemalloc
@@ -16,7 +16,7 @@ from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Message
 from tests.unit.cluster.wire.samples import MESSAGES, random_messages
 
-#: Cuts and mutations are tried at this many places of a message, spread evenly.
+#: The number of evenly spaced positions at which each message is truncated or mutated.
 _PLACES = 60
 _LYING_LENGTH = b"\xff\xff\xff\xff\x07"
 
@@ -26,7 +26,7 @@ def _places(data: bytes) -> range:
 
 
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
-def test_a_truncated_message_is_refused(cls: type[Message]) -> None:
+def test_a_truncated_message_is_rejected(cls: type[Message]) -> None:
     for version in {cls.versions[0], cls.versions[-1]}:
         (message,) = random_messages(cls, version, 1)
         data = encode_message(message, version)
@@ -35,7 +35,7 @@ def test_a_truncated_message_is_refused(cls: type[Message]) -> None:
                 decode_message(cls, version, data[:cut])
 
 
-def test_a_message_cut_at_any_byte_is_refused() -> None:
+def test_a_message_truncated_at_any_byte_is_rejected() -> None:
     for cls in (FetchRequest, FetchResponse, MetadataRequest, AlterConfigsRequest):
         for version in cls.versions:
             (message,) = random_messages(cls, version, 1)
@@ -47,7 +47,7 @@ def test_a_message_cut_at_any_byte_is_refused() -> None:
 
 
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
-def test_a_mutated_message_is_read_or_refused(cls: type[Message]) -> None:
+def test_a_mutated_message_is_decoded_or_rejected(cls: type[Message]) -> None:
     rng = random.Random(cls.__name__)
     for version in {cls.versions[0], cls.versions[-1]}:
         (message,) = random_messages(cls, version, 1)
@@ -76,8 +76,10 @@ def _read_or_refuse(cls: type[Message], version: int, data: bytes) -> None:
         (ApiVersionsResponse, 3, b"\x00\x00\x01\x00\x00\x00\x00\x01\x02" + _LYING_LENGTH),
     ],
 )
-def test_a_length_of_gigabytes_costs_no_memory(cls: type[Message], version: int, data: bytes) -> None:
-    _read_or_refuse(cls, version, data)  # compile first
+def test_a_claimed_length_of_gigabytes_causes_no_large_allocation(
+    cls: type[Message], version: int, data: bytes
+) -> None:
+    _read_or_refuse(cls, version, data)  # Compile the decoder before measuring.
     tracemalloc.start()
     try:
         with pytest.raises(DecodeError):
@@ -87,7 +89,7 @@ def test_a_length_of_gigabytes_costs_no_memory(cls: type[Message], version: int,
         tracemalloc.stop()
 
 
-def test_an_array_is_bounded_by_the_bytes_that_its_elements_need_at_least() -> None:
+def test_an_array_length_is_checked_against_the_minimum_element_size() -> None:
     nine_topics_in_seven_bytes = b"\x0a" + bytes(7)
     with pytest.raises(DecodeError, match=r"^MetadataRequest v9: topics at byte 1: 9 elements cannot follow$"):
         decode_message(MetadataRequest, 9, nine_topics_in_seven_bytes)
@@ -109,29 +111,29 @@ def test_truncation_is_reported_at_the_field_that_is_missing() -> None:
 
 
 @pytest.mark.parametrize(("version", "null"), [(3, b"\xff\xff"), (4, b"\x00")])
-def test_null_is_refused_where_it_may_not_be(version: int, null: bytes) -> None:
+def test_null_is_rejected_in_a_non_nullable_field(version: int, null: bytes) -> None:
     with pytest.raises(DecodeError, match=r"group_id at byte .: null"):
         decode_message(HeartbeatRequest, version, null + bytes(20))
 
 
 @pytest.mark.parametrize("length", [b"\xff\xfe", b"\x80\x00"])
-def test_a_negative_length_other_than_null_is_refused(length: bytes) -> None:
+def test_a_negative_length_other_than_null_is_rejected(length: bytes) -> None:
     with pytest.raises(DecodeError, match="negative length"):
         decode_message(ProduceRequest, 3, length + bytes(20))
 
 
-def test_bytes_behind_a_message_are_refused() -> None:
+def test_trailing_bytes_are_rejected() -> None:
     data = encode_message(ListGroupsRequest(), 5) + b"\0"
     with pytest.raises(DecodeError, match=r"^ListGroupsRequest v5: at byte 3: 1 bytes too many$"):
         decode_message(ListGroupsRequest, 5, data)
 
 
-def test_a_varint_longer_than_five_bytes_is_refused() -> None:
+def test_a_varint_longer_than_five_bytes_is_rejected() -> None:
     with pytest.raises(DecodeError, match="varint longer than 5 bytes"):
         decode_message(ListGroupsRequest, 5, b"\x80\x80\x80\x80\x80\x01\x01\x00")
 
 
-def test_a_version_that_the_table_does_not_have_is_refused() -> None:
+def test_an_unsupported_version_is_rejected() -> None:
     for version in (-1, 6, 1000):
         with pytest.raises(DecodeError, match=f"there is no version {version}"):
             decode_message(ListGroupsRequest, version, b"")
@@ -141,7 +143,7 @@ UNKNOWN_TAG = b"\x63\x03abc"
 
 
 def test_unknown_tagged_fields_are_skipped() -> None:
-    """KIP-482: a field that a later version tags does not disturb an earlier one."""
+    """KIP-482: a tagged field added in a newer version must not break older decoders."""
     plain = encode_message(MetadataRequest(topics=[MetadataRequestTopic(name="orders")]), 9)
     topic_end = plain.index(b"orders") + len(b"orders")
     assert plain[topic_end] == plain[-1] == 0
@@ -158,7 +160,7 @@ def test_unknown_tagged_fields_are_skipped_beside_known_ones() -> None:
 
 
 @pytest.mark.parametrize("size", [b"\x06", b"\x08"])
-def test_a_tagged_field_that_does_not_fill_its_size_is_refused(size: bytes) -> None:
+def test_a_tagged_field_with_a_wrong_size_is_rejected(size: bytes) -> None:
     data = encode_message(FetchRequest(cluster_id="golden"), 12).replace(
         b"\x00\x07\x07golden", b"\x00%b\x07golden" % size
     )
@@ -166,7 +168,7 @@ def test_a_tagged_field_that_does_not_fill_its_size_is_refused(size: bytes) -> N
         decode_message(FetchRequest, 12, data + b"\0")
 
 
-def test_a_tagged_field_that_runs_over_the_end_is_refused() -> None:
+def test_a_tagged_field_that_extends_past_the_end_is_rejected() -> None:
     for tag in (b"\x63", b"\x00"):
         data = encode_message(FetchRequest(), 12)[:-1] + b"\x01" + tag + b"\x7f" + b"\x07golden"
         with pytest.raises(DecodeError, match="runs over the end"):

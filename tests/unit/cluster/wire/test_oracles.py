@@ -1,4 +1,4 @@
-"""Our bytes are the bytes of two codecs that others wrote, field by field, for every version that they know."""
+"""Tests that our encoding matches kio and kafka-python, field by field, for every version that they support."""
 
 import datetime
 import importlib
@@ -27,7 +27,7 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _MILLISECOND = datetime.timedelta(milliseconds=1)
 _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 
-#: Keys that kafka-python has no messages for.
+#: API keys that kafka-python has no messages for.
 _UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
     message for api in APIS.values() for message in (api.request, api.response)
@@ -35,7 +35,7 @@ _TABLES: list[type[Request[Any]] | type[Response]] = [
 
 
 def _public(message: MessageT) -> MessageT:
-    """`message` without what no other codec knows."""
+    """Reset Blumfeld's private fields in `message`, which other codecs do not know, and return the message."""
     _forget_private(message)
     return message
 
@@ -52,7 +52,7 @@ def _forget_private(struct: Struct) -> None:
 
 
 def _plain(value: Any) -> Any:
-    """An oracle's value as the integer, string or bytes that travels."""
+    """Convert a value from another codec to the integer, string or bytes that is sent on the wire."""
     match value:
         case Enum():
             return value.value
@@ -97,12 +97,12 @@ def _assert_same_value(ours: Any, theirs: Any, column: Column, version: int) -> 
         for our_item, their_item in zip(ours, theirs, strict=True):
             _assert_same_value(our_item, their_item, column, version)
     elif ours is None:
-        # They have a struct of defaults for a tag that is absent.
+        # The other codec may represent an absent tagged field as a struct of defaults.
         assert theirs is None or column.tag is not None, column
     elif ours == ZERO_UUID:
         assert theirs is None or _plain(theirs) == ZERO_UUID, column
     else:
-        # Their sets of bits do not know a sign.
+        # The other codec's bit sets are unsigned.
         bits = isinstance(theirs, set) and isinstance(ours, int)
         assert _plain(theirs) == (ours & 0xFFFFFFFF if bits else ours), column
 
@@ -139,7 +139,7 @@ def test_kafka_python_reads_and_writes_the_same_bytes(cls: type[Request[Any]] | 
     for version in cls.versions:
         for message in map(_public, random_messages(cls, version, 3)):
             if isinstance(message, ApiVersionsResponse):
-                # They read one with an error as version 0, whichever it is (KIP-511).
+                # kafka-python decodes this response as version 0 if it has any error code (KIP-511).
                 message.error_code = 0
             data = encode_message(message, version)
             theirs = their_cls.decode(data, version=version)
@@ -149,7 +149,7 @@ def test_kafka_python_reads_and_writes_the_same_bytes(cls: type[Request[Any]] | 
 
 
 @pytest.mark.parametrize("cls", [DescribeGroupsRequest, DescribeGroupsResponse])
-def test_who_does_not_know_a_private_field_skips_it(cls: type[Request[Any]] | type[Response]) -> None:
+def test_another_codec_skips_private_fields(cls: type[Request[Any]] | type[Response]) -> None:
     """KIP-482."""
     their_cls = getattr(importlib.import_module("kafka.protocol.admin"), cls.__name__)
     for message in random_messages(cls, 5, 3):

@@ -1,4 +1,4 @@
-"""What is written is what is read, for every table at every version."""
+"""Tests that every message round-trips at every version."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.unit.cluster.wire.samples import MESSAGES, random_messages
 
 
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
-def test_every_version_reads_back_what_it_wrote(cls: type[Message]) -> None:
+def test_every_version_round_trips(cls: type[Message]) -> None:
     for version in cls.versions:
         for message in random_messages(cls, version, 4):
             data = encode_message(message, version)

@@ -1,4 +1,4 @@
-"""The notation: how a class body becomes a struct."""
+"""Tests for the schema notation, which turns a class body into a struct."""
 
 import inspect
 
@@ -37,7 +37,7 @@ def test_fields_that_are_not_given_take_their_defaults() -> None:
     assert PartitionData().records == b"", "clients take null for a protocol error"
 
 
-def test_structs_of_defaults_are_not_shared() -> None:
+def test_default_struct_values_are_not_shared() -> None:
     one, other = DescribedMember(), DescribedMember()
     assert one.assignment == DescribedAssignment()
     assert one.assignment is not other.assignment
@@ -58,7 +58,7 @@ def test_structs_are_equal_by_value() -> None:
         hash(MetadataRequest())
 
 
-def test_a_struct_shows_its_fields_but_no_bytes() -> None:
+def test_repr_shows_fields_but_not_byte_contents() -> None:
     topic = MetadataResponseTopic(name="orders", topic_id=Uuid(bytes(range(16))))
     assert "name='orders', topic_id=AAECAwQFBgcICQoLDA0ODw, is_internal=False" in repr(topic)
     assert (
@@ -73,7 +73,7 @@ def test_a_request_knows_its_api_and_its_response() -> None:
     assert ProduceResponse.api.request is ProduceRequest
 
 
-def test_every_api_is_registered_once_in_order_of_keys_with_two_messages_of_its_name() -> None:
+def test_every_api_is_registered_once_in_key_order_with_matching_message_names() -> None:
     assert list(APIS) == sorted(APIS)
     for key, api in APIS.items():
         assert key == api.key
@@ -81,14 +81,14 @@ def test_every_api_is_registered_once_in_order_of_keys_with_two_messages_of_its_
         assert len(api.versions) > 0
 
 
-def test_an_api_without_a_table_is_called_by_its_number() -> None:
+def test_an_unknown_api_is_named_by_its_key() -> None:
     assert api_name(1) == "Fetch"
     assert api_name(999) == "ApiKey(999)"
 
 
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
-def test_tables_are_sound(cls: type[Message]) -> None:
-    """Tags exist in flexible versions only and are distinct; None is a default only where it can be sent."""
+def test_schemas_are_consistent(cls: type[Message]) -> None:
+    """Tags are unique and occur only in flexible versions. Only a nullable field may default to None."""
     for table in _tables(cls):
         tags = [column.tag for column in columns(table) if column.tag is not None]
         assert len(tags) == len(set(tags))
