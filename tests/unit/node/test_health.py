@@ -1,4 +1,4 @@
-"""A health check passes only when a broker answers and counts itself in."""
+"""Tests that the health check passes only if the broker responds and lists itself as alive."""
 
 import socket
 import threading
@@ -13,7 +13,7 @@ from node.health import main
 
 @pytest.fixture
 def broker() -> Iterator[str]:
-    """The address of a server that answers DescribeCluster with the brokers 1 and 3."""
+    """Yield the address of a server that responds to DescribeCluster with brokers 1 and 3."""
     brokers = [DescribeClusterBroker(broker_id=number, host="localhost", port=9092) for number in (1, 3)]
     answer = b"".join(encode_response(DescribeClusterResponse(cluster_id="c", brokers=brokers), 0, 1))
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -30,25 +30,25 @@ def broker() -> Iterator[str]:
         thread.join(10)
 
 
-def test_a_broker_that_names_itself_is_healthy(broker: str) -> None:
+def test_a_broker_that_lists_itself_is_healthy(broker: str) -> None:
     assert main([broker, "3"]) == 0
 
 
-def test_any_broker_will_do_without_an_id(broker: str) -> None:
+def test_without_an_id_any_responding_broker_is_healthy(broker: str) -> None:
     assert main([broker]) == 0
 
 
-def test_a_broker_that_others_do_not_see_is_not_healthy(broker: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_broker_missing_from_the_broker_list_is_unhealthy(broker: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([broker, "2"]) == 1
     assert "it names [1, 3]" in capsys.readouterr().out
 
 
-def test_silence_is_not_healthy() -> None:
+def test_a_broker_that_does_not_respond_is_unhealthy() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = f"127.0.0.1:{server.getsockname()[1]}"
     assert main([address, "1"]) == 1
 
 
 @pytest.mark.parametrize("arguments", [["localhost"], ["localhost:9092", "one"], ["localhost:9092", "1", "2"]])
-def test_what_makes_no_sense_is_refused(arguments: list[str]) -> None:
+def test_invalid_arguments_are_rejected(arguments: list[str]) -> None:
     assert main(arguments) == 2

@@ -1,4 +1,4 @@
-"""The commands as a whole: the overview, and how shells complete them."""
+"""Tests for the command line as a whole: the command list, shell completion and unusual arguments."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from node.main import COMMANDS, load_command, main
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_every_command_of_the_overview_is_there(name: str) -> None:
+def test_every_listed_command_can_be_loaded(name: str) -> None:
     assert load_command(name).name == name
 
 
@@ -18,13 +18,13 @@ def test_shells_complete_commands(shell: str) -> None:
     assert "_BLUMFELD_COMPLETE" in CliRunner().invoke(main, ["completion", shell]).stdout
 
 
-def test_files_may_have_names_that_are_no_text(tmp_path: Path) -> None:
+def test_file_names_need_not_be_valid_utf8(tmp_path: Path) -> None:
     file = tmp_path / "gr\udcfcn.properties"
     file.write_text("node.id=1\n")
     assert "ok: node 1" in CliRunner().invoke(main, ["config", "check", str(file)]).stdout
 
 
-def test_a_program_gets_its_arguments_as_they_are() -> None:
+def test_run_accepts_arguments_that_are_not_valid_utf8() -> None:
     told = CliRunner().invoke(main, ["run", "--", "no-such-program", "gr\udcfcn"])
     assert told.exit_code == 127
 

@@ -1,4 +1,4 @@
-"""A container's node runs with what was mounted and said for it, as the images of Kafka take it."""
+"""Tests that a container configures its node from mounted files and environment variables, as Kafka images do."""
 
 import os
 import socket
@@ -26,12 +26,12 @@ def mount(root: Path, name: str, text: str) -> None:
     file.write_text(text)
 
 
-def test_a_container_that_was_given_nothing_has_what_it_needs(tmp_path: Path) -> None:
+def test_an_unconfigured_container_uses_the_shipped_defaults(tmp_path: Path) -> None:
     assert read_container({}, tmp_path).node.values == SHIPPED
 
 
-def test_the_file_in_the_image_does_not_stand_in_the_way_of_variables(tmp_path: Path) -> None:
-    """It names listeners; who advertises others means those."""
+def test_the_shipped_file_does_not_conflict_with_variables(tmp_path: Path) -> None:
+    """The shipped file sets `listeners`, but listeners derived from the advertised listeners take precedence."""
     mount(tmp_path, "/etc/blumfeld/server.properties", render_properties(SHIPPED))
     environment = {"KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://one:29092"}
     listeners = read_container(environment, tmp_path).node.values["listeners"]
@@ -39,7 +39,7 @@ def test_the_file_in_the_image_does_not_stand_in_the_way_of_variables(tmp_path: 
 
 
 @pytest.mark.parametrize("folder", ["/mnt/shared/config", "/bitnami/kafka/config", "/etc/kafka", "/etc/blumfeld"])
-def test_a_mounted_file_is_read_and_variables_count_more(tmp_path: Path, folder: str) -> None:
+def test_a_mounted_file_is_read_and_variables_override_it(tmp_path: Path, folder: str) -> None:
     mount(tmp_path, f"{folder}/server.properties", "node.id=4\nnum.partitions=2\nlisteners=A://h:1,CONTROLLER://h:2\n")
     values = read_container({"KAFKA_NUM_PARTITIONS": "3"}, tmp_path).node.values
     assert (values["node.id"], values["num.partitions"]) == ("4", "3")
@@ -47,7 +47,7 @@ def test_a_mounted_file_is_read_and_variables_count_more(tmp_path: Path, folder:
     assert values["log.dir"] == SHIPPED["log.dir"]
 
 
-def test_topics_are_no_setting_of_the_node(tmp_path: Path) -> None:
+def test_topics_to_create_are_not_a_node_config(tmp_path: Path) -> None:
     found = read_container({"KAFKA_CREATE_TOPICS": "orders:3:1"}, tmp_path)
     assert found.topics == (TopicToCreate("orders", 3, 1),)
     assert not found.node.warnings
@@ -61,12 +61,12 @@ def test_topics_are_no_setting_of_the_node(tmp_path: Path) -> None:
         ("SASL_PLAINTEXT://:9092", None),
     ],
 )
-def test_the_container_asks_where_nobody_has_to_log_in(listeners: str, place: Endpoint | None) -> None:
+def test_the_container_picks_a_listener_without_authentication(listeners: str, place: Endpoint | None) -> None:
     settings = {"listeners": f"{listeners},CONTROLLER://127.0.0.1:9093", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
     assert open_listener(node_config(BrokerProperties.of(settings))) == place
 
 
-def test_users_are_taken_and_their_passwords_told_to_nobody(tmp_path: Path) -> None:
+def test_users_are_configured_without_logging_their_passwords(tmp_path: Path) -> None:
     mount(tmp_path, "/run/secrets/passwords", "SECRET\n")
     environment = {
         "KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092,CONTROLLER://:9093",
@@ -79,18 +79,18 @@ def test_users_are_taken_and_their_passwords_told_to_nobody(tmp_path: Path) -> N
     assert "SECRET" not in " ".join((*found.origins, *found.warnings))
 
 
-def test_a_wish_that_makes_no_sense_keeps_the_node_from_starting(tmp_path: Path) -> None:
+def test_an_invalid_topic_list_prevents_startup(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="KAFKA_CREATE_TOPICS"):
         read_container({"KAFKA_CREATE_TOPICS": "orders:many"}, tmp_path)
 
 
-def test_the_health_check_asks_what_a_client_would_ask() -> None:
-    """It has bytes of its own, as it imports nothing of blumfeld."""
+def test_the_health_check_sends_a_valid_describe_cluster_request() -> None:
+    """The health check hard-codes the request bytes because it imports nothing from blumfeld."""
     assert (health.FILE, health.READY) == (HEALTH_FILE, readiness_file.READY)
     assert b"".join(encode_request(DescribeClusterRequest(), 0, 1, "health")) == health.REQUEST
 
 
-def test_the_health_check_reads_the_answer_of_a_broker() -> None:
+def test_the_health_check_parses_a_broker_response() -> None:
     ids = [0, 7, 2**31 - 1, *range(8, 200)]
     alive = [DescribeClusterBroker(broker_id=each, host="h" * 200, port=1, rack="r" * (each % 2)) for each in ids]
     answer = b"".join(encode_response(DescribeClusterResponse(cluster_id="c" * 22, brokers=alive), 0, 1))
@@ -103,7 +103,7 @@ def test_the_health_check_reads_the_answer_of_a_broker() -> None:
     ("state", "age_s", "told"),
     [("ready", 0, ""), ("it is behind", 0, "it is behind"), ("ready", 60, "has not reported"), (None, 0, "No such")],
 )
-def test_only_a_fresh_word_of_the_broker_makes_it_ready(tmp_path, monkeypatch, capsys, state, age_s, told):
+def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monkeypatch, capsys, state, age_s, told):
     file = tmp_path / "readiness"
     if state is not None:
         file.write_text(f"{state}\n")

@@ -1,4 +1,4 @@
-"""The manifest for Kubernetes is what its API takes, and makes of its three pods one cluster."""
+"""Tests that the Kubernetes manifest is valid and that its three pods form one cluster."""
 
 import re
 from pathlib import Path
@@ -22,12 +22,12 @@ REPLICAS = STATEFUL_SET["spec"]["replicas"]
 
 @pytest.mark.parametrize("version", ["1.28", "1.37"])
 @pytest.mark.parametrize("kind", DOCUMENTS)
-def test_the_api_takes_it(kind: str, version: str) -> None:
+def test_the_manifest_matches_the_kubernetes_schema(kind: str, version: str) -> None:
     kubernetes_validate.validate(DOCUMENTS[kind], version, strict=True)
 
 
 def environment(index: int) -> dict[str, str]:
-    """The variables of a pod, as Kubernetes would fill them in."""
+    """Return a pod's environment variables, expanded as Kubernetes would expand them."""
     name = f"{STATEFUL_SET['metadata']['name']}-{index}"
     fields = {
         "metadata.name": name,
@@ -68,13 +68,13 @@ def test_data_is_on_the_volume() -> None:
     assert mount["name"] == STATEFUL_SET["spec"]["volumeClaimTemplates"][0]["metadata"]["name"]
 
 
-def test_what_may_be_stopped_leaves_a_majority_and_the_acknowledged() -> None:
+def test_the_disruption_budget_keeps_a_majority_and_min_insync_replicas() -> None:
     left = REPLICAS - DOCUMENTS["PodDisruptionBudget"]["spec"]["maxUnavailable"]
     assert left > REPLICAS / 2
     assert left >= config(0).properties.integer("min.insync.replicas")
 
 
-def test_everything_means_the_same_pods() -> None:
+def test_all_selectors_match_the_pods() -> None:
     labels = POD["metadata"]["labels"]
     assert DOCUMENTS["Service"]["spec"]["selector"] == labels
     assert DOCUMENTS["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"] == labels
@@ -83,7 +83,7 @@ def test_everything_means_the_same_pods() -> None:
 
 
 def test_a_cold_start_does_not_wait_for_readiness():
-    """No node is ready before a majority runs and has found each other."""
+    """No node is ready until a majority of nodes are running and connected to each other."""
     assert CONTAINER["readinessProbe"]["exec"]["command"] == ["blumfeld-health"]
     assert STATEFUL_SET["spec"]["podManagementPolicy"] == "Parallel"
     assert DOCUMENTS["Service"]["spec"]["publishNotReadyAddresses"]

@@ -1,4 +1,6 @@
-"""The folder of a local cluster is whole in itself and can be moved, copied and opened later; nodes can be stopped."""
+"""Tests that a local cluster's directory is self-contained and can be moved or copied, and that nodes can be
+stopped.
+"""
 
 import json
 import shutil
@@ -8,7 +10,7 @@ import sys
 from cluster.config.properties import parse_properties, render_properties
 from node.local.cluster import create, load, secure, stop_all
 
-#: Owns the data of a node, and takes no notice of being asked to stop.
+#: A script that locks a node's data directory and ignores SIGTERM.
 STUBBORN = """
 import signal, sys
 from pathlib import Path
@@ -29,7 +31,7 @@ def texts(folder):
     return [path.read_text() for path in folder.rglob("*") if path.suffix in (".json", ".properties")]
 
 
-def test_no_file_of_a_cluster_says_where_it_is(tmp_path):
+def test_cluster_files_do_not_contain_the_cluster_path(tmp_path):
     lab = tmp_path / "lab"
     secure(create(lab, 3, 19092, CLUSTER_ID, {}))
     assert not [text for text in texts(lab) if str(tmp_path) in text]
@@ -44,14 +46,14 @@ def test_a_moved_cluster_takes_its_data_with_it(tmp_path):
     assert str(config.certificates.trust_store) == str(tmp_path / "moved/ca.pem")
 
 
-def test_a_path_that_the_user_chose_elsewhere_stays(tmp_path):
+def test_a_custom_log_dir_is_unchanged_by_a_move(tmp_path):
     create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {"log.dir": str(tmp_path / "disk")})
     (tmp_path / "lab").rename(tmp_path / "moved")
     assert log_dirs(load(tmp_path / "moved")) == [str(tmp_path / "disk")]
 
 
-def test_a_copy_of_a_cluster_that_an_earlier_release_made_works_on_its_own_data(tmp_path):
-    """That release wrote absolute paths into both files."""
+def test_a_copy_of_a_cluster_from_an_earlier_release_uses_its_own_data(tmp_path):
+    """The earlier release wrote absolute paths into both files."""
     lab, copy = tmp_path / "lab", tmp_path / "copy"
     node = create(lab, 1, 19092, CLUSTER_ID, {}).node(1)
     values = parse_properties(node.properties_file.read_text(), "")
@@ -65,7 +67,7 @@ def test_a_copy_of_a_cluster_that_an_earlier_release_made_works_on_its_own_data(
     assert log_dirs(load(lab)) == [str(lab / "node-1/data")]
 
 
-def test_a_node_that_does_not_stop_is_killed_and_gone(tmp_path):
+def test_a_node_that_ignores_sigterm_is_killed(tmp_path):
     cluster = create(tmp_path / "lab", 2, 19092, CLUSTER_ID, {})
     program = [sys.executable, "-c", STUBBORN, str(cluster.node(2).folder / "data")]
     with subprocess.Popen(program, stdout=subprocess.PIPE, start_new_session=True) as stubborn:

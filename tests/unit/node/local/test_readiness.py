@@ -1,4 +1,4 @@
-"""A node that does not come into service is asked why, by its log."""
+"""Tests for finding the reason in a node's log when the node does not become ready."""
 
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -15,7 +15,7 @@ def line(level: str, text: str, ago_s: float = 1) -> str:
     return f"{when:%Y-%m-%dT%H:%M:%S}.123 {level:8} controller-1 controller.raft.quorum: {text}\n"
 
 
-def test_a_missing_majority_explains_more_than_what_came_later(tmp_path: Path) -> None:
+def test_a_missing_majority_takes_precedence_over_later_problems(tmp_path: Path) -> None:
     outage = describe_outage(VOTERS, {2: "refused", 3: "refused"}, 18_000)
     log = tmp_path / "node.log"
     log.write_text(
@@ -27,7 +27,7 @@ def test_a_missing_majority_explains_more_than_what_came_later(tmp_path: Path) -
     assert "2@127.0.0.1:19193 (refused)" in outage
 
 
-def test_otherwise_the_latest_trouble_counts_and_none_of_earlier_days(tmp_path: Path) -> None:
+def test_the_latest_recent_problem_is_reported_and_old_ones_are_ignored(tmp_path: Path) -> None:
     log = tmp_path / "node.log"
     log.write_text(line("ERROR", "long ago", ago_s=3600) + line("INFO", "all is well"))
     assert latest_problem_in_log(log, 30) is None

@@ -1,4 +1,4 @@
-"""What `blumfeld up --secure` lays out: who may read it, what a client makes of it, and what is not there for long."""
+"""Tests for the files that `blumfeld up --secure` creates: permissions, client configs and password cleanup."""
 
 import json
 import os
@@ -38,7 +38,7 @@ def files_with(lab, text):
     return {path.name for path in lab.folder.rglob("*") if path.is_file() and text in path.read_text()}
 
 
-def test_clients_log_in_over_tls_and_nowhere_else(lab):
+def test_the_only_client_listener_uses_sasl_over_tls(lab):
     for node in lab.nodes:
         (listener,) = node.config().listeners
         assert listener.advertised.security_protocol == "SASL_SSL"
@@ -49,7 +49,7 @@ def test_clients_log_in_over_tls_and_nowhere_else(lab):
         assert f"User:{user.name}" in properties.list("super.users")
 
 
-def test_the_password_is_for_its_owner_and_leaves_the_nodes_when_the_cluster_knows_it(lab):
+def test_the_password_is_owner_only_and_removed_from_node_configs_after_bootstrap(lab):
     password = password_of(lab)
     own = {"client.properties", "librdkafka.conf", "client.json"}
     assert files_with(lab, password) == {*own, "server.properties"}
@@ -61,7 +61,7 @@ def test_the_password_is_for_its_owner_and_leaves_the_nodes_when_the_cluster_kno
     assert load(lab.folder).node(1).config().listeners
 
 
-def test_every_form_means_the_same_wherever_the_cluster_is_moved_to(lab):
+def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
     password = password_of(lab)
     moved = lab.folder.rename(lab.folder.with_name("moved"))
     java = client_config(read_client_file(moved / "client.properties"))
@@ -75,7 +75,7 @@ def test_every_form_means_the_same_wherever_the_cluster_is_moved_to(lab):
         assert ClientTls(config).context().get_ca_certs()
 
 
-def test_what_cannot_be_secure_is_left_as_it_was(tmp_path):
+def test_a_cluster_that_cannot_be_secured_is_left_unchanged(tmp_path):
     with pytest.raises(ClusterError, match="--secure decides about listeners"):
         check_possible(tmp_path / "new", {"listeners": "PLAINTEXT://:1"})
     create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {})
@@ -85,11 +85,11 @@ def test_what_cannot_be_secure_is_left_as_it_was(tmp_path):
 
 
 def refusal(*arguments):
-    """Why a command fails at a server that nobody has; its configuration is read before."""
+    """Run `topic list` without a running server and return its stderr. The config is read before connecting."""
     return CliRunner().invoke(topic, ["list", *arguments], env={"KAFKA_BOOTSTRAP_SERVERS": None}).stderr
 
 
-def test_commands_take_what_the_folder_of_their_cluster_says(lab):
+def test_commands_read_the_client_config_from_the_cluster_directory(lab):
     file = lab.folder / "client.properties"
     file.write_text("security.protocol=SSL\nssl.truststore.location=/no/such\n")
     assert "/no/such cannot be read" in refusal("--dir", str(lab.folder))

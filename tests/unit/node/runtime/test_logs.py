@@ -1,4 +1,4 @@
-"""Claims about the log of a node: what clients choose is a part of a line."""
+"""Tests that client-supplied text cannot inject lines or control characters into a node's log."""
 
 import io
 import logging
@@ -21,7 +21,7 @@ def written(monkeypatch: pytest.MonkeyPatch) -> Iterator[io.StringIO]:
     root.setLevel(level)
 
 
-def test_no_name_adds_a_line_or_steers_who_reads_it(written: io.StringIO) -> None:
+def test_newlines_and_control_characters_are_escaped(written: io.StringIO) -> None:
     logging.getLogger("broker.x").info("group %s is gone", "a\n2026 ERROR \x1b[2J")
     assert written.getvalue().endswith("broker.x: group a\\n2026 ERROR \\x1b[2J is gone\n")
 

@@ -1,4 +1,4 @@
-"""Who is accepted as a node, for each protocol between nodes, over real sockets."""
+"""Tests for inter-node authentication with each security protocol, over real sockets."""
 
 import asyncio
 import ssl
@@ -68,7 +68,7 @@ def registered(broker_id, endpoint, level=NODE_KEY_KNOWN_FROM, fenced=False):
 
 
 class Cluster:
-    """Broker 1 serves; `node` makes its callers."""
+    """A cluster in which broker 1 is the server. `node` creates its callers."""
 
     def __init__(self):
         self.image = MetadataImage()
@@ -84,12 +84,12 @@ class Cluster:
         return self.nets[-1]
 
     def stranger(self, name="broker-2"):
-        """Speaks as a release without logins and keys does."""
+        """Return a caller that behaves like an older release, without SASL or a node key."""
         self.nets.append(GrpcNet(name))
         return self.nets[-1]
 
     async def refusal(self, caller, method=ECHO):
-        """Why the broker refuses both calls and streams of `caller`; None if it accepts both."""
+        """Return the reason why the broker rejects both calls and streams from `caller`, or None if it accepts both."""
         try:
             await caller.call(self.endpoint, method, b"x", PATIENCE_MS)
         except Unavailable as error:
@@ -142,7 +142,7 @@ SECURED = {
 
 
 @pytest.mark.parametrize("values", SECURED.values(), ids=SECURED)
-def test_nodes_are_accepted_and_strangers_are_not(values):
+def test_nodes_are_accepted_and_unauthenticated_callers_are_rejected(values):
     async def scenario():
         async with serving(values | AUTHORIZER) as cluster:
             assert await cluster.refusal(cluster.node("broker-2", values)) is None
@@ -154,7 +154,7 @@ def test_nodes_are_accepted_and_strangers_are_not(values):
 
 
 @pytest.mark.parametrize("name", ["plain", "scram", "sasl-ssl", "ssl"])
-def test_the_key_lets_a_controller_without_credentials_probe_and_nothing_else(name):
+def test_the_node_key_lets_a_controller_without_credentials_only_probe(name):
     async def scenario():
         async with serving(SECURED[name]) as cluster:
             controller = cluster.node("controller-9", {})
@@ -165,7 +165,7 @@ def test_the_key_lets_a_controller_without_credentials_probe_and_nothing_else(na
 
 
 @pytest.mark.parametrize("mechanism", MODULES)
-def test_a_wrong_password_is_refused_and_never_logged(mechanism, caplog):
+def test_a_wrong_password_is_rejected_and_never_logged(mechanism, caplog):
     async def scenario():
         values = speaking("SASL_PLAINTEXT")
         async with serving(values | login(mechanism)) as cluster:
@@ -177,7 +177,7 @@ def test_a_wrong_password_is_refused_and_never_logged(mechanism, caplog):
     assert "guess" not in caplog.text
 
 
-def test_a_login_is_refused_without_the_tls_that_the_listener_asks_for():
+def test_a_plaintext_login_is_rejected_on_a_tls_listener():
     async def scenario():
         async with serving(SECURED["sasl-ssl"]) as cluster:
             assert "expects SASL_SSL" in await cluster.refusal(cluster.node("broker-2", SECURED["scram"]))
@@ -193,7 +193,7 @@ def test_a_login_is_refused_without_the_tls_that_the_listener_asks_for():
     ],
     ids=["login", "certificate"],
 )
-def test_another_user_is_a_node_only_where_kafka_would_allow_it(own, alice, principal):
+def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own, alice, principal):
     def may_act_from(host):
         entry = Acl(
             resource_type=AclResourceType.CLUSTER,
@@ -235,7 +235,7 @@ def test_a_scram_password_that_was_changed_in_the_metadata_replaces_the_configur
     run(scenario)
 
 
-def test_where_certificates_name_nodes_the_name_must_be_the_callers():
+def test_a_certificate_named_after_a_node_must_match_the_caller():
     def of(name, authority=AUTHORITY):
         return {"security.inter.broker.protocol": "SSL"} | certificate(name, (name, "127.0.0.1"), authority)
 
@@ -284,7 +284,7 @@ def test_certificates_named_after_nodes_use_the_node_wide_trust_store_beside_a_l
     run(scenario)
 
 
-def test_a_controller_rejects_a_first_user_that_the_metadata_no_longer_has():
+def test_a_controller_rejects_an_initial_user_that_was_removed_from_the_metadata():
     def of(user, password):
         return login("SCRAM-SHA-512", user, password) | {
             "listener.security.protocol.map": "IN:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
@@ -370,7 +370,7 @@ def test_a_broker_of_an_earlier_release_needs_no_key_while_it_is_in_service():
     run(scenario)
 
 
-def test_connections_that_prove_nothing_are_bounded_in_number_and_size(monkeypatch):
+def test_unauthenticated_connections_are_limited_in_number_and_size(monkeypatch):
     monkeypatch.setattr(loop_net, "UNPROVEN_MAX", 3)
 
     async def connect(cluster):

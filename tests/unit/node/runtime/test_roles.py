@@ -1,4 +1,4 @@
-"""A role ends with a sentence when its disk fails, also while it stops."""
+"""Tests that a role exits with a one-line error when its disk fails, even during shutdown."""
 
 import asyncio
 import logging
@@ -13,7 +13,7 @@ from node.runtime.roles import EXIT_FAIL_STOP, _serve
 
 
 class Stopping:
-    """A server that is told to stop as soon as it is up, and raises `error` then."""
+    """A server that sends itself SIGTERM on start, and raises `error` on stop."""
 
     def __init__(self, error: Exception | None) -> None:
         self._error = error
@@ -28,7 +28,7 @@ class Stopping:
 
 @pytest.fixture(autouse=True)
 def _own_signals() -> Iterator[None]:
-    """A role takes over the signals of its process."""
+    """Restore the signal handlers after each test, because a role replaces them."""
     numbers = (signal.SIGINT, signal.SIGHUP, signal.SIGTERM)
     before = [signal.getsignal(number) for number in numbers]
     yield
@@ -37,7 +37,7 @@ def _own_signals() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("error", [OSError(5, "Input/output error"), StorageFailed("writing raft/journal: no more")])
-def test_a_disk_that_fails_while_its_role_stops_is_told_in_one_line(
+def test_a_disk_failure_during_shutdown_is_logged_in_one_line(
     error: Exception, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -46,5 +46,5 @@ def test_a_disk_that_fails_while_its_role_stops_is_told_in_one_line(
     assert all(record.exc_info is None for record in caplog.records)
 
 
-def test_a_role_that_wrote_everything_out_ends_well() -> None:
+def test_a_clean_shutdown_exits_with_zero() -> None:
     assert asyncio.run(_serve("broker-1", lambda: Stopping(None))) == 0

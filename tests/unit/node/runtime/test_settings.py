@@ -1,4 +1,4 @@
-"""Where the settings of a node come from, and what is said about them without starting it."""
+"""Tests for the sources of a node's config, and for checking the config without starting the node."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ def settings(folder: Path, text: str = FILE, *assignments: str, **environment: s
     return read_settings(file, assignments, environment)
 
 
-def test_a_flag_counts_more_than_the_environment_and_that_more_than_the_file(tmp_path: Path) -> None:
+def test_flags_override_the_environment_which_overrides_the_file(tmp_path: Path) -> None:
     found = settings(
         tmp_path, FILE, "num.partitions=3", KAFKA_BROKER_RACK="b", KAFKA_NUM_PARTITIONS="2", KAFKA_HEAP_OPTS="-Xmx1G"
     )
@@ -29,29 +29,29 @@ def test_a_flag_counts_more_than_the_environment_and_that_more_than_the_file(tmp
     )
 
 
-def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_a_missing_file_is_named_in_the_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"none\.properties cannot be read: No such file"):
         read_settings(tmp_path / "none.properties", (), {})
 
 
-def test_every_bad_value_is_told(tmp_path: Path) -> None:
+def test_every_invalid_value_is_reported(tmp_path: Path) -> None:
     errors, _ = check_settings(settings(tmp_path, "node.id=x\nnum.partitions=0\n"))
     assert [error.split("=")[0] for error in errors] == ["error: node.id", "error: num.partitions"]
 
 
-def test_what_contradicts_itself_is_told(tmp_path: Path) -> None:
+def test_conflicting_keys_are_reported(tmp_path: Path) -> None:
     errors, _ = check_settings(settings(tmp_path, "node.id=1\nbroker.id=2\n"))
     assert "contradict" in errors[0]
 
 
-def test_a_node_that_can_run_is_described(tmp_path: Path) -> None:
+def test_a_valid_config_is_summarized(tmp_path: Path) -> None:
     errors, lines = check_settings(settings(tmp_path, "node.id=7\nnum.partition=2\n"))
     assert not errors
     assert lines[0] == "ok: node 7, controller and broker, with its data in blumfeld-data"
     assert "did you mean num.partitions?" in lines[-1]
 
 
-def test_an_empty_file_is_told(tmp_path: Path) -> None:
+def test_an_empty_file_causes_a_warning(tmp_path: Path) -> None:
     assert "server.properties sets no keys at all" in settings(tmp_path, "").warnings[0]
 
 
@@ -70,7 +70,7 @@ def test_an_empty_file_is_told(tmp_path: Path) -> None:
         (b"security.protocol=SSL\nssl.truststore.location=ca.pem\n", "is the configuration of a client"),
     ],
 )
-def test_a_file_that_configures_no_node_does_not_pass(tmp_path, content, reason):
+def test_a_file_that_configures_no_node_fails_the_check(tmp_path, content, reason):
     file = tmp_path / "server.properties"
     file.write_bytes(content)
     errors, lines = check_settings(read_settings(file, (), {}))
@@ -86,13 +86,13 @@ def test_a_file_that_configures_no_node_does_not_pass(tmp_path, content, reason)
         b"node.id=7\nsecurity.protocol=SSL",
     ],
 )
-def test_unusual_files_of_a_node_pass(tmp_path, content):
+def test_unusual_but_valid_files_pass_the_check(tmp_path, content):
     file = tmp_path / "server.properties"
     file.write_bytes(content)
     assert check_settings(read_settings(file, (), {}))[1][0].startswith("ok: node 7")
 
 
-def test_an_empty_file_passes_beside_variables(tmp_path):
+def test_an_empty_file_passes_the_check_if_variables_are_set(tmp_path):
     errors, lines = check_settings(settings(tmp_path, "", KAFKA_NODE_ID="7"))
     assert not errors
     assert any("sets no keys at all" in line for line in lines)
@@ -108,7 +108,7 @@ def test_an_empty_file_passes_beside_variables(tmp_path):
         ("ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/", False),
     ],
 )
-def test_a_value_that_earlier_releases_read_otherwise_is_told(tmp_path, line, is_changed):
+def test_a_value_that_earlier_releases_parsed_differently_causes_a_warning(tmp_path, line, is_changed):
     warnings = " ".join(settings(tmp_path, line).warnings)
     assert ("before 0.3.0" in warnings) == is_changed
     assert "SECRET" not in warnings

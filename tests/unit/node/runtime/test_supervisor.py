@@ -1,4 +1,4 @@
-"""The parent process of a node, with children that do what the test says."""
+"""Tests for a node's supervisor process, with fake child processes."""
 
 import logging
 from types import SimpleNamespace
@@ -14,17 +14,17 @@ CONTROLLER, BROKER = 101, 102
 
 
 class Quiet:
-    """No signal comes."""
+    """A signal source that never delivers a signal."""
 
     def wait(self, timeout_s: float) -> int | None:
         return None
 
 
 @pytest.mark.parametrize("order", [(CONTROLLER, BROKER), (BROKER, CONTROLLER)])
-def test_two_roles_that_end_at_once_stop_the_node_with_the_reason(
+def test_two_roles_exiting_at_once_stop_the_node_and_log_the_reason(
     order: tuple[int, int], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Who was reaped must not be signalled: its pid is nobody's by now, or somebody else's."""
+    """A reaped child must not be signalled, because its pid may already have been reused."""
     children = iter((CONTROLLER, BROKER))
     ended = list(order)
 

@@ -1,15 +1,15 @@
-"""What can be seen of a data directory while its node is stopped."""
+"""Tests for inspecting the data directory of a stopped node."""
 
 import subprocess
 import sys
 
 
-def test_a_directory_may_have_more_segments_than_files_can_be_open(tmp_path):
+def test_a_directory_may_have_more_segments_than_the_open_file_limit(tmp_path):
     log = tmp_path / "orders-0"
     log.mkdir()
     for base_offset in range(100):
         (log / f"{base_offset:020}.log").write_bytes(b"12345")
-    # In a process of its own: how many files this one has open depends on the tests before.
+    # Use a subprocess, because the number of files open in this process depends on earlier tests.
     limited = ["sh", "-c", 'ulimit -n 50 && exec "$@"', "limited"]
     show = [sys.executable, "-P", "-m", "node.main", "salvage", "show", str(tmp_path)]
     told = subprocess.run([*limited, *show], capture_output=True, text=True, check=True).stdout

@@ -1,4 +1,4 @@
-"""A change of the metadata is told in one line, with its reason."""
+"""Tests that a metadata change is formatted as one line that includes its cause."""
 
 from datetime import datetime
 
@@ -14,7 +14,7 @@ def told(record, cause):
     return format_change("orders", HistoryItem(offset=1, controller_epoch=1, timestamp_ms=timestamp_ms, change=change))
 
 
-def test_an_election_says_who_was_passed_over():
+def test_an_election_lists_the_skipped_replicas():
     record = PartitionChangeRecord(topic_id=ZERO_UUID, partition=3, leader=2, isr=(2, 3))
     cause = Cause(
         event="broker 1 fenced", rule="first live ISR member", rejected=(Rejected(broker_id=1, reason="fenced"),)
@@ -24,12 +24,12 @@ def test_an_election_says_who_was_passed_over():
     )
 
 
-def test_a_partition_may_be_left_without_a_leader():
+def test_a_leaderless_partition_is_shown_as_no_leader():
     record = PartitionChangeRecord(topic_id=ZERO_UUID, partition=0, leader=-1)
     assert told(record, Cause(event="broker 1 fenced")) == "12:00:01.500 orders/0 no leader: broker 1 fenced"
 
 
-def test_a_new_topic_is_told():
+def test_a_topic_creation_is_shown_with_its_cause():
     record = TopicRecord(topic_id=ZERO_UUID, name="orders")
     assert told(record, Cause(event="a client created the topic")) == (
         "12:00:01.500 orders is new: a client created the topic"

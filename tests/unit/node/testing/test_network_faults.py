@@ -1,4 +1,4 @@
-"""A node that is cut off reaches no other node, none reaches it, and its own roles still speak with each other."""
+"""Tests that an isolated node has no connectivity with other nodes, while its own roles can still communicate."""
 
 from contextlib import suppress
 
@@ -13,7 +13,7 @@ OWN_CONTROLLER, OWN_BROKER, OTHER = (Endpoint("127.0.0.1", port) for port in (1,
 
 
 class Nodes:
-    """Both roles of node 1, which can be cut off, and the broker of node 2."""
+    """Both roles of node 1, which can be isolated, and the broker of node 2."""
 
     def __init__(self):
         self.cut = False
@@ -42,7 +42,7 @@ class Nodes:
         return self
 
 
-def test_calls_between_nodes_stay_without_an_answer_until_the_node_rejoins():
+def test_calls_between_nodes_get_no_response_until_the_node_rejoins():
     async def scenario():
         nodes = await Nodes().start()
         ways = ((nodes.broker, OTHER), (nodes.other, OWN_BROKER), (nodes.other, OWN_CONTROLLER))
@@ -81,7 +81,7 @@ def test_a_stream_between_nodes_breaks_with_the_next_message(from_inside):
     run(scenario)
 
 
-def test_no_stream_can_be_opened():
+def test_no_stream_can_be_opened_during_isolation():
     async def scenario():
         nodes = await Nodes().start()
         nodes.cut = True

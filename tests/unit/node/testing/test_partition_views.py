@@ -1,4 +1,4 @@
-"""What brokers tell, each by itself, is weighed: the latest epoch counts, and any doubt is a doubt."""
+"""Tests for combining the brokers' views of partitions: the latest epoch wins, and any broker's problem is reported."""
 
 from cluster.ids import TopicPartition
 from cluster.wire.messages.metadata import MetadataResponsePartition
@@ -10,16 +10,16 @@ def view(leader, epoch, isr=(1, 2, 3)):
     return {TopicPartition("orders", 0): told}
 
 
-def test_the_broker_that_knows_the_latest_epoch_says_who_leads():
+def test_the_view_with_the_latest_epoch_determines_the_leader():
     assert leader_in([view(1, 4), None, view(2, 5), view(1, 4)], "orders", 0) == 2
 
 
-def test_nobody_leads_while_the_latest_epoch_has_no_leader_and_where_nobody_knows_the_partition():
+def test_there_is_no_leader_if_the_latest_epoch_has_none_or_the_partition_is_unknown():
     assert leader_in([view(1, 4), view(-1, 5)], "orders", 0) is None
     assert leader_in([view(1, 4), None], "orders", 1) is None
 
 
-def test_a_cluster_is_whole_when_every_broker_says_so():
+def test_a_cluster_is_in_sync_only_if_every_broker_reports_it():
     assert out_of_sync([view(1, 4), view(1, 4)]) == []
     assert out_of_sync([view(1, 4), view(1, 4, isr=(1,)), None]) == ["orders/0 lacks 2 3", "a node does not answer"]
     assert out_of_sync([view(-1, 4)]) == ["orders/0 has no leader"]
