@@ -1,7 +1,7 @@
-"""A cluster of fake brokers on the loopback: our own codec, logs in memory, and a script of things that go wrong.
+"""A cluster of fake brokers on loopback, with our own codec, in-memory logs and scripted faults.
 
-Each broker answers the requests of a connection one after the other, as real ones do. A test may replace the answer to
-the next request of an API (`script`), let it go unanswered, or have the connection closed instead.
+Like a real broker, each fake handles the requests of a connection one at a time. With `script`, a test can replace the
+response to the next request of an API, drop the request, or close the connection.
 """
 
 import asyncio
@@ -103,16 +103,16 @@ SERVED: tuple[Api, ...] = (
 )
 
 
-#: What is larger is of another protocol.
+#: A larger size prefix means that the client is using another protocol.
 _REQUEST_SIZE_MAX = 100 * 2**20
 
 
 class Mishap(Enum):
-    """What may happen to a request instead of an answer."""
+    """A fault that replaces the response to a request."""
 
     SILENCE = auto()
     CLOSE = auto()
-    #: The request is carried out, and then the connection is closed.
+    #: Execute the request, then close the connection without responding.
     CLOSE_AFTER = auto()
 
 
@@ -121,7 +121,7 @@ Answer = Callable[["FakeBroker", Any], Response]
 
 @dataclass
 class FakeLog:
-    """One partition: whole batches, as they were stamped."""
+    """The log of one partition, stored as whole batches with offsets assigned."""
 
     leader: int
     leader_epoch: int = 0
@@ -129,15 +129,15 @@ class FakeLog:
     end: int = 0
     batches: list[bytearray] = field(default_factory=list)
     aborted: list[tuple[int, int]] = field(default_factory=list)
-    #: (producer id, epoch) -> the sequence that must come next.
+    #: The next expected sequence number, by (producer id, epoch).
     sequences: dict[tuple[int, int], int] = field(default_factory=dict)
     duplicates: dict[tuple[int, int, int], int] = field(default_factory=dict)
-    #: Epoch -> where it ended, for epochs that were cut off.
+    #: The end offset of each truncated leader epoch.
     diverged: dict[int, int] = field(default_factory=dict)
     last_stable: int | None = None
 
     def append(self, batch: bytearray) -> int:
-        """The base offset, or minus an error code."""
+        """Append the batch and return its base offset, or a negated error code."""
         header = parse_header(batch)
         if not checksum_matches(batch, header):
             return -ErrorCode.CORRUPT_MESSAGE
@@ -195,12 +195,12 @@ class FakeCluster:
         self.topics: dict[str, FakeTopic] = {}
         self.groups = FakeGroups(lambda: (self.brokers[1].endpoint.host, self.brokers[1].endpoint.port))
         self.rights = FakeRights()
-        #: Broker 1 coordinates them, too.
+        #: Transaction state. Broker 1 is also the transaction coordinator.
         self.transactions = FakeTransactions()
         self.auto_create = False
         #: Brokers that DescribeCluster reports as fenced. Metadata still lists them, as in a real cluster.
         self.fenced: set[int] = set()
-        #: Controller id -> for how many ms it has been silent. The first is the active one.
+        #: Milliseconds since each controller last responded, by id. The first entry is the active controller.
         self.controllers = dict.fromkeys(self.brokers, 0)
         #: (node id, request), in the order of arrival.
         self.requests: list[tuple[int, Request[Any]]] = []
@@ -234,11 +234,11 @@ class FakeCluster:
         return self.topics[name]
 
     def script(self, api: Api, *steps: Answer | Mishap) -> None:
-        """What the next requests of `api` get, one each; after that the usual answers follow."""
+        """Queue one step for each of the next requests of `api`. Later requests get the normal response."""
         self.scripts[api].extend(steps)
 
     def asked(self, api: Api) -> list[Any]:
-        """The requests of `api` so far."""
+        """Return the requests of `api` received so far."""
         return [request for _, request in self.requests if request.api is api]
 
     def topic_of(self, name: str, topic_id: Uuid) -> FakeTopic | None:
@@ -253,9 +253,9 @@ class FakeBroker:
         self.cluster = cluster
         self.endpoint = Endpoint("127.0.0.1", 0)
         self.connections = 0
-        #: It accepts connections and answers nothing.
+        #: If true, the broker accepts connections but never responds.
         self.is_paused = False
-        #: Of each connection, where clients log in.
+        #: The SASL state of each connection, if the cluster requires authentication.
         self.logins: list[FakeLogin] = []
         self._server: asyncio.Server | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -265,7 +265,7 @@ class FakeBroker:
         self.endpoint = Endpoint("127.0.0.1", self._server.sockets[0].getsockname()[1])
 
     async def stop(self) -> None:
-        """Close the port and every connection, as a death would."""
+        """Close the port and every connection, as a crash would."""
         assert self._server is not None
         self._server.close()
         for task in self._tasks:
@@ -295,7 +295,7 @@ class FakeBroker:
             writer.transport.abort()
 
     async def _answer(self, frame: bytes, writer: asyncio.StreamWriter, login: FakeLogin | None) -> bool:
-        """Whether the connection goes on."""
+        """Handle one request and return whether the connection stays open."""
         if self.is_paused:
             return True
         header = decode_request_header(frame)
@@ -411,7 +411,7 @@ def answer_log_dirs(broker: FakeBroker, request: Any) -> Response:
 
 
 def answer_reassignments(broker: FakeBroker, request: cluster_admin.AlterPartitionReassignmentsRequest) -> Response:
-    """Accepts all, and moves nothing."""
+    """Accept every reassignment without moving any replica."""
     return cluster_admin.AlterPartitionReassignmentsResponse(
         responses=[
             cluster_admin.ReassignableTopicResponse(

@@ -1,4 +1,4 @@
-"""A coordinator of fake groups: one member a group, who leads it, and committed offsets in memory."""
+"""A fake group coordinator. Each group has one member, which is its leader, and in-memory committed offsets."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -26,7 +26,7 @@ class FakeGroup:
 
 
 class FakeGroups:
-    """Answers for all brokers alike; broker 1 is every group's coordinator."""
+    """Handles group requests for all brokers. Broker 1 is the coordinator of every group."""
 
     def __init__(self, endpoint: Callable[[], tuple[str, int]]) -> None:
         self.groups: dict[str, FakeGroup] = {}

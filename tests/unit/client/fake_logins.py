@@ -1,4 +1,4 @@
-"""The broker's side of SASL, for tests: who may log in, by what, and for how long."""
+"""The broker side of SASL for tests, with configurable users, mechanisms and session lifetime."""
 
 import base64
 import hashlib
@@ -23,7 +23,7 @@ SALT = b"a salt for everybody"
 
 
 class ScramServer:
-    """What RFC 5802 has a server say. Its proof that it knows the password is `lie` if there is one."""
+    """The server side of RFC 5802. If `lie` is set, it is sent in place of the real server signature."""
 
     def __init__(self, mechanism: ScramMechanism, passwords: dict[str, str], lie: bytes | None = None) -> None:
         self._mechanism = mechanism
@@ -33,7 +33,7 @@ class ScramServer:
         self._kept: ScramCredential | None = None
 
     def answer(self, message: bytes) -> bytes | None:
-        """None for a refusal."""
+        """Return the next server message, or None if authentication fails."""
         if self._kept is None:
             assert message.startswith(b"n,,")
             bare = message.removeprefix(b"n,,")
@@ -58,30 +58,30 @@ class ScramServer:
 
 @dataclass
 class FakeLogins:
-    """Of one cluster. Tokens are as good as passwords here: whose user is `token`."""
+    """The SASL config of a cluster. The valid bearer token is the password of the user `token`."""
 
     passwords: dict[str, str]
     mechanisms: tuple[str, ...] = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
-    #: How long a login is good for; 0 for ever.
+    #: The session lifetime. 0 means unlimited.
     lifetime_ms: int = 0
     lie: bytes | None = None
-    #: Each login that succeeded, by its mechanism.
+    #: The mechanism of each successful authentication.
     succeeded: list[str] = field(default_factory=list)
 
 
 class FakeLogin:
-    """Of one connection."""
+    """The SASL state of one connection."""
 
     def __init__(self, logins: FakeLogins) -> None:
         self._logins = logins
         self._mechanism = ""
         self._scram: ScramServer | None = None
         self.is_in = False
-        #: The broker has forgotten who it is.
+        #: Whether the session has expired.
         self.is_expired = False
 
     def admits(self, api: Api) -> bool:
-        """Whether the connection goes on after a request."""
+        """Return whether a request of `api` is allowed. Otherwise the broker closes the connection."""
         if self._mechanism:
             return api is SASL_AUTHENTICATE
         if self.is_in and not self.is_expired:
@@ -111,7 +111,7 @@ class FakeLogin:
             answer = b"" if is_done else None
         else:
             is_done = message == f"n,,\1auth=Bearer {self._logins.passwords['token']}\1\1".encode()
-            # The reason is a challenge, which the client has to answer.
+            # The error is sent as a challenge, which the client must acknowledge.
             answer = b"" if is_done else None if message == b"\1" else b'{"status":"invalid_token"}'
         if answer is None:
             return SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED)

@@ -16,7 +16,7 @@ class FakeRights:
         self.acls: set[Acl] = set()
         #: (user, mechanism) -> (iterations, salt, salted password)
         self.users: dict[tuple[str, ScramMechanism], tuple[int, bytes, bytes]] = {}
-        #: ((kind, name), ...) -> its limits.
+        #: The quota values by entity. An entity is ((kind, name), ...).
         self.quotas: dict[tuple[tuple[str, str | None], ...], dict[str, float]] = {}
         self.handlers: dict[Api, Callable[[Any, Any], Response]] = {
             acls.CREATE_ACLS: self.create_acls,

@@ -1,4 +1,6 @@
-"""A transaction coordinator in memory, strict where a real one is: what it refuses, a client must never have asked."""
+"""An in-memory transaction coordinator that is as strict as a real one, to catch requests that a client must not
+send.
+"""
 
 import re
 from collections.abc import Iterable
@@ -14,7 +16,7 @@ from cluster.wire.schema import Response
 
 @dataclass
 class FakeTransaction:
-    """Of one transactional id."""
+    """The state of one transactional id."""
 
     producer_id: int
     epoch: int = 0
@@ -30,7 +32,7 @@ class FakeTransaction:
 
 @dataclass(frozen=True)
 class Ended:
-    """A transaction that is over."""
+    """A completed transaction."""
 
     is_committed: bool
     partitions: frozenset[TopicPartition]
@@ -38,13 +40,15 @@ class Ended:
 
 
 class FakeTransactions:
-    """`version` is transaction.version: with 2 whatever arrives joins, and every end brings a new epoch."""
+    """A fake coordinator. `version` is transaction.version: 2 adds partitions implicitly and bumps the epoch at every
+    end.
+    """
 
     def __init__(self, version: int = 2) -> None:
         self.version = version
         self.known: dict[str, FakeTransaction] = {}
         self.ended: list[Ended] = []
-        #: What leaders know of producers, where a test says so.
+        #: The producer state that partition leaders report. Tests set this directly.
         self.producers: dict[TopicPartition, list[wire.ProducerState]] = {}
         self._next_producer_id = 5000
 
@@ -73,7 +77,7 @@ class FakeTransactions:
         raise AssertionError(request)
 
     def produce(self, transactional_id: str, producer: tuple[int, int], partition: TopicPartition) -> ErrorCode:
-        """What a leader answers to records of a transaction."""
+        """Return the error code with which a leader responds to transactional records."""
         known = self.known[transactional_id]
         if producer != known.producer:
             return ErrorCode.INVALID_PRODUCER_EPOCH
@@ -144,7 +148,7 @@ class FakeTransactions:
         if known.state == "Ongoing" and not is_repeated:
             self._finish(known, is_committed=request.committed)
         elif self.version >= 2 and not is_repeated and not request.committed:
-            # Nothing has arrived, or it was all aborted: what is still on its way gets an old epoch.
+            # Nothing was written, or it was already aborted. The epoch bump fences any requests still in flight.
             known.state = "CompleteAbort"
         elif known.state != complete:
             return wire.EndTxnResponse(error_code=ErrorCode.INVALID_TXN_STATE)
@@ -240,7 +244,7 @@ class FakeTransactions:
 
 
 def added(request: wire.AddPartitionsToTxnRequest, code: int) -> Response:
-    """An answer with the same code for every partition."""
+    """Return a response with the same error code for every partition."""
     return wire.AddPartitionsToTxnResponse(
         results_by_topic_v3_and_below=[
             wire.AddPartitionsToTxnTopicResult(name=topic.name, results_by_partition=_results(topic.partitions, code))
@@ -256,7 +260,7 @@ def _results(numbers: Iterable[int], code: int) -> list[wire.AddPartitionsToTxnP
 
 
 def committed(request: wire.TxnOffsetCommitRequest, code: int) -> Response:
-    """An answer with the same code for every partition."""
+    """Return a response with the same error code for every partition."""
     return wire.TxnOffsetCommitResponse(
         topics=[
             wire.TxnOffsetCommitResponseTopic(
@@ -272,7 +276,7 @@ def committed(request: wire.TxnOffsetCommitRequest, code: int) -> Response:
 
 
 def refused(request: Any, code: int) -> Response:
-    """An answer to any request of a transaction that says nothing but `code`."""
+    """Return a response to any transaction request that contains only the error `code`."""
     match request:
         case wire.AddPartitionsToTxnRequest():
             return added(request, code)

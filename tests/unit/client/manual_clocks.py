@@ -1,4 +1,4 @@
-"""Time and chance that a test moves by hand."""
+"""Deterministic clocks and randomness for tests."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,7 +8,7 @@ from cluster.ids import ZERO_UUID, Uuid
 
 
 class HandClock:
-    """Stands still until a test sets `now`; sleeping takes no time, and nothing that was due later ever happens."""
+    """A clock that advances only when a test sets `now` or code sleeps. Sleeps return at once and timers never fire."""
 
     class Never:
         def cancel(self) -> None:
@@ -31,9 +31,9 @@ class HandClock:
 
 
 class HeldClock(SystemClock):
-    """Stands still but for sleeps, which take no real time: deadlines pass by attempts, however slow the machine is.
+    """A clock that advances only by sleeps, which take no real time, so deadlines do not depend on machine speed.
 
-    What is due later happens in real time, and late, so that an answer counts also when it was slow.
+    Timers run in real time with a 20-fold delay, so that a slow response does not time out.
     """
 
     def __init__(self) -> None:
@@ -51,7 +51,7 @@ class HeldClock(SystemClock):
 
 
 class HalfRng:
-    """Chance that is always in the middle, and takes the first of several."""
+    """A random source that always returns 0.5, or the lowest value of a range."""
 
     def random(self) -> float:
         return 0.5

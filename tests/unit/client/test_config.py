@@ -1,4 +1,4 @@
-"""Claims about the configuration of clients."""
+"""Tests for client configuration."""
 
 from dataclasses import fields
 
@@ -23,7 +23,7 @@ from cluster.ids import Endpoint
 SERVER = {"bootstrap.servers": "localhost:9092"}
 
 
-def test_the_tables_and_the_settings_have_the_same_names() -> None:
+def test_the_key_tables_match_the_config_fields() -> None:
     for keys, settings in (
         (CLIENT_KEYS, ClientConfig),
         (PRODUCER_KEYS, ProducerConfig),
@@ -32,7 +32,7 @@ def test_the_tables_and_the_settings_have_the_same_names() -> None:
         assert {name.replace(".", "_") for name in keys} == {field.name for field in fields(settings)}
 
 
-def test_the_defaults_are_kafka_s() -> None:
+def test_the_defaults_match_kafka() -> None:
     producer = producer_config(SERVER)
     assert (producer.acks, producer.enable_idempotence, producer.linger_ms, producer.batch_size) == (-1, True, 5, 16384)
     assert (producer.buffer_memory, producer.delivery_timeout_ms) == (33554432, 120000)
@@ -41,7 +41,7 @@ def test_the_defaults_are_kafka_s() -> None:
     assert (consumer.max_poll_records, consumer.fetch_max_wait_ms) == (500, 500)
 
 
-def test_keys_are_taken_with_dots_or_underscores() -> None:
+def test_keys_are_accepted_with_dots_or_underscores() -> None:
     assert client_config({"bootstrap_servers": ["a:1", "b:2"], "client.id": "me"}) == client_config(
         {"bootstrap.servers": "a:1,b:2", "client_id": "me"}
     )
@@ -63,13 +63,13 @@ def test_keys_are_taken_with_dots_or_underscores() -> None:
         ),
     ],
 )
-def test_what_cannot_be_used_is_refused_by_name(given: dict[str, str | int | bool], told: str) -> None:
+def test_an_invalid_setting_is_named_in_the_error(given: dict[str, str | int | bool], told: str) -> None:
     with pytest.raises(ConfigError, match=told.replace("?", r"\?")):
         producer_config(given)
 
 
 @pytest.mark.parametrize("given", [{"acks": "1"}, {"acks": "0"}, {"retries": 0}])
-def test_idempotence_that_was_not_asked_for_gives_way(given: dict[str, str | int]) -> None:
+def test_default_idempotence_is_disabled_by_conflicting_settings(given: dict[str, str | int]) -> None:
     assert not producer_config({**SERVER, **given}).enable_idempotence
 
 
@@ -81,23 +81,23 @@ def test_idempotence_that_was_not_asked_for_gives_way(given: dict[str, str | int
         ("[::1]:9092", Endpoint("::1", 9092)),
     ],
 )
-def test_addresses_are_read(text: str, endpoint: Endpoint) -> None:
+def test_addresses_are_parsed(text: str, endpoint: Endpoint) -> None:
     assert parse_endpoint(text) == endpoint
 
 
 @pytest.mark.parametrize("text", ["", ":9092", "host", "host:", "host:0", "host:65536", "host:x", "::1:9092", "a:²"])
-def test_what_is_no_address_is_refused(text: str) -> None:
+def test_an_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(ConfigError):
         parse_endpoint(text)
 
 
 def test_the_group_protocol_may_be_written_in_capitals() -> None:
-    """As in Java, where it is the name of a constant."""
+    """The Java client accepts upper case because the value is an enum constant."""
     found = consumer_config({"bootstrap.servers": "h:1", "group.id": "g", "group.protocol": "CONSUMER"})
     assert found.group_protocol == "consumer"
 
 
-def test_librdkafka_s_names_are_taken_for_kafka_s() -> None:
+def test_librdkafka_key_names_are_accepted_as_aliases() -> None:
     given = {"sasl.mechanisms": "plain", "ssl_ca_location": "a.pem", "security.protocol": "sasl_ssl"}
     config = client_config({"metadata.broker.list": "localhost:9092", **given})
     assert config.bootstrap_servers == (Endpoint("localhost", 9092),)
@@ -109,7 +109,7 @@ def test_librdkafka_s_names_are_taken_for_kafka_s() -> None:
         client_config({**SERVER, "ssl.ca.loction": "a"})
 
 
-def test_no_secret_is_shown_and_none_loses_its_blanks() -> None:
+def test_secrets_are_hidden_and_keep_their_whitespace() -> None:
     secrets = {name: f" s3cret {number} " for number, name in enumerate(SECURITY_KEYS) if _is_secret(name)}
     config = client_config({**SERVER, **secrets})
     assert len(secrets) > 8

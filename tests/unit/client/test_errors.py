@@ -1,4 +1,4 @@
-"""Claims about what users get to read when something fails."""
+"""Tests for client error messages, backoff and deadlines."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from cluster.errors import ErrorCode
 from tests.unit.client.manual_clocks import HalfRng, HandClock
 
 
-def test_an_error_says_what_about_which_thing_why_and_what_to_do() -> None:
+def test_an_error_has_a_code_a_subject_a_reason_and_a_hint() -> None:
     assert str(failure(3, "orders/7")) == (
         "UNKNOWN_TOPIC_OR_PARTITION orders/7: there is no such topic or partition"
         " -> check the name and the number, or create the topic first"
@@ -19,28 +19,28 @@ def test_an_error_says_what_about_which_thing_why_and_what_to_do() -> None:
     assert str(disconnected("broker h:1", "gone")).startswith("NETWORK_EXCEPTION broker h:1: gone -> check that")
 
 
-def test_the_broker_s_own_sentence_stands_in_place_of_ours() -> None:
+def test_the_broker_message_replaces_the_default_message() -> None:
     assert failure(40, "orders", "Unknown topic config name: foo.").message == "Unknown topic config name: foo"
     assert failure(40, "orders", "  ").message == "a configuration key or its value is not valid"
-    # This one says nothing: "This server does not host this topic-partition."
+    # Kafka's generic text for this code adds no information, so the default message is kept.
     assert failure(3, "orders", "This server does not host this topic-partition.").message.startswith("there is no")
 
 
-def test_a_code_from_the_future_keeps_its_number() -> None:
+def test_an_unknown_error_code_keeps_its_number() -> None:
     assert str(failure(4711, "orders")).startswith("UNKNOWN_SERVER_ERROR orders: ")
     assert "(error code 4711)" in str(failure(4711))
 
 
-def test_a_code_without_a_sentence_is_its_name() -> None:
+def test_a_code_without_a_message_is_shown_by_name() -> None:
     assert str(failure(ErrorCode.STALE_BROKER_EPOCH)) == "STALE_BROKER_EPOCH"
 
 
 @pytest.mark.parametrize("code", sorted(TRANSIENT_OR_ABSENT | TRANSIENT))
-def test_whatever_is_tried_again_is_retriable_in_kafka_s_table(code: ErrorCode) -> None:
+def test_every_retried_code_is_retriable_in_kafka(code: ErrorCode) -> None:
     assert code.retriable or code is ErrorCode.BROKER_NOT_AVAILABLE
 
 
-def test_pauses_double_up_to_their_limit_and_start_again_after_a_success() -> None:
+def test_backoff_doubles_up_to_its_limit_and_resets_after_a_success() -> None:
     """KIP-580."""
     backoff = Backoff(100, 500, HalfRng())
     assert [round(backoff.next_ms()) for _ in range(5)] == [100, 200, 400, 500, 500]

@@ -1,4 +1,4 @@
-"""Work that one thread gives to the event loop of another."""
+"""Tests for submitting work to another thread's event loop."""
 
 import asyncio
 import gc
@@ -24,7 +24,7 @@ def test_work_is_done_on_the_loop_of_another_thread():
     loop.close()
 
 
-def test_work_for_a_closed_loop_is_refused_without_a_warning(recwarn):
+def test_work_for_a_closed_loop_is_rejected_without_a_warning(recwarn):
     loop = asyncio.new_event_loop()
     loop.close()
     with pytest.raises(RuntimeError, match="closed"):

@@ -1,4 +1,4 @@
-"""Claims about administration."""
+"""Tests for the admin client."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -56,7 +56,7 @@ def test_the_cluster_is_described_with_its_brokers_in_order() -> None:
     run(scenario)
 
 
-def test_a_topic_is_made_as_asked_and_told_as_made() -> None:
+def test_create_topic_applies_and_returns_the_requested_settings() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         wanted = NewTopic(name="orders", partitions=4, replication_factor=2, configs={"retention.ms": "1"})
         created = await admin.create_topic(wanted)
@@ -70,7 +70,7 @@ def test_a_topic_is_made_as_asked_and_told_as_made() -> None:
     run(scenario)
 
 
-def test_numbers_that_are_left_out_are_the_broker_s_to_choose() -> None:
+def test_omitted_partition_and_replica_counts_are_left_to_the_broker() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         await admin.create_topic(NewTopic(name="orders"), validate_only=True)
         (request,) = fake.asked(CREATE_TOPICS)
@@ -96,7 +96,7 @@ def test_each_topic_of_a_call_has_its_own_result() -> None:
     run(scenario)
 
 
-def test_a_topic_whose_creation_went_unheard_is_said_to_be_perhaps_one_s_own() -> None:
+def test_topic_exists_after_a_lost_response_notes_that_the_first_attempt_may_have_created_it() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(CREATE_TOPICS, Mishap.CLOSE_AFTER)
         with pytest.raises(ClientError, match="this call may have created it, as an earlier response was lost"):
@@ -105,7 +105,7 @@ def test_a_topic_whose_creation_went_unheard_is_said_to_be_perhaps_one_s_own() -
     run(scenario)
 
 
-def test_a_broker_that_is_not_the_controller_any_more_is_not_the_end() -> None:
+def test_not_controller_is_retried() -> None:
     def refuse(broker: FakeBroker, request: object) -> CreateTopicsResponse:
         return CreateTopicsResponse(topics=[CreatableTopicResult(name="orders", error_code=ErrorCode.NOT_CONTROLLER)])
 
@@ -127,7 +127,7 @@ def test_topics_are_listed_by_name_and_internal_ones_on_request() -> None:
     run(scenario)
 
 
-def test_describing_never_creates() -> None:
+def test_describing_a_topic_never_creates_it() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.auto_create = True
         results = await admin.describe_topics(["absent"])
@@ -148,7 +148,7 @@ def test_a_new_topic_is_waited_for_until_every_partition_has_a_leader() -> None:
     run(scenario)
 
 
-def test_partitions_are_added_and_never_taken_away() -> None:
+def test_the_partition_count_can_grow_but_not_shrink() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.add_topic("orders", 2)
         await admin.create_partitions("orders", 5)
@@ -173,7 +173,7 @@ def test_a_configuration_is_changed_key_by_key() -> None:
     run(scenario)
 
 
-def test_a_broker_is_asked_about_itself() -> None:
+def test_broker_configs_are_requested_from_that_broker() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         await admin.describe_configs([ConfigResource(ResourceType.BROKER, "3")])
         assert fake.requests[-1][0] == 3
@@ -181,7 +181,7 @@ def test_a_broker_is_asked_about_itself() -> None:
     run(scenario)
 
 
-def test_offsets_are_asked_of_every_leader_and_errors_stay_with_their_partition() -> None:
+def test_list_offsets_queries_every_leader_and_reports_errors_per_partition() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         topic = fake.add_topic("orders", 3)
         topic.logs[0].append(build_batch([NewRecord(b"k", b"v", 100), NewRecord(b"k", b"v", 200)]))
@@ -202,7 +202,7 @@ def test_offsets_are_asked_of_every_leader_and_errors_stay_with_their_partition(
     run(scenario)
 
 
-def test_offsets_are_asked_again_where_the_leader_moved() -> None:
+def test_list_offsets_is_retried_after_a_leader_change() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         log = fake.add_topic("orders").logs[0]
 
@@ -234,7 +234,7 @@ def test_records_are_deleted_up_to_an_offset() -> None:
     run(scenario)
 
 
-def test_old_brokers_are_spoken_to_in_their_versions() -> None:
+def test_older_api_versions_are_used_with_old_brokers() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         created = await admin.create_topic(NewTopic(name="orders", partitions=1, replication_factor=1))
         assert (created.partitions, created.configs) == (-1, ())
@@ -243,7 +243,7 @@ def test_old_brokers_are_spoken_to_in_their_versions() -> None:
     run(scenario, versions={CREATE_TOPICS: range(2, 3), DELETE_TOPICS: range(1, 2)})
 
 
-def test_a_broker_that_cannot_filter_transactions_is_not_asked_for_all_of_them() -> None:
+def test_transaction_filters_are_not_silently_dropped_for_an_old_broker() -> None:
     """KIP-994, KIP-1152."""
 
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
@@ -255,7 +255,7 @@ def test_a_broker_that_cannot_filter_transactions_is_not_asked_for_all_of_them()
     run(scenario, versions={LIST_TRANSACTIONS: range(1)})
 
 
-def test_who_writes_to_a_partition_is_told_by_its_leader() -> None:
+def test_producers_are_described_by_the_partition_leader() -> None:
     """KIP-664."""
 
     async def scenario(fake: FakeCluster, admin: Admin) -> None:

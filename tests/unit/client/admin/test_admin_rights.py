@@ -1,4 +1,4 @@
-"""Claims about the administration of users, access control lists and quotas."""
+"""Tests for administering users, ACLs and quotas."""
 
 import pytest
 
@@ -48,7 +48,7 @@ def code(result: object) -> ErrorCode:
     return result.code
 
 
-def test_entries_are_made_found_and_deleted() -> None:
+def test_acls_are_created_described_and_deleted() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         wide = acl(resource_name="ord", pattern_type=PatternType.PREFIXED, operation=AclOperation.WRITE)
         assert await admin.create_acls([acl(), wide, acl()]) == {acl(): None, wide: None}
@@ -63,7 +63,7 @@ def test_entries_are_made_found_and_deleted() -> None:
     run(scenario)
 
 
-def test_what_is_refused_is_told_of_each_entry() -> None:
+def test_errors_are_reported_per_acl() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         results = await admin.create_acls([acl(), acl("Group:all")])
         assert results[acl()] is None
@@ -78,8 +78,8 @@ def test_what_is_refused_is_told_of_each_entry() -> None:
     run(scenario)
 
 
-def test_an_entry_that_cannot_be_read_is_not_left_out() -> None:
-    """Who looks for what is forbidden must not believe that nothing is."""
+def test_an_unparseable_acl_is_not_silently_omitted() -> None:
+    """Omitting the ACL could make the caller conclude that nothing is denied."""
 
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         told = AclDescription(principal="User:alice", host="*", operation=99, permission_type=2)
@@ -91,7 +91,7 @@ def test_an_entry_that_cannot_be_read_is_not_left_out() -> None:
     run(scenario)
 
 
-def test_a_password_is_hashed_before_it_leaves() -> None:
+def test_a_password_is_hashed_before_it_is_sent() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         new = NewScramCredential(user="alice", password="s3cret", iterations=8192)
         assert "s3cret" not in repr(new)
@@ -129,7 +129,7 @@ def test_users_are_described_and_deleted() -> None:
     run(scenario)
 
 
-def test_quotas_are_set_found_and_taken_away() -> None:
+def test_quotas_are_set_described_and_removed() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         await admin.alter_client_quotas({"user": "alice"}, {"producer_byte_rate": 1000, "consumer_byte_rate": 5})
         await admin.alter_client_quotas({"client-id": None, "user": "alice"}, {"request_percentage": 0.5})
@@ -150,7 +150,7 @@ def test_quotas_are_set_found_and_taken_away() -> None:
     run(scenario)
 
 
-def test_what_was_not_answered_is_asked_again() -> None:
+def test_a_request_with_a_lost_response_is_retried() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(ALTER_USER_SCRAM_CREDENTIALS, Mishap.CLOSE_AFTER)
         await admin.alter_user_scram_credentials([NewScramCredential(user="alice", password="a")])

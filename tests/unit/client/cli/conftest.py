@@ -1,4 +1,4 @@
-"""A fake cluster on a thread of its own, and commands that run against it."""
+"""Fixtures that run CLI commands against a fake cluster in a separate thread."""
 
 import asyncio
 import threading
@@ -40,7 +40,7 @@ Run = Callable[..., Result]
 
 
 class ClusterThread:
-    """Commands have event loops of their own, so the brokers need one too."""
+    """Runs the fake cluster on its own thread and event loop, because each command starts its own loop."""
 
     def __init__(self, brokers: int) -> None:
         self._loop = asyncio.new_event_loop()
@@ -63,7 +63,7 @@ class ClusterThread:
 
 @pytest.fixture
 def fake() -> Iterator[FakeCluster]:
-    """Three brokers."""
+    """Yield a fake cluster of three brokers."""
     cluster = ClusterThread(3)
     try:
         yield cluster.fake
@@ -73,7 +73,7 @@ def fake() -> Iterator[FakeCluster]:
 
 @pytest.fixture
 def run(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> Run:
-    """`run("topic", "list")` runs a command against `fake`; `given` is its standard input."""
+    """Return a function that runs a command against `fake`, as in `run("topic", "list")`. `given` is the stdin."""
     monkeypatch.setenv(ENVIRONMENT, fake.bootstrap_servers)
 
     def invoke(command: str, *arguments: str, given: str | bytes = b"") -> Result:

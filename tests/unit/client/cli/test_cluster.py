@@ -1,4 +1,4 @@
-"""Claims about `cluster`: an exit code that scripts can rely on, and words for people."""
+"""Tests for the output and exit codes of `blumfeld cluster`."""
 
 import json
 from dataclasses import replace
@@ -46,11 +46,11 @@ def health(
         (health(strays=("a-0.0-stray",)), "broker 1 keeps 1 log that the metadata does not know"),
     ],
 )
-def test_what_a_cluster_lacks_is_told(found: Health, words: str) -> None:
+def test_cluster_problems_are_reported(found: Health, words: str) -> None:
     assert found.problems() == [words] or found.problems()[0].startswith(words)
 
 
-def test_a_partition_with_all_of_its_replicas_is_well_whatever_was_asked_for() -> None:
+def test_a_fully_replicated_partition_is_healthy_regardless_of_min_isr() -> None:
     assert health(needed=3).problems() == []
 
 
@@ -80,7 +80,7 @@ def status(run: Run, *arguments: str) -> tuple[int, dict]:
         (50, None, "catching up"),
     ],
 )
-def test_a_controller_counts_while_it_responds_and_has_the_log(silent_ms, behind_ms, state) -> None:
+def test_a_controller_is_healthy_while_it_responds_and_is_caught_up(silent_ms, behind_ms, state) -> None:
     voters = [Voter(node_id=node_id, silent_ms=0, behind_ms=0) for node_id in (6, 7)]
     voters.append(Voter(node_id=8, silent_ms=silent_ms, behind_ms=behind_ms))
     found = replace(health(), quorum=QuorumDescription(leader_id=6, voters=tuple(voters)))
@@ -88,7 +88,7 @@ def test_a_controller_counts_while_it_responds_and_has_the_log(silent_ms, behind
     assert found.problems() == ([] if state == "standby" else [f"controller 8 is {state}"])
 
 
-def test_controllers_are_not_taken_for_dead_where_no_times_are_reported() -> None:
+def test_controllers_are_not_reported_dead_when_timestamps_are_missing() -> None:
     found = replace(health(), quorum=QuorumDescription(leader_id=6, voters=(Voter(node_id=6), Voter(node_id=7))))
     assert (found.problems(), len(found.unchecked())) == ([], 1)
 
@@ -119,7 +119,7 @@ def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, 
     assert "only 8 is there" in told["problems"][0]
 
 
-def test_what_a_user_may_not_see_is_named_and_is_no_problem(fake: FakeCluster, run: Run) -> None:
+def test_unauthorized_checks_are_listed_as_skipped_not_as_problems(fake: FakeCluster, run: Run) -> None:
     denied = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     fake.script(DESCRIBE_QUORUM, lambda *_: DescribeQuorumResponse(error_code=denied))
     fake.script(DESCRIBE_LOG_DIRS, *[lambda *_: DescribeLogDirsResponse(error_code=denied)] * 3)
@@ -130,13 +130,13 @@ def test_what_a_user_may_not_see_is_named_and_is_no_problem(fake: FakeCluster, r
         assert f"not checked: {subject}" in result.stdout
 
 
-def test_an_old_cluster_is_judged_by_its_metadata(fake: FakeCluster, run: Run) -> None:
+def test_an_old_cluster_is_checked_using_only_metadata(fake: FakeCluster, run: Run) -> None:
     fake.versions |= {DESCRIBE_QUORUM: range(0), DESCRIBE_CLUSTER: range(0)}
     code, told = status(run)
     assert (code, told["controller"], len(told["brokers"]), len(told["unchecked"])) == (0, 1, 3, 1)
 
 
-def test_programs_get_free_space_and_counts_of_partitions(fake: FakeCluster, run: Run) -> None:
+def test_json_output_has_free_space_and_partition_counts(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", 2, rf=2)
     _, told = status(run)
     assert (told["topics"], told["partitions"]) == (1, 2)
@@ -144,7 +144,7 @@ def test_programs_get_free_space_and_counts_of_partitions(fake: FakeCluster, run
     assert rows == [(1, 1, 2**31), (1, 2, 2**31), (0, 1, 2**31)]
 
 
-def test_waiting_in_vain_ends_with_what_is_wrong(fake: FakeCluster, run: Run) -> None:
+def test_wait_reports_the_problems_on_timeout(fake: FakeCluster, run: Run) -> None:
     fake.controllers = {1: 0, 2: 0, 3: 5000}
     code, told = status(run, "--wait", "--timeout", "1s")
     assert (code, told["problems"]) == (10, ["controller 3 is down"])

@@ -1,4 +1,4 @@
-"""Claims about `blumfeld consume`."""
+"""Tests for `blumfeld consume`."""
 
 import json
 
@@ -15,7 +15,7 @@ FROM_BEGINNING = ("--from", "beginning", "-e")
 
 
 def filled(fake: FakeCluster) -> FakeTopic:
-    """Two partitions with five and one record; the timestamps are 1000 + offset."""
+    """Create a topic with five records in one partition and one in the other. Timestamps are 1000 + offset."""
     topic = fake.add_topic("orders", 2)
     for number in range(5):
         put(topic, 0, f"k{number}", f"v{number}")
@@ -29,7 +29,7 @@ def put(topic: FakeTopic, partition: int, key: str, value: str | None, headers: 
     log.append(build_batch([NewRecord(key.encode(), encoded, 1000 + log.end, headers)]))
 
 
-def test_all_there_is_is_printed_a_value_a_line(fake: FakeCluster, run: Run) -> None:
+def test_all_records_are_printed_one_value_per_line(fake: FakeCluster, run: Run) -> None:
     filled(fake)
     result = run("consume", "orders", *FROM_BEGINNING)
     assert (result.exit_code, result.stderr) == (0, "")
@@ -54,18 +54,18 @@ def test_an_empty_topic_ends_at_once(fake: FakeCluster, run: Run) -> None:
         ("end", []),
     ],
 )
-def test_reading_begins_where_it_is_told_to(fake: FakeCluster, run: Run, where: str, expected: list[str]) -> None:
+def test_reading_starts_at_the_from_position(fake: FakeCluster, run: Run, where: str, expected: list[str]) -> None:
     filled(fake)
     assert run("consume", "orders", "-p", "0", "--from", where, "-e").stdout.splitlines() == expected
 
 
-def test_a_count_ends_the_reading(fake: FakeCluster, run: Run) -> None:
+def test_the_count_option_limits_the_number_of_records(fake: FakeCluster, run: Run) -> None:
     filled(fake)
     result = run("consume", "orders", "-p", "0", "--from", "beginning", "-n", "3")
     assert result.stdout.splitlines() == ["v0", "v1", "v2"]
 
 
-def test_records_are_printed_as_the_format_says(fake: FakeCluster, run: Run) -> None:
+def test_records_are_printed_with_the_format_string(fake: FakeCluster, run: Run) -> None:
     topic = fake.add_topic("orders", 1)
     put(topic, 0, "k", None, (("a", b"1"), ("b", None)))
     template = r"%t/%p@%o %T %k(%K)=%s(%S) %h 100%%\t\\\n"
@@ -100,7 +100,7 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
         ),
     ],
 )
-def test_what_is_not_there_is_refused_and_never_replaced(
+def test_a_missing_target_is_an_error_and_no_topic_is_auto_created(
     fake: FakeCluster, run: Run, arguments: list[str], code: int, told: str
 ) -> None:
     filled(fake)
@@ -116,7 +116,7 @@ def test_mistakes_in_the_command_line_exit_with_2(run: Run, arguments: list[str]
     assert run("consume", "orders", *arguments).exit_code == 2
 
 
-def test_the_end_of_a_topic_ends_the_reading(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deleted_topics, "GONE_MS", 50)
     fake.add_topic("orders")
 

@@ -1,4 +1,4 @@
-"""Arguments whose bytes are no UTF-8, as a terminal with another encoding sends them, and Python hands them on."""
+"""Tests for arguments that are not valid UTF-8, which Python passes on as surrogate escapes."""
 
 import pytest
 from click.testing import CliRunner
@@ -9,7 +9,7 @@ from node.main import main
 @pytest.mark.parametrize(
     "arguments", [("topic", "create"), ("group", "describe"), ("produce", "orders", "-k"), ("consume",)]
 )
-def test_names_are_refused_in_words(fake, run, arguments) -> None:
+def test_non_utf8_names_are_rejected_with_a_clear_error(fake, run, arguments) -> None:
     fake.add_topic("orders")
     told = CliRunner().invoke(main, [*arguments, "gr\udcfcn"])
     assert told.exit_code == 2

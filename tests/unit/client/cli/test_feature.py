@@ -1,4 +1,4 @@
-"""Claims about `feature`: what it prints, what it asks for, how it ends."""
+"""Tests for the output, requests and exit codes of `blumfeld feature`."""
 
 import json
 
@@ -20,7 +20,7 @@ def test_features_are_listed_with_their_levels(run: Run) -> None:
     }
 
 
-def test_a_level_rises_or_falls_as_it_is_said(run: Run, fake: FakeCluster) -> None:
+def test_a_feature_level_is_upgraded_or_downgraded_as_requested(run: Run, fake: FakeCluster) -> None:
     fake.script(UPDATE_FEATURES, *[lambda *_: UpdateFeaturesResponse()] * 3)
     assert run("feature", "update", "transaction.version", "2").output == "transaction.version is at level 2\n"
     assert run("feature", "update", "transaction.version", "1", "--downgrade").exit_code == 0
@@ -34,7 +34,7 @@ def test_a_level_rises_or_falls_as_it_is_said(run: Run, fake: FakeCluster) -> No
     ]
 
 
-def test_a_refusal_is_told_with_what_to_do(run: Run, fake: FakeCluster) -> None:
+def test_a_rejected_update_is_reported_with_a_hint(run: Run, fake: FakeCluster) -> None:
     refusal = UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message="It is at 2.")
     fake.script(UPDATE_FEATURES, lambda *_: refusal)
     told = run("feature", "update", "transaction.version", "1")

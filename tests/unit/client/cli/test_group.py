@@ -1,4 +1,4 @@
-"""Claims about `group`, `consume --group` and `cat`: what they print, what they change, how they end."""
+"""Tests for the output, effects and exit codes of `group`, `consume --group` and `cat`."""
 
 import json
 from dataclasses import replace
@@ -20,7 +20,9 @@ A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
 @pytest.fixture
 def orders(fake: FakeCluster) -> FakeCluster:
-    """Two partitions with three records each, of which the group billing has read two and none."""
+    """Create two partitions with three records each. Group billing has read two records of one and none of the
+    other.
+    """
     topic = fake.add_topic("orders", 2)
     fill(topic.logs[0], "a", "b", "c")
     fill(topic.logs[1], "d", "e", "f")
@@ -54,7 +56,7 @@ def group(
     )
 
 
-def test_no_name_adds_a_line_to_a_description() -> None:
+def test_a_newline_in_a_name_adds_no_line_to_a_description() -> None:
     told = described(replace(group("Stable", member("eve\nroot")), group_id="a\nb"), [], 0)
     assert not {"root", "b"} & {line.split()[0] for line in told.splitlines()}
 
@@ -65,7 +67,7 @@ def test_groups_are_listed(run: Run, orders: FakeCluster) -> None:
     assert json.loads(run("group", "list", "--format", "json").output)[0]["state"] == "Empty"
 
 
-def test_lag_is_told_in_records_and_in_time(run: Run, orders: FakeCluster) -> None:
+def test_lag_is_shown_in_records_and_in_time(run: Run, orders: FakeCluster) -> None:
     told = run("group", "lag", "billing")
     head, columns, first, second = told.output.splitlines()
     assert "TOTAL-LAG 4" in head
@@ -75,21 +77,21 @@ def test_lag_is_told_in_records_and_in_time(run: Run, orders: FakeCluster) -> No
     assert json.loads(run("group", "lag", "billing", "--format", "json").output)[0]["total_lag"] == 4
 
 
-def test_a_group_is_described_in_words_and_as_kafka_does(run: Run, orders: FakeCluster) -> None:
+def test_a_group_is_described_in_text_and_kafka_formats(run: Run, orders: FakeCluster) -> None:
     assert "it has no members" in run("group", "describe", "billing").output
     head, first, _ = run("group", "describe", "billing", "--format", "kafka").output.splitlines()
     assert head.split()[3:6] == ["CURRENT-OFFSET", "LOG-END-OFFSET", "LAG"]
     assert first.split()[:6] == ["billing", "orders", "0", "2", "3", "1"]
 
 
-def test_a_group_that_is_not_there_ends_with_3(run: Run, orders: FakeCluster) -> None:
+def test_a_missing_group_exits_with_3(run: Run, orders: FakeCluster) -> None:
     for words in (("describe", "absent"), ("lag", "absent"), ("delete", "absent")):
         ended = run("group", *words)
         assert ended.exit_code == 3
         assert "GROUP_ID_NOT_FOUND absent" in ended.output
 
 
-def test_a_group_goes_on_where_it_is_told_to(run: Run, orders: FakeCluster) -> None:
+def test_seek_sets_the_committed_offsets(run: Run, orders: FakeCluster) -> None:
     committed = orders.groups.groups["billing"].committed
     dry = run("group", "seek", "billing", "--to", "beginning", "--dry-run")
     assert dry.exit_code == 0
@@ -100,7 +102,7 @@ def test_a_group_goes_on_where_it_is_told_to(run: Run, orders: FakeCluster) -> N
     assert orders.groups.groups["fresh"].committed == {A: (1, ""), B: (1, "")}
 
 
-def test_a_group_with_members_is_not_moved(run: Run, orders: FakeCluster) -> None:
+def test_seek_is_rejected_for_a_group_with_members(run: Run, orders: FakeCluster) -> None:
     orders.groups.groups["billing"].member_id = "m"
     refused = run("group", "seek", "billing", "--to", "beginning")
     assert refused.exit_code == 1
@@ -112,7 +114,7 @@ def test_groups_are_deleted(run: Run, orders: FakeCluster) -> None:
     assert "billing" not in orders.groups.groups
 
 
-def test_consuming_with_a_group_goes_on_and_commits_what_was_printed(run: Run, orders: FakeCluster) -> None:
+def test_consuming_with_a_group_resumes_and_commits_the_printed_records(run: Run, orders: FakeCluster) -> None:
     told = run("consume", "orders", "--group", "billing", "-n", "3", "-q")
     assert told.exit_code == 0, told.output
     assert len(told.output.split()) == 3
@@ -121,7 +123,7 @@ def test_consuming_with_a_group_goes_on_and_commits_what_was_printed(run: Run, o
     assert len(rest.output.split()) == 1
 
 
-def test_the_tail_comes_first(run: Run, orders: FakeCluster) -> None:
+def test_tail_prints_the_last_records_and_conflicting_options_are_rejected(run: Run, orders: FakeCluster) -> None:
     assert run("consume", "orders", "--tail", "1", "-e", "-q", "-p", "0").output == "c\n"
     assert run("consume", "orders", "--tail", "1", "--from", "end").exit_code == 2
     assert run("consume", "orders", "--group", "g", "-p", "0").exit_code == 2
@@ -139,7 +141,7 @@ def test_cat_has_the_flags_of_kcat(run: Run, orders: FakeCluster) -> None:
 
 
 def test_cat_sends_what_kcat_sends(run: Run, fake: FakeCluster, tmp_path: Path) -> None:
-    """As kcat 1.7.1 does with the same flags and the same input."""
+    """The expected records are what kcat 1.7.1 sends for the same flags and input."""
 
     def sent(given: str, *flags: str) -> list[tuple[bytes | None, bytes | None]]:
         fake.topics.pop("t", None)
@@ -197,7 +199,7 @@ def test_a_group_reads_several_topics(run: Run, fake: FakeCluster) -> None:
     assert sorted(result.stdout.split()) == ["t1", "t2"]
 
 
-def test_words_say_who_waits_for_whom() -> None:
+def test_the_description_explains_which_member_waits_for_which() -> None:
     moving = group("Reconciling", member("m1", A, B, target=(A,)), member("m2", target=(B,)), type="consumer")
     assert in_words(moving, []) == [
         "partitions are on their way from one member to another",
@@ -217,11 +219,11 @@ def test_words_say_who_waits_for_whom() -> None:
     ("milliseconds", "told"),
     [(850, "850ms"), (8100, "8.1s"), (600_000, "10m"), (4 * 3_600_000, "4h"), (9 * 86_400_000, "9d")],
 )
-def test_ages_are_told_in_the_unit_that_fits(milliseconds: int, told: str) -> None:
+def test_ages_are_shown_in_a_suitable_unit(milliseconds: int, told: str) -> None:
     assert age(milliseconds) == told
 
 
-def test_why_a_group_rebalanced_is_told_newest_last() -> None:
+def test_rebalance_reasons_are_listed_newest_last() -> None:
     history = (
         GroupHappening(timestamp=1_000, generation=3, text="member m1 joined"),
         GroupHappening(timestamp=60_000, generation=4, text="member m2 did not heartbeat for 10 s"),
@@ -235,11 +237,11 @@ def test_why_a_group_rebalanced_is_told_newest_last() -> None:
     assert group_json(one, [])["why"][0] == {"timestamp": 1_000, "generation": 3, "text": "member m1 joined"}
 
 
-def test_a_cluster_that_does_not_tell_why_leaves_it_out() -> None:
+def test_rebalance_reasons_are_omitted_if_the_cluster_reports_none() -> None:
     assert "WHY" not in described(group("Stable", member("m1", A)), [], 0)
 
 
-def test_a_state_that_no_group_can_have_is_refused(run: Run) -> None:
+def test_an_invalid_state_filter_is_rejected(run: Run) -> None:
     assert run("group", "list", "--state", "stable").exit_code == 0
     refused = run("group", "list", "--state", "Foo")
     assert refused.exit_code == 2

@@ -1,4 +1,4 @@
-"""Claims about `blumfeld produce`."""
+"""Tests for `blumfeld produce`."""
 
 from pathlib import Path
 
@@ -23,7 +23,7 @@ def test_every_line_is_a_record_and_the_acknowledged_ones_are_counted(fake: Fake
     assert fake.topics["orders"].logs[0].records() == [(None, b"one"), (None, b"two"), (None, b""), (None, b"last")]
 
 
-def test_keys_stand_before_the_separator_and_empty_values_may_be_null(fake: FakeCluster, run: Run) -> None:
+def test_the_key_precedes_the_separator_and_empty_values_can_be_tombstones(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("users")
     run("produce", "users", "-k", "::", "--tombstones", "-H", "from=cli", given="anna::7::8\nbert::\n")
     log = fake.topics["users"].logs[0]
@@ -32,7 +32,7 @@ def test_keys_stand_before_the_separator_and_empty_values_may_be_null(fake: Fake
     assert record.headers == (("from", b"cli"),)
 
 
-def test_a_line_without_the_separator_ends_the_command_after_those_before_it(fake: FakeCluster, run: Run) -> None:
+def test_a_line_without_the_separator_fails_after_earlier_lines_are_sent(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("users")
     result = run("produce", "users", "-k", ":", given="a:1\nb\nc:3\n")
     assert result.exit_code == 1
@@ -43,7 +43,7 @@ def test_a_line_without_the_separator_ends_the_command_after_those_before_it(fak
     assert fake.topics["users"].logs[0].records() == [(b"a", b"1")]
 
 
-def test_partition_key_acks_and_compression_are_taken_as_given(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
+def test_partition_key_acks_and_compression_options_are_applied(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
     fake.add_topic("orders", 3)
     (tmp_path / "lines").write_bytes(b"x" * 1000)
     result = run(
@@ -56,7 +56,7 @@ def test_partition_key_acks_and_compression_are_taken_as_given(fake: FakeCluster
     assert fake.topics["orders"].logs[2].records()[0][0] == b"k"
 
 
-def test_a_topic_that_is_not_there_is_told_before_anything_is_read(fake: FakeCluster, run: Run) -> None:
+def test_a_missing_topic_is_reported_before_input_is_read(fake: FakeCluster, run: Run) -> None:
     fake.auto_create = True
     result = run("produce", "ordres", given=b"one\n")
     assert (result.exit_code, fake.topics) == (3, {})
@@ -68,7 +68,7 @@ def test_a_topic_that_is_not_there_is_told_before_anything_is_read(fake: FakeClu
     assert fake.topics["ordres"].logs[0].records() == [(None, b"one")]
 
 
-def test_a_record_that_is_refused_fails_the_command_with_the_reason(fake: FakeCluster, run: Run) -> None:
+def test_a_rejected_record_fails_the_command_with_the_reason(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
     result = run("produce", "orders", given=b"one\n")
@@ -80,12 +80,12 @@ def test_a_record_that_is_refused_fails_the_command_with_the_reason(fake: FakeCl
     ]
 
 
-def test_nothing_is_said_when_nothing_is_wanted(fake: FakeCluster, run: Run) -> None:
+def test_quiet_suppresses_the_summary(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     assert run("produce", "orders", "-q", given=b"one\n").stderr == ""
 
 
-def test_a_line_longer_than_a_record_may_be_is_named(fake: FakeCluster, run: Run) -> None:
+def test_an_oversized_line_is_identified_in_the_error(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     result = run("produce", "orders", "-X", "max.request.size=100", given=b"short\n" + b"x" * 300)
     assert result.exit_code == 1
@@ -99,7 +99,7 @@ def test_mistakes_in_the_command_line_exit_with_2(run: Run, arguments: list[str]
     assert run("produce", "orders", *arguments).exit_code == 2
 
 
-def test_a_timeout_that_was_asked_for_ends_the_command_with_the_cause(fake: FakeCluster, run: Run) -> None:
+def test_an_explicit_timeout_ends_the_command_with_the_cause(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     fake.script(PRODUCE, *[refusal(ErrorCode.NOT_ENOUGH_REPLICAS)] * 10_000)
     result = run("produce", "orders", "--timeout", "300ms", given=b"one\n")
@@ -108,7 +108,7 @@ def test_a_timeout_that_was_asked_for_ends_the_command_with_the_cause(fake: Fake
     assert "bring the missing brokers back" in result.stderr
 
 
-def test_the_end_of_a_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deleted_topics, "GONE_MS", 50)
     fake.add_topic("orders")
 
@@ -123,13 +123,13 @@ def test_the_end_of_a_topic_ends_the_command(fake: FakeCluster, run: Run, monkey
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])
-def test_lines_of_a_text_are_the_same_however_it_was_saved(fake: FakeCluster, run: Run, encoding: str) -> None:
+def test_input_lines_are_the_same_in_every_supported_encoding(fake: FakeCluster, run: Run, encoding: str) -> None:
     fake.add_topic("orders")
     run("produce", "orders", given="Zürich\r\nđ\n".encode(encoding))
     assert fake.topics["orders"].logs[0].records() == [(None, "Zürich".encode()), (None, "đ".encode())]
 
 
-def test_blank_lines_between_keys_and_values_are_nothing(fake: FakeCluster, run: Run) -> None:
+def test_blank_lines_are_skipped_when_a_key_separator_is_set(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("users")
     assert run("produce", "users", "-k", ":", given="a:1\n\n  \nb:2\n\n").exit_code == 0
     assert run("produce", "users", "-k", "\t", given="\t\n").exit_code == 0

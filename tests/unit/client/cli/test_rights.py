@@ -1,4 +1,4 @@
-"""Claims about `user`, `acl` and `quota`: what they ask for, what they print, and what they refuse."""
+"""Tests for the requests, output and input validation of `user`, `acl` and `quota`."""
 
 import json
 from pathlib import Path
@@ -14,7 +14,7 @@ BOTH = set(ScramMechanism)
 
 
 def passwords(fake: FakeCluster, user: str, password: str) -> set[ScramMechanism]:
-    """By which mechanisms this password is the user's."""
+    """Return the mechanisms for which `password` is the user's password."""
     return {
         mechanism
         for (name, mechanism), (iterations, salt, salted) in fake.rights.users.items()
@@ -23,13 +23,13 @@ def passwords(fake: FakeCluster, user: str, password: str) -> set[ScramMechanism
 
 
 @pytest.mark.parametrize("given", ["s3cret", "s3cret\n", "s3cret\r\n", "\ufeffs3cret\n"])
-def test_a_password_is_read_from_what_is_piped_in(run: Run, fake: FakeCluster, given: str) -> None:
+def test_a_password_is_read_from_stdin(run: Run, fake: FakeCluster, given: str) -> None:
     told = run("user", "create", "alice", given=given)
     assert told.output == "created user alice, who logs in by SCRAM-SHA-256 or SCRAM-SHA-512\n"
     assert passwords(fake, "alice", "s3cret") == BOTH
 
 
-def test_a_password_may_stand_in_a_file_or_where_others_see_it(run: Run, fake: FakeCluster, tmp_path: Path) -> None:
+def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake: FakeCluster, tmp_path: Path) -> None:
     file = tmp_path / "password"
     file.write_text(" pä ss \n", "utf-8")
     assert run("user", "create", "alice", "--password-file", str(file)).exit_code == 0
@@ -54,7 +54,7 @@ def test_a_password_may_stand_in_a_file_or_where_others_see_it(run: Run, fake: F
         (("--password", "s3cret", "--iterations", "10"), "", "4096<=x<=16384"),
     ],
 )
-def test_what_is_no_password_is_refused(
+def test_an_invalid_password_is_rejected(
     run: Run, fake: FakeCluster, arguments: tuple[str, ...], given: str | bytes, told: str
 ) -> None:
     result = run("user", "create", "alice", *arguments, given=given)
@@ -63,7 +63,7 @@ def test_what_is_no_password_is_refused(
     assert not fake.rights.users
 
 
-def test_a_name_adds_no_line_to_what_is_told_and_no_command_to_what_is_advised(run: Run) -> None:
+def test_user_names_are_escaped_in_output_and_quoted_in_suggested_commands(run: Run) -> None:
     name = "eve; reboot\nroot"
     told = run("user", "create", name, given="a").output
     told += run("user", "list", "--format", "kafka").output
@@ -111,7 +111,7 @@ IN_TRANSACTION = {"resource_type": AclResourceType.TRANSACTIONAL_ID, "resource_n
 ON_CLUSTER = {"resource_type": AclResourceType.CLUSTER, "resource_name": "kafka-cluster"}
 PREFIXED = {"pattern_type": PatternType.PREFIXED}
 
-#: As kafka-acls.sh answers the same options, but where a comment says why not.
+#: The ACLs that kafka-acls.sh creates for the same options, except where a comment notes a difference.
 ADDED = [
     ("--allow-principal User:alice --topic orders", {entry(AclOperation.ALL)}),
     ("--allow-principal alice --topic orders --operation Read", {entry(AclOperation.READ)}),
@@ -159,7 +159,7 @@ ADDED = [
 
 
 @pytest.mark.parametrize(("options", "entries"), ADDED)
-def test_entries_are_those_of_kafka_s_own_tool_and_removed_by_the_same_words(
+def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
     run: Run, fake: FakeCluster, options: str, entries: set[Acl]
 ) -> None:
     other = entry(AclOperation.READ, principal="User:other")
@@ -196,13 +196,13 @@ def test_entries_are_those_of_kafka_s_own_tool_and_removed_by_the_same_words(
         ("--deny-principal alice --topic orders --allow-host 10.0.0.7", "--allow-host needs an --allow-principal"),
     ],
 )
-def test_what_no_entry_could_mean_is_refused(run: Run, fake: FakeCluster, options: str, told: str) -> None:
+def test_invalid_acl_options_are_rejected(run: Run, fake: FakeCluster, options: str, told: str) -> None:
     result = run("acl", "add", *options.split())
     assert (result.exit_code, told in " ".join(result.output.split())) == (2, True), result.output
     assert not fake.rights.acls
 
 
-def test_entries_are_listed_by_what_they_are_about(run: Run, fake: FakeCluster) -> None:
+def test_acls_are_listed_by_resource(run: Run, fake: FakeCluster) -> None:
     assert run("acl", "list").stderr == "no such entries -> make one: blumfeld acl add --help\n"
     fake.rights.acls = {
         entry(AclOperation.READ),
@@ -226,7 +226,7 @@ def test_entries_are_listed_by_what_they_are_about(run: Run, fake: FakeCluster) 
     )
 
 
-def test_nobody_removes_all_entries_by_leaving_out_which(run: Run, fake: FakeCluster) -> None:
+def test_remove_without_a_filter_is_rejected(run: Run, fake: FakeCluster) -> None:
     fake.rights.acls = {entry(AclOperation.READ)}
     assert run("acl", "remove").exit_code == 2
     assert run("acl", "remove", "--principal", "bob").exit_code == 3
@@ -276,7 +276,7 @@ def test_quotas_are_set_and_listed(run: Run, fake: FakeCluster) -> None:
         ("producer_byte_rate=1 --user alice --ip 10.0.0.1", "an address quota cannot be combined"),
     ],
 )
-def test_what_is_no_quota_is_refused(run: Run, fake: FakeCluster, options: str, told: str) -> None:
+def test_an_invalid_quota_is_rejected(run: Run, fake: FakeCluster, options: str, told: str) -> None:
     result = run("quota", "set", *options.split())
     assert (result.exit_code, told in " ".join(result.output.split())) == (2, True), result.output
     assert not fake.rights.quotas

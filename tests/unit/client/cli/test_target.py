@@ -1,4 +1,4 @@
-"""Claims about which cluster a command speaks to, and how it ends when there is none."""
+"""Tests for how a command selects its cluster, and how it fails when the cluster is unreachable."""
 
 import contextlib
 import json
@@ -23,7 +23,7 @@ def list_topics(*arguments: str, environment: str | None = None) -> tuple[int, s
     return result.exit_code, result.stderr
 
 
-def test_nobody_there_is_told_at_once_with_a_way_on() -> None:
+def test_an_unreachable_cluster_is_reported_immediately_with_a_hint() -> None:
     code, told = list_topics("-b", "127.0.0.1:1")
     assert (code, told) == (
         1,
@@ -40,13 +40,11 @@ def test_nobody_there_is_told_at_once_with_a_way_on() -> None:
         ([], "127.0.0.1:3", "127.0.0.1:3"),
     ],
 )
-def test_a_flag_counts_more_than_x_and_x_more_than_the_environment(
-    arguments: list[str], environment: str, asked: str
-) -> None:
+def test_a_flag_overrides_x_which_overrides_the_environment(arguments: list[str], environment: str, asked: str) -> None:
     assert list_topics(*arguments, environment=environment)[1].startswith(f"NETWORK_EXCEPTION {asked}: ")
 
 
-def test_without_a_word_the_cluster_of_this_machine_is_asked() -> None:
+def test_the_help_shows_the_local_default_server() -> None:
     assert DEFAULT_SERVER in CliRunner().invoke(topic, ["list", "--help"]).stdout.replace("\n", "")
 
 
@@ -59,7 +57,7 @@ def test_without_a_word_the_cluster_of_this_machine_is_asked() -> None:
         ((), "127.0.0.1:19092"),
     ],
 )
-def test_the_cluster_of_this_machine_is_found_by_any_of_its_nodes(
+def test_the_local_cluster_is_found_through_any_of_its_nodes(
     monkeypatch: pytest.MonkeyPatch, there: tuple[int, ...], asked: str
 ) -> None:
     def connect(address: tuple[str, int], _timeout: float) -> contextlib.AbstractContextManager[None]:
@@ -77,13 +75,13 @@ def test_brokers_may_be_given_one_by_one_or_in_a_list() -> None:
         assert f"127.0.0.1:{port}" in told.partition(": ")[0]
 
 
-def test_a_local_cluster_is_found_by_its_folder(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
+def test_a_local_cluster_is_found_by_its_directory(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
     fake.add_topic("orders")
     (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": fake.bootstrap_servers}))
     assert list_topics("--dir", str(tmp_path), environment="127.0.0.1:1") == (0, "")
 
 
-def test_a_cluster_in_the_present_folder_comes_after_the_environment(
+def test_the_environment_overrides_a_cluster_in_the_current_directory(
     fake: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.add_topic("orders")
@@ -105,7 +103,7 @@ def test_another_users_cluster_file_is_ignored(tmp_path: Path) -> None:
     assert not holds_own_cluster(tmp_path, os.getuid() + 1)
 
 
-def test_a_folder_without_a_cluster_is_not_found(tmp_path: Path) -> None:
+def test_a_directory_without_a_cluster_exits_with_3(tmp_path: Path) -> None:
     assert list_topics("--dir", str(tmp_path)) == (
         3,
         f"there is no cluster in {tmp_path} -> make one: blumfeld up --dir {tmp_path}\n",
@@ -115,7 +113,7 @@ def test_a_folder_without_a_cluster_is_not_found(tmp_path: Path) -> None:
     assert (code, "cannot be read" in told) == (3, True)
 
 
-def test_two_clusters_are_one_too_many(tmp_path: Path) -> None:
+def test_dir_and_bootstrap_server_are_mutually_exclusive(tmp_path: Path) -> None:
     assert list_topics("--dir", str(tmp_path), "-b", "127.0.0.1:1")[0] == 2
 
 
@@ -131,28 +129,28 @@ def test_two_clusters_are_one_too_many(tmp_path: Path) -> None:
         ("7", 7000),
     ],
 )
-def test_durations_are_read(text: str, expected: int) -> None:
+def test_durations_are_parsed(text: str, expected: int) -> None:
     assert duration_ms(text) == expected
 
 
 @pytest.mark.parametrize("text", ["", "s", "-1s", "1w", "1 2"])
-def test_what_is_no_duration_is_none(text: str) -> None:
+def test_an_invalid_duration_parses_as_none(text: str) -> None:
     assert duration_ms(text) is None
 
 
-def test_settings_may_come_from_a_file_for_all_clients(tmp_path: Path) -> None:
+def test_settings_can_come_from_a_shared_client_config_file(tmp_path: Path) -> None:
     file = tmp_path / "client.properties"
     file.write_text("bootstrap.servers=127.0.0.1:2\nsecurity.protocol=PLAINTEXT\nacks=1\n", "utf-8-sig")
     assert "127.0.0.1:2" in list_topics("--command-config", str(file))[1]
     file.write_text("security.protocol=SSL\nssl.ca.location=/no/such\n")
     assert "/no/such cannot be read" in list_topics("--command-config", str(file))[1]
-    # As any other setting: who says something on the command line means it.
+    # As with any other setting, the command line overrides the file.
     assert "/nor/this cannot" in list_topics("-F", str(file), "-X", "ssl_truststore_location=/nor/this")[1]
     file.write_text("ack=1\n")
     assert "did you mean acks?" in list_topics("--command-config", str(file))[1]
 
 
-def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
+def test_a_token_endpoint_failure_is_not_blamed_on_the_cluster(fake: FakeCluster) -> None:
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": "OAUTHBEARER",
@@ -175,7 +173,7 @@ def test_a_missing_token_is_not_the_cluster_s_fault(fake: FakeCluster) -> None:
         ((1, 3), "check that more than half"),
     ],
 )
-def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, running, words) -> None:
+def test_a_local_cluster_without_a_majority_is_reported(tmp_path, request, running, words) -> None:
     nodes = [{"id": node_id} for node_id in (1, 2, 3)]
     (tmp_path / "cluster.json").write_text(json.dumps({"bootstrap_servers": "127.0.0.1:1", "nodes": nodes}))
     for node_id in (1, 2, 3):
@@ -190,11 +188,11 @@ def test_a_local_cluster_without_its_majority_is_told_so(tmp_path, request, runn
 
 
 @pytest.mark.parametrize("host", ["a..b", "a" * 70])
-def test_an_invalid_host_name_is_refused_in_a_sentence(host: str) -> None:
+def test_an_invalid_host_name_is_rejected_with_a_clear_error(host: str) -> None:
     code, told = list_topics("-b", f"{host}:1")
     assert (code, "the host name is not valid" in told) == (1, True)
 
 
-def test_a_cluster_file_with_servers_of_the_wrong_type_is_refused_in_a_sentence(tmp_path: Path) -> None:
+def test_a_cluster_file_with_servers_of_the_wrong_type_is_rejected_with_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "cluster.json").write_text('{"bootstrap_servers": 5}')
     assert "cannot be read" in list_topics("--dir", str(tmp_path))[1]

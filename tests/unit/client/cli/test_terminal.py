@@ -1,4 +1,4 @@
-"""What others wrote cannot steer a terminal."""
+"""Tests that untrusted text cannot send control sequences to the terminal."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def record(value: bytes) -> ConsumerRecord:
         ("bell\a", "bell\\x07"),
     ],
 )
-def test_what_steers_is_shown(text: str, shown: str) -> None:
+def test_control_characters_are_escaped(text: str, shown: str) -> None:
     assert printable(text) == shown
 
 
@@ -35,17 +35,17 @@ def test_what_steers_is_shown(text: str, shown: str) -> None:
     ("text", "shown"),
     [("Zürich", "Zürich"), ("a\r\nb\tc", "a\\r\\nb\\tc"), ("a\x0b\u2028b\x1b[0m", "a\\x0b\\u2028b\\x1b[0m")],
 )
-def test_a_name_is_a_part_of_one_line(text: str, shown: str) -> None:
+def test_a_name_is_escaped_to_one_line(text: str, shown: str) -> None:
     assert one_line(text) == shown
 
 
-def test_no_name_adds_a_row_to_a_table() -> None:
+def test_a_newline_in_a_name_adds_no_row_to_a_table() -> None:
     assert table(("USER", "LOGS IN BY"), [("eve\nroot  PLAIN", "SCRAM")]) == (
         "USER              LOGS IN BY\neve\\nroot  PLAIN  SCRAM"
     )
 
 
-def test_records_are_shown_on_a_terminal_and_exact_elsewhere() -> None:
+def test_records_are_escaped_on_a_terminal_and_raw_elsewhere() -> None:
     assert compile_format("%o %s %h\\n", for_terminal=True)(record(CLEAR + b"\xff")) == (
         b"7 \\x1b[2J\\xff h=\\x1b[2J\\xff\n"
     )

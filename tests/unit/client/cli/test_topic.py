@@ -1,4 +1,4 @@
-"""Claims about `blumfeld topic`."""
+"""Tests for `blumfeld topic`."""
 
 import json
 
@@ -12,9 +12,7 @@ from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
 
-def test_a_topic_is_created_with_three_partitions_and_copies_and_its_promise_is_told(
-    fake: FakeCluster, run: Run
-) -> None:
+def test_create_defaults_to_three_partitions_and_replicas_and_prints_the_guarantee(fake: FakeCluster, run: Run) -> None:
     result = run("topic", "create", "orders")
     identity = format_uuid(fake.topics["orders"].topic_id)
     assert result.stdout.splitlines() == [
@@ -39,14 +37,14 @@ def test_a_topic_is_created_with_three_partitions_and_copies_and_its_promise_is_
         (["--config", "retention.ms=5"], {"retention.ms": "5", "min.insync.replicas": "2"}),
     ],
 )
-def test_the_safe_default_stands_only_where_it_makes_sense_and_nothing_else_is_said(
+def test_the_min_isr_default_applies_only_where_suitable_and_not_overridden(
     fake: FakeCluster, run: Run, arguments: list[str], configs: dict[str, str]
 ) -> None:
     assert run("topic", "create", "orders", *arguments).exit_code == 0
     assert fake.topics["orders"].configs == configs
 
 
-def test_a_topic_that_exists_is_an_error_unless_that_is_all_right(fake: FakeCluster, run: Run) -> None:
+def test_an_existing_topic_is_an_error_unless_explicitly_allowed(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     result = run("topic", "create", "orders")
     assert result.exit_code == 3
@@ -58,7 +56,7 @@ def test_a_topic_that_exists_is_an_error_unless_that_is_all_right(fake: FakeClus
     assert len(fake.topics["orders"].logs) == 1
 
 
-def test_what_the_cluster_cannot_do_as_asked_is_a_mistake_in_the_command(run: Run) -> None:
+def test_an_impossible_replication_factor_exits_with_2(run: Run) -> None:
     result = run("topic", "create", "orders", "-r", "4")
     assert result.exit_code == 2
     assert result.stderr.startswith("INVALID_REPLICATION_FACTOR orders: Replication factor 4 is larger than the 3 ")
@@ -97,14 +95,14 @@ def test_topics_are_listed_with_their_state(fake: FakeCluster, run: Run) -> None
     ]
 
 
-def test_an_empty_cluster_says_how_to_go_on(run: Run) -> None:
+def test_an_empty_cluster_suggests_creating_a_topic(run: Run) -> None:
     for command in ("list", "describe"):
         result = run("topic", command)
         assert (result.exit_code, result.stdout) == (0, "")
         assert result.stderr == "no topics yet -> make one: blumfeld topic create orders\n"
 
 
-def test_a_topic_is_described_with_promise_settings_and_offsets(fake: FakeCluster, run: Run) -> None:
+def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run: Run) -> None:
     topic = fake.add_topic("orders", 2, rf=3)
     topic.configs = {"min.insync.replicas": "2", "flush.messages": "1", "retention.ms": "60000"}
     topic.logs[0].append(build_batch([NewRecord(None, b"v", 0)] * 5))
@@ -122,7 +120,7 @@ def test_a_topic_is_described_with_promise_settings_and_offsets(fake: FakeCluste
     ]
 
 
-def test_a_topic_is_described_as_kafka_s_own_tool_does(fake: FakeCluster, run: Run) -> None:
+def test_describe_supports_the_kafka_topics_format(fake: FakeCluster, run: Run) -> None:
     topic = fake.add_topic("orders", 1, rf=3)
     topic.configs = {"min.insync.replicas": "2"}
     assert run("topic", "describe", "orders", "--format", "kafka").stdout == (
@@ -132,14 +130,14 @@ def test_a_topic_is_described_as_kafka_s_own_tool_does(fake: FakeCluster, run: R
     )
 
 
-def test_descriptions_are_there_for_programs(fake: FakeCluster, run: Run) -> None:
+def test_describe_supports_json(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", 1, rf=2)
     (described,) = json.loads(run("topic", "describe", "--format", "json").stdout)
     assert (described["name"], described["replication_factor"], described["flush"]) == ("orders", 2, "os")
     assert described["partitions"][0]["end_offset"] == 0
 
 
-def test_what_is_not_there_is_named_and_what_is_there_is_described_all_the_same(fake: FakeCluster, run: Run) -> None:
+def test_describe_reports_missing_topics_and_still_describes_the_others(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders")
     result = run("topic", "describe", "absent", "orders")
     assert result.exit_code == 3
@@ -150,7 +148,7 @@ def test_what_is_not_there_is_named_and_what_is_there_is_described_all_the_same(
     )
 
 
-def test_topics_are_deleted_and_those_that_were_not_there_are_named(fake: FakeCluster, run: Run) -> None:
+def test_delete_removes_existing_topics_and_reports_missing_ones(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("a")
     fake.add_topic("b")
     result = run("topic", "delete", "a", "absent", "b", "a")
@@ -159,7 +157,7 @@ def test_topics_are_deleted_and_those_that_were_not_there_are_named(fake: FakeCl
     assert not fake.topics
 
 
-def test_settings_are_changed_and_taken_back(fake: FakeCluster, run: Run) -> None:
+def test_configs_are_set_and_unset(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders").configs = {"retention.ms": "1"}
     result = run("topic", "alter", "orders", "--set", "segment.ms=5", "--unset", "retention.ms")
     assert result.stdout == "altered orders  segment.ms=5 retention.ms unset\n"
@@ -174,14 +172,14 @@ def test_partitions_are_added(fake: FakeCluster, run: Run) -> None:
     assert run("topic", "add-partitions", "orders", "--total", "2").exit_code == 2
 
 
-def test_every_command_explains_itself_with_an_example(run: Run) -> None:
+def test_every_command_has_an_example_in_its_help(run: Run) -> None:
     for command in ("create", "list", "describe", "alter", "add-partitions", "delete"):
         result = run("topic", command, "-h")
         assert result.exit_code == 0
         assert f"  blumfeld topic {command}" in result.stdout
 
 
-def test_a_topic_of_the_cluster_itself_is_not_deleted_in_passing(fake: FakeCluster, run: Run) -> None:
+def test_an_internal_topic_is_not_deleted_by_accident(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("__consumer_offsets")
     result = run("topic", "delete", "__consumer_offsets")
     assert result.exit_code == 2
@@ -199,7 +197,7 @@ def test_a_flag_has_the_same_name_in_every_command(fake: FakeCluster, run: Run) 
         assert run("topic", "add-partitions", "with--set", flag, str(number)).exit_code == 0
 
 
-def test_a_reassignment_says_where_to(run: Run) -> None:
+def test_reassign_requires_a_valid_target(run: Run) -> None:
     assert run("topic", "reassign", "orders").exit_code == 2
     assert run("topic", "reassign", "orders", "--to", "1,2", "--cancel").exit_code == 2
     assert "use 1,2,3" in run("topic", "reassign", "orders", "--to", "one").stderr
@@ -235,12 +233,12 @@ def test_one_broker_that_is_down_does_not_lower_the_replication_factor(fake: Fak
         ("3", "orders/0 moves to 3: the number of replicas changes from 2 to 1"),
     ],
 )
-def test_a_reassignment_says_when_it_changes_the_number_of_replicas(fake: FakeCluster, run: Run, brokers, told):
+def test_reassign_reports_a_change_of_the_replication_factor(fake: FakeCluster, run: Run, brokers, told):
     fake.add_topic("orders", rf=2)
     assert run("topic", "reassign", "orders", "--to", brokers).stdout.startswith(told)
 
 
-def test_a_reassignment_says_when_one_broker_is_to_lead_everything(fake: FakeCluster, run: Run) -> None:
+def test_reassign_warns_when_one_broker_would_lead_all_partitions(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", 3, rf=2)
     assert "broker 2 is the preferred leader of all 3" in run("topic", "reassign", "orders", "--to", "2,1").stderr
 
@@ -254,7 +252,7 @@ def test_a_topic_is_not_ok_while_a_broker_of_its_isr_does_not_answer(fake: FakeC
 @pytest.mark.parametrize(
     "arguments", [("create", "x", "-p", "9" * 11), ("create", "x", "-r", "99999"), ("reassign", "t", "--to", "9" * 11)]
 )
-def test_a_number_that_the_protocol_cannot_carry_is_a_wrong_command(fake: FakeCluster, run: Run, arguments) -> None:
+def test_a_number_too_large_for_the_protocol_exits_with_2(fake: FakeCluster, run: Run, arguments) -> None:
     fake.add_topic("t")
     result = run("topic", *arguments)
     assert (result.exit_code, "too large for Kafka's protocol" in result.stderr) == (2, True)

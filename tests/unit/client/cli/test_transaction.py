@@ -1,4 +1,4 @@
-"""Claims about `transaction` and `produce --transactional-id`: what they print, what they change, how they end."""
+"""Tests for the output, effects and exit codes of `transaction` and `produce --transactional-id`."""
 
 import json
 
@@ -21,7 +21,7 @@ ORDERS = TopicPartition("orders", 0)
 
 @pytest.fixture
 def busy(fake: FakeCluster) -> FakeCluster:
-    """billing-1 writes to orders/0, billing-2 is done."""
+    """Set up billing-1 with an open transaction on orders/0, and billing-2 with a completed one."""
     fake.add_topic("orders")
     fake.transactions.known = {
         "billing-1": FakeTransaction(7, 3, "Ongoing", {ORDERS}),
@@ -30,7 +30,7 @@ def busy(fake: FakeCluster) -> FakeCluster:
     return fake
 
 
-def test_transactions_are_listed_and_chosen(run: Run, busy: FakeCluster) -> None:
+def test_transactions_are_listed_and_filtered(run: Run, busy: FakeCluster) -> None:
     assert run("transaction", "list").output == (
         "ID         STATE           PRODUCER  COORDINATOR\n"
         "billing-1  Ongoing         7         n1\n"
@@ -43,7 +43,7 @@ def test_transactions_are_listed_and_chosen(run: Run, busy: FakeCluster) -> None
     assert json.loads(run("transaction", "list", "--format", "json").output)[0]["producer_id"] == 7
 
 
-def test_a_transaction_is_described_in_words(run: Run, busy: FakeCluster) -> None:
+def test_a_transaction_is_described(run: Run, busy: FakeCluster) -> None:
     told = run("transaction", "describe", "billing-1", "nobody")
     assert told.exit_code == EXIT_NOT_FOUND
     assert "state Ongoing  producer 7 epoch 3  coordinator n1" in told.output
@@ -54,7 +54,7 @@ def test_a_transaction_is_described_in_words(run: Run, busy: FakeCluster) -> Non
     }
 
 
-def test_it_is_told_how_long_an_open_transaction_may_still_last() -> None:
+def test_the_remaining_time_of_an_open_transaction_is_shown() -> None:
     transaction = TransactionDescription(
         transactional_id="t",
         state="Ongoing",
@@ -69,7 +69,7 @@ def test_it_is_told_how_long_an_open_transaction_may_still_last() -> None:
     assert "is aborted now if" in described(transaction, 200_000)
 
 
-def test_an_abort_ends_what_is_open_and_makes_nothing(run: Run, busy: FakeCluster) -> None:
+def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, busy: FakeCluster) -> None:
     told = run("transaction", "abort", "billing-1", "billing-2", "nobody")
     assert told.exit_code == EXIT_NOT_FOUND
     assert "billing-1 is aborted; its producer can write no more" in told.output
@@ -83,14 +83,14 @@ def test_an_abort_ends_what_is_open_and_makes_nothing(run: Run, busy: FakeCluste
 @pytest.mark.parametrize(
     "arguments", [(), ("billing-1", "-t", "orders"), ("-t", "orders", "-p", "0"), ("--start-offset", "1")]
 )
-def test_an_abort_needs_ids_or_the_place_of_a_transaction(run: Run, fake: FakeCluster, arguments: list[str]) -> None:
+def test_abort_requires_ids_or_the_location_of_a_transaction(run: Run, fake: FakeCluster, arguments: list[str]) -> None:
     told = run("transaction", "abort", *arguments)
     assert told.exit_code == EXIT_USAGE
     assert "give ids, or else all three" in told.output
 
 
-def test_a_transaction_that_nobody_ends_is_found_and_aborted_where_it_is(run: Run, busy: FakeCluster) -> None:
-    """KIP-664: the coordinator of billing-1 will end its own; nobody knows of the other."""
+def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, busy: FakeCluster) -> None:
+    """KIP-664: the coordinator will end billing-1's transaction, but no coordinator knows the other one."""
     busy.transactions.producers[ORDERS] = [
         ProducerState(producer_id=7, producer_epoch=3, last_timestamp=1000, current_txn_start_offset=5),
         ProducerState(producer_id=9, producer_epoch=1, last_timestamp=1000, current_txn_start_offset=6),
@@ -114,14 +114,14 @@ def test_the_whole_input_is_one_transaction(run: Run, fake: FakeCluster) -> None
     assert values(fake) == [b"a", b"b", b"c"]
 
 
-def test_a_long_input_is_committed_every_so_many_records(run: Run, fake: FakeCluster) -> None:
+def test_commit_every_commits_after_each_n_records(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
     arguments = ("produce", "orders", "--transactional-id", "t", "--commit-every", "2")
     assert run(*arguments, given="a\nb\nc\nd\ne\n").output == "5 records to orders: 5 committed\n"
     assert [ended.is_committed for ended in fake.transactions.ended] == [True] * 3
 
 
-def test_a_line_that_is_no_record_spoils_the_transaction_that_it_is_in(run: Run, fake: FakeCluster) -> None:
+def test_an_invalid_line_aborts_its_transaction(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
     arguments = ("produce", "orders", "--transactional-id", "t", "--commit-every", "2", "-k", ":")
     told = run(*arguments, given="k:a\nk:b\nk:c\nd\n")
@@ -130,7 +130,7 @@ def test_a_line_that_is_no_record_spoils_the_transaction_that_it_is_in(run: Run,
     assert True not in [ended.is_committed for ended in fake.transactions.ended[1:]]
 
 
-def test_a_record_that_the_broker_refuses_is_told_with_its_cause(run: Run, fake: FakeCluster) -> None:
+def test_a_rejected_record_is_reported_with_its_cause(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
     fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD), answer_produce)
     told = run("produce", "orders", "--transactional-id", "t", given="a\n")
@@ -140,6 +140,6 @@ def test_a_record_that_the_broker_refuses_is_told_with_its_cause(run: Run, fake:
     assert True not in [ended.is_committed for ended in fake.transactions.ended]
 
 
-def test_options_that_do_not_go_together_are_refused(run: Run, fake: FakeCluster) -> None:
+def test_incompatible_options_are_rejected(run: Run, fake: FakeCluster) -> None:
     assert "it needs --transactional-id" in run("produce", "orders", "--commit-every", "2").output
     assert "transactional.id needs acks=all" in run("produce", "o", "--transactional-id", "t", "--acks", "1").output

@@ -1,4 +1,4 @@
-"""Claims about what commands print, apart from any cluster."""
+"""Tests for CLI formatting and parsing that need no cluster."""
 
 import pytest
 
@@ -25,7 +25,9 @@ from cluster.errors import ErrorCode
         (1, 2, "one copy: records are unavailable while its broker is down, and lost with its disk."),
     ],
 )
-def test_a_promise_says_which_loss_is_survived_and_when_writes_stop(copies: int, needed: int, told: str) -> None:
+def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
+    copies: int, needed: int, told: str
+) -> None:
     assert told in Durability(replication_factor=copies, min_insync_replicas=needed).in_words()
 
 
@@ -43,22 +45,22 @@ def test_a_promise_says_which_loss_is_survived_and_when_writes_stop(copies: int,
         (3, 3, (1, 2, 3), 3, "after the loss of 2 controllers' disks the records have to be salvaged"),
     ],
 )
-def test_a_promise_takes_the_controllers_into_account(copies, needed, ids, combined, told) -> None:
+def test_the_guarantee_takes_the_controllers_into_account(copies, needed, ids, combined, told) -> None:
     controllers = Controllers(ids=ids, combined=combined)
     assert told in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).in_words()
 
 
-def test_a_promise_names_the_controllers_also_where_they_are_unknown() -> None:
+def test_the_guarantee_mentions_the_controllers_even_if_they_are_unknown() -> None:
     assert "a majority of the controllers" in Durability(replication_factor=5, min_insync_replicas=2).in_words()
 
 
-def test_unclean_elections_take_the_promise_back() -> None:
+def test_unclean_elections_void_the_guarantee() -> None:
     told = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).in_words()
     assert "nothing acknowledged is lost" not in told
     assert "An unclean election may lose acknowledged records" in told
 
 
-def test_a_promise_says_what_power_loss_does() -> None:
+def test_the_guarantee_states_the_effect_of_power_loss() -> None:
     base = {"replication_factor": 3, "min_insync_replicas": 2}
     assert Durability(**base).flush == "os"
     assert Durability(**base, flush_messages=1).flush == "ack"
@@ -78,15 +80,15 @@ def test_a_promise_says_what_power_loss_does() -> None:
         (-1, (1,), 2, "no leader: it can be neither read nor written; see blumfeld topic elect --help"),
     ],
 )
-def test_the_state_of_a_partition_is_told_in_words(leader: int, isr: tuple[int, ...], needed: int, told: str) -> None:
+def test_the_state_of_a_partition_is_described(leader: int, isr: tuple[int, ...], needed: int, told: str) -> None:
     assert state(PartitionMetadata(0, leader, 0, (1, 2, 3), isr), needed) == told
 
 
-def test_columns_line_up_and_nothing_trails() -> None:
+def test_table_columns_are_aligned_without_trailing_spaces() -> None:
     assert table(("A", "LONG"), [("x" * 5, "1"), ("y", "")]) == "A      LONG\nxxxxx  1\ny"
 
 
-def test_numbers_agree_with_their_nouns() -> None:
+def test_counts_are_pluralized() -> None:
     assert (count(1, "record"), count(2000, "record"), count(0, "record")) == ("1 record", "2,000 records", "0 records")
 
 
@@ -106,18 +108,18 @@ def test_numbers_agree_with_their_nouns() -> None:
         ("1970-01-01T00:10:00Z", Since(600_000)),
     ],
 )
-def test_places_to_begin_are_read(text: str, position: object) -> None:
+def test_start_positions_are_parsed(text: str, position: object) -> None:
     assert parse_position(text, 1_000_000) == position
 
 
 @pytest.mark.parametrize("text", ["", "-", "@", "start", "1970-13-01", "-x", "٣"])
-def test_what_is_no_place_to_begin_is_refused(text: str) -> None:
+def test_an_invalid_start_position_is_rejected(text: str) -> None:
     with pytest.raises(PositionError):
         parse_position(text, 0)
 
 
 @pytest.mark.parametrize(("text", "told"), [("%q", "'%q' at position 0"), ("ab\\x", r"at position 2"), ("a%", "'%'")])
-def test_a_format_without_a_meaning_is_refused_with_its_place(text: str, told: str) -> None:
+def test_an_invalid_format_string_is_rejected_with_the_position(text: str, told: str) -> None:
     with pytest.raises(FormatError, match=told):
         compile_format(text)
 
@@ -138,13 +140,13 @@ def test_the_exit_code_says_what_kind_of_failure_it_was(code: ErrorCode, expecte
     assert exit_code_of(failure(code)) == expected
 
 
-def test_a_command_knows_the_next_step_better_than_the_library() -> None:
+def test_the_cli_replaces_the_library_hint_with_its_own() -> None:
     assert describe(failure(ErrorCode.NETWORK_EXCEPTION, "broker h:1", "gone")) == (
         "NETWORK_EXCEPTION broker h:1: gone -> check that more than half of the cluster's nodes run; name another "
         "cluster: -b HOST:PORT; or start one: blumfeld up"
     )
 
 
-def test_an_idea_of_the_reason_is_a_better_step_than_to_look_at_the_nodes() -> None:
+def test_a_specific_hint_is_kept_instead_of_the_generic_one() -> None:
     error = disconnected("broker h:1", "it closed; perhaps it wants a login", "log in")
     assert describe(error) == "NETWORK_EXCEPTION broker h:1: it closed; perhaps it wants a login -> log in"

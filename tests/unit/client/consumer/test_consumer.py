@@ -1,4 +1,4 @@
-"""Claims about the consumer: every record of what is assigned, in order, whatever happens to its leader."""
+"""Tests that the consumer returns every record of its assigned partitions in order, even across leader changes."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -54,7 +54,7 @@ async def read(consumer: Consumer, count: int) -> list[str]:
 
 
 @pytest.mark.parametrize("codec", list(CompressionType))
-def test_what_is_in_the_log_is_read_from_the_beginning(codec: CompressionType) -> None:
+def test_existing_records_are_read_from_the_beginning(codec: CompressionType) -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         topic = fake.add_topic("orders", 2)
         fill(topic.logs[0], "a", "b", compression=codec)
@@ -67,7 +67,7 @@ def test_what_is_in_the_log_is_read_from_the_beginning(codec: CompressionType) -
     run(scenario)
 
 
-def test_what_is_written_later_arrives_without_another_question() -> None:
+def test_records_written_later_are_delivered() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         log = fake.add_topic("orders").logs[0]
         fill(log, "old")
@@ -92,7 +92,7 @@ def test_a_poll_returns_no_more_than_max_poll_records() -> None:
     run(scenario, max_poll_records=3)
 
 
-def test_iteration_goes_on_for_ever_and_in_order() -> None:
+def test_iteration_is_unbounded_and_ordered() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fill(fake.add_topic("orders").logs[0], "a", "b", "c")
         consumer.assign([A])
@@ -135,7 +135,7 @@ def test_seeking_takes_effect_at_once_also_in_the_middle_of_an_iteration() -> No
     run(scenario)
 
 
-def test_offsets_are_told_for_the_ends_and_for_times() -> None:
+def test_beginning_end_and_timestamp_offsets_are_looked_up() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         topic = fake.add_topic("orders", 2)
         fill(topic.logs[0], *"abc")
@@ -150,7 +150,7 @@ def test_offsets_are_told_for_the_ends_and_for_times() -> None:
     run(scenario, allow_auto_create_topics=False)
 
 
-def test_reading_goes_on_at_the_new_leader() -> None:
+def test_reading_continues_at_the_new_leader() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         log = fake.add_topic("orders").logs[0]
         fill(log, "a")
@@ -165,7 +165,7 @@ def test_reading_goes_on_at_the_new_leader() -> None:
     run(scenario)
 
 
-def test_lost_connections_and_lost_answers_cost_no_record() -> None:
+def test_lost_connections_and_responses_lose_no_records() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fake.script(FETCH, Mishap.CLOSE, Mishap.CLOSE_AFTER, Mishap.CLOSE)
         fake.script(LIST_OFFSETS, Mishap.CLOSE)
@@ -176,7 +176,7 @@ def test_lost_connections_and_lost_answers_cost_no_record() -> None:
     run(scenario)
 
 
-def test_a_cut_log_is_read_again_from_the_cut() -> None:
+def test_a_truncated_log_is_reread_from_the_truncation_point() -> None:
     """KIP-320."""
 
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
@@ -193,7 +193,7 @@ def test_a_cut_log_is_read_again_from_the_cut() -> None:
     run(scenario)
 
 
-def test_deleted_records_are_passed_over_as_configured() -> None:
+def test_deleted_records_are_skipped_according_to_the_reset_policy() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         log = fake.add_topic("orders").logs[0]
         fill(log, "a", "b", "c")
@@ -206,7 +206,7 @@ def test_deleted_records_are_passed_over_as_configured() -> None:
     run(scenario)
 
 
-def test_a_partition_that_cannot_go_on_says_so_at_every_poll_until_it_is_sought() -> None:
+def test_a_partition_without_a_valid_position_raises_on_every_poll_until_a_seek() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fill(fake.add_topic("orders").logs[0], "a")
         consumer.assign([A])
@@ -220,8 +220,8 @@ def test_a_partition_that_cannot_go_on_says_so_at_every_poll_until_it_is_sought(
     run(scenario, auto_offset_reset="none")
 
 
-def test_fetches_travel_on_connections_of_their_own() -> None:
-    """A broker works on one request of a connection at a time, and a fetch may wait there for long."""
+def test_fetches_use_dedicated_connections() -> None:
+    """A broker handles one request per connection at a time, and a fetch may wait for a long time."""
 
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fake.add_topic("orders")
@@ -236,7 +236,7 @@ def test_fetches_travel_on_connections_of_their_own() -> None:
 
 
 @pytest.mark.parametrize("highest", [4, 11, 12, 13, 16, 18])
-def test_brokers_are_spoken_to_in_their_version(highest: int) -> None:
+def test_fetch_uses_the_highest_version_that_the_broker_supports(highest: int) -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fill(fake.add_topic("orders").logs[0], "a")
         consumer.assign([A])
@@ -245,7 +245,7 @@ def test_brokers_are_spoken_to_in_their_version(highest: int) -> None:
     run(scenario, versions={FETCH: range(4, highest + 1)})
 
 
-def test_a_broker_without_topic_ids_is_told_names() -> None:
+def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         fill(fake.add_topic("orders").logs[0], "a")
         consumer.assign([A])
@@ -255,7 +255,7 @@ def test_a_broker_without_topic_ids_is_told_names() -> None:
     run(scenario, versions={METADATA: range(9)})
 
 
-def test_a_topic_that_is_not_there_is_told_when_it_is_asked_for() -> None:
+def test_looking_up_a_missing_topic_raises() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
         with pytest.raises(ClientError, match="UNKNOWN_TOPIC_OR_PARTITION absent"):
             await consumer.partitions_for("absent")

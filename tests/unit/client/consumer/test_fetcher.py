@@ -1,4 +1,4 @@
-"""Claims about where a consumer stands: positions, what is read ahead, errors, transactions, truncation."""
+"""Tests for the fetcher: positions, prefetching, errors, transactions and truncation."""
 
 from collections.abc import Sequence
 
@@ -46,7 +46,7 @@ def fetcher(
 
 
 def at(offset: int, *, partition: TopicPartition = A, committed: bool = False, reset: int | None = LATEST) -> Fetcher:
-    """A fetcher that stands at `offset` of `partition`."""
+    """Return a fetcher positioned at `offset` of `partition`."""
     made = fetcher(committed=committed, reset=reset)
     made.assign([partition])
     made.seek(partition, offset)
@@ -110,7 +110,7 @@ def test_records_are_taken_in_order_and_the_position_follows() -> None:
     assert (made.position(A), made.high_watermark(A)) == (3, 1000)
 
 
-def test_what_is_read_ahead_decides_where_to_fetch_next() -> None:
+def test_the_next_fetch_starts_after_the_prefetched_records() -> None:
     made = at(5)
     first = ask(made)
     assert made.fetchable(0) == [], "one question at a time"
@@ -120,13 +120,13 @@ def test_what_is_read_ahead_decides_where_to_fetch_next() -> None:
     assert made.position(A) == 5
 
 
-def test_a_batch_that_begins_before_the_position_loses_its_head() -> None:
+def test_records_before_the_position_are_skipped() -> None:
     made = at(1)
     made.on_response(ask(made), answer(A, batch(0, "a", "b", "c")), 0)
     assert values(made.take(10)) == [(1, "b"), (2, "c")]
 
 
-def test_offsets_that_compaction_took_are_passed_over() -> None:
+def test_offsets_removed_by_compaction_are_skipped() -> None:
     made = at(0)
     tail_gone = batch(0, "a", "b", "c")
     tail_gone[23:27] = (9).to_bytes(4, "big")
@@ -136,14 +136,14 @@ def test_offsets_that_compaction_took_are_passed_over() -> None:
     assert made.position(A) == 10
 
 
-def test_bytes_of_a_batch_that_is_not_whole_are_left_for_the_next_fetch() -> None:
+def test_a_partial_batch_is_fetched_again() -> None:
     made = at(0)
     made.on_response(ask(made), answer(A, batch(0, "a"), batch(1, "b")[:-1]), 0)
     assert values(made.take(10)) == [(0, "a")]
     assert ask(made).request.topics[0].partitions[0].fetch_offset == 1
 
 
-def test_no_more_is_read_ahead_than_allowed() -> None:
+def test_prefetching_respects_the_size_limits() -> None:
     made = fetcher(max_partition=60)
     made.assign([A])
     made.seek(A, 0)
@@ -170,7 +170,7 @@ def test_partitions_take_turns() -> None:
     assert [made.take(1)[0].value for _ in range(4)] == [b"a0", b"b0", b"a1", b"b1"]
 
 
-def test_an_answer_to_an_older_question_is_dropped() -> None:
+def test_a_response_to_a_stale_fetch_is_dropped() -> None:
     made = at(0)
     fetch = ask(made)
     made.seek(A, 50)
@@ -183,14 +183,14 @@ def test_an_answer_to_an_older_question_is_dropped() -> None:
     assert made.take(10) == []
 
 
-def test_assigning_again_keeps_the_positions_of_those_that_stay() -> None:
+def test_reassigning_keeps_the_positions_of_retained_partitions() -> None:
     made = at(7)
     made.assign([A, B])
     assert (made.position(A), made.position(B)) == (7, None)
     assert made.resets_due(0) == {B: LATEST}
 
 
-def test_what_is_paused_waits_with_what_was_read_ahead() -> None:
+def test_a_paused_partition_keeps_its_prefetched_records() -> None:
     made = at(0)
     made.on_response(ask(made), answer(A, batch(0, "a")), 0)
     made.pause(A)
@@ -209,7 +209,7 @@ def test_an_unknown_position_is_looked_up_once() -> None:
     assert made.position(A) == 12
 
 
-def test_a_look_up_that_failed_is_repeated_unless_nothing_can_cure_it() -> None:
+def test_a_failed_offset_lookup_is_retried_unless_the_error_is_fatal() -> None:
     made = fetcher()
     made.assign([A])
     made.resets_due(0)
@@ -224,7 +224,7 @@ def test_a_look_up_that_failed_is_repeated_unless_nothing_can_cure_it() -> None:
         made.position(A)
 
 
-def test_a_seek_overtakes_a_look_up() -> None:
+def test_a_seek_overrides_a_pending_offset_lookup() -> None:
     made = fetcher()
     made.assign([A])
     made.resets_due(0)
@@ -234,7 +234,7 @@ def test_a_seek_overtakes_a_look_up() -> None:
     assert made.position(A) == 4
 
 
-def test_a_time_behind_the_last_record_means_the_end() -> None:
+def test_a_timestamp_after_the_last_record_seeks_to_the_end() -> None:
     made = fetcher()
     made.assign([A])
     made.reset(A, 123456)
@@ -244,7 +244,7 @@ def test_a_time_behind_the_last_record_means_the_end() -> None:
 
 
 @pytest.mark.parametrize("code", [3, 5, 6, 9, 56, 74, 75, 100, 103])
-def test_a_leader_that_moved_is_looked_up_after_a_pause(code: int) -> None:
+def test_a_moved_leader_is_looked_up_with_a_backoff(code: int) -> None:
     made = at(0)
     (effect,) = made.on_response(ask(made), answer(A, error_code=code), 0)
     assert effect.partition == A
@@ -252,14 +252,14 @@ def test_a_leader_that_moved_is_looked_up_after_a_pause(code: int) -> None:
     assert [partition for partition, _ in made.fetchable(100)] == [A]
 
 
-def test_a_lost_connection_is_a_reason_to_look_for_the_leader() -> None:
+def test_a_lost_connection_triggers_a_leader_lookup() -> None:
     made = at(0)
     (effect,) = made.on_failure(ask(made), failure(ErrorCode.NETWORK_EXCEPTION), 0)
     assert (effect.partition, effect.answer) == (A, None)
     assert made.next_event_ms(0) == 100
 
 
-def test_an_offset_that_is_gone_is_replaced_as_configured_after_what_was_read_ahead() -> None:
+def test_an_out_of_range_offset_is_reset_after_the_prefetched_records_are_consumed() -> None:
     made = at(0, reset=EARLIEST)
     made.on_response(ask(made), answer(A, batch(0, "a")), 0)
     made.on_response(ask(made), answer(A, error_code=ErrorCode.OFFSET_OUT_OF_RANGE), 0)
@@ -269,7 +269,7 @@ def test_an_offset_that_is_gone_is_replaced_as_configured_after_what_was_read_ah
     assert made.resets_due(200) == {A: EARLIEST}
 
 
-def test_without_a_reset_policy_a_lost_position_is_the_user_s_to_cure() -> None:
+def test_without_a_reset_policy_a_missing_position_raises() -> None:
     made = at(5, reset=None)
     made.on_response(ask(made), answer(A, error_code=ErrorCode.OFFSET_OUT_OF_RANGE), 0)
     with pytest.raises(ClientError, match=r"offset 5 is not in the log, and auto\.offset\.reset=none -> seek to"):
@@ -282,7 +282,7 @@ def test_without_a_reset_policy_a_lost_position_is_the_user_s_to_cure() -> None:
         fresh.take(1)
 
 
-def test_an_error_without_a_cure_comes_after_the_records_before_it() -> None:
+def test_a_fatal_error_is_raised_after_the_preceding_records() -> None:
     made = at(0)
     made.on_response(ask(made), answer(A, batch(0, "a")), 0)
     made.on_response(ask(made), answer(A, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED), 0)
@@ -291,7 +291,7 @@ def test_an_error_without_a_cure_comes_after_the_records_before_it() -> None:
         made.take(10)
 
 
-def test_a_batch_with_a_wrong_checksum_stops_the_partition_behind_the_good_ones() -> None:
+def test_a_bad_checksum_stops_the_partition_after_the_valid_batches() -> None:
     made = at(0)
     bad = batch(1, "b", "c")
     bad[-2] ^= 1
@@ -307,7 +307,7 @@ def test_a_batch_with_a_wrong_checksum_stops_the_partition_behind_the_good_ones(
     assert made.fetchable(0) != []
 
 
-def test_checksums_are_compared_only_where_that_is_asked_for() -> None:
+def test_checksums_are_verified_only_if_enabled() -> None:
     bad = batch(0, "a")
     bad[17] ^= 1
     fetched = FetchedBatches(A, memoryview(bytes(bad)), None, check_crcs=False)
@@ -315,8 +315,8 @@ def test_checksums_are_compared_only_where_that_is_asked_for() -> None:
 
 
 @pytest.mark.parametrize(("at_byte", "value"), [(16, 1), (23, 0xFF), (11, 3)])
-def test_headers_that_are_none_stop_the_partition(at_byte: int, value: int) -> None:
-    """An old format, a batch that ends before it starts, a length that cannot be."""
+def test_an_invalid_batch_header_stops_the_partition(at_byte: int, value: int) -> None:
+    """The cases are an old format, a negative last offset delta and an impossible length."""
     made = at(0)
     bad = batch(0, "a")
     bad[at_byte] = value
@@ -325,7 +325,7 @@ def test_headers_that_are_none_stop_the_partition(at_byte: int, value: int) -> N
         made.take(10)
 
 
-def test_records_of_aborted_transactions_are_not_seen_and_those_of_others_are() -> None:
+def test_read_committed_skips_only_records_of_aborted_transactions() -> None:
     """KIP-98."""
     log = (
         batch(0, "plain"),
@@ -343,7 +343,7 @@ def test_records_of_aborted_transactions_are_not_seen_and_those_of_others_are() 
     assert (made.position(A), made.high_watermark(A)) == (7, 900)
 
 
-def test_whoever_reads_uncommitted_sees_them_all_but_no_markers() -> None:
+def test_read_uncommitted_returns_aborted_records_but_no_markers() -> None:
     made = at(0)
     log = (batch(0, "aborted", producer_id=7, transactional=True), marker(1, 7, ControlType.ABORT))
     made.on_response(ask(made), answer(A, *log), 0)
@@ -351,8 +351,8 @@ def test_whoever_reads_uncommitted_sees_them_all_but_no_markers() -> None:
     assert made.position(A) == 2
 
 
-def test_aborted_transactions_count_in_the_order_of_their_offsets() -> None:
-    """Brokers exist that list them in another order."""
+def test_aborted_transactions_are_applied_in_offset_order() -> None:
+    """Some brokers list aborted transactions in a different order."""
     log = (
         batch(0, "x", producer_id=7, transactional=True),
         marker(1, 7, ControlType.ABORT),
@@ -366,8 +366,8 @@ def test_aborted_transactions_count_in_the_order_of_their_offsets() -> None:
     assert values(made.take(10)) == [(4, "z")]
 
 
-def test_a_log_that_was_cut_off_takes_the_position_back() -> None:
-    """KIP-320, KIP-595: the records that were read behind the cut are gone."""
+def test_log_truncation_rewinds_the_position() -> None:
+    """KIP-320, KIP-595: records already read beyond the truncation point no longer exist."""
     made = at(0)
     made.on_response(ask(made), answer(A, batch(0, "a", "b", "c", epoch=2)), 0)
     made.take(10)
@@ -376,7 +376,7 @@ def test_a_log_that_was_cut_off_takes_the_position_back() -> None:
     assert ask(made).request.topics[0].partitions[0].last_fetched_epoch == 1
 
 
-def test_a_cut_behind_the_position_costs_only_what_was_read_ahead() -> None:
+def test_truncation_beyond_the_position_drops_only_prefetched_records() -> None:
     made = at(0)
     made.on_response(ask(made), answer(A, batch(0, "a", epoch=2), batch(1, "b", "c", epoch=2)), 0)
     made.take(1)
@@ -385,7 +385,7 @@ def test_a_cut_behind_the_position_costs_only_what_was_read_ahead() -> None:
     assert ask(made).request.topics[0].partitions[0].last_fetched_epoch == 2
 
 
-def test_without_a_reset_policy_a_cut_is_told() -> None:
+def test_without_a_reset_policy_truncation_raises() -> None:
     made = at(0, reset=None)
     made.on_response(ask(made), answer(A, batch(0, "a", "b", "c")), 0)
     made.take(10)
@@ -394,7 +394,7 @@ def test_without_a_reset_policy_a_cut_is_told() -> None:
         made.take(10)
 
 
-def test_the_recommended_replica_is_asked_for_a_while_and_given_up_on_any_error() -> None:
+def test_the_preferred_read_replica_is_used_until_it_expires_or_fails() -> None:
     """KIP-392."""
     made = at(0)
     made.on_response(ask(made), answer(A, preferred_read_replica=5), 0)
@@ -404,7 +404,7 @@ def test_the_recommended_replica_is_asked_for_a_while_and_given_up_on_any_error(
     assert made.fetchable(100) == [(A, None)]
 
 
-def test_topics_go_by_id_where_all_have_one_and_by_name_otherwise() -> None:
+def test_fetch_uses_topic_ids_only_if_every_topic_has_one() -> None:
     """KIP-516."""
     made = at(0)
     fetch = ask(made)
@@ -416,7 +416,7 @@ def test_topics_go_by_id_where_all_have_one_and_by_name_otherwise() -> None:
     assert ask(made, topic_id=ZERO_UUID).version_max == 12
 
 
-def test_a_partition_that_the_answer_leaves_out_is_asked_for_again() -> None:
+def test_a_partition_missing_from_the_response_is_fetched_again() -> None:
     made = at(0)
     made.on_response(ask(made), FetchResponse(), 0)
     assert made.fetchable(0) == []

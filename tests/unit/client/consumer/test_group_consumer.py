@@ -1,4 +1,4 @@
-"""Claims about a consumer in a group: what it reads, what it commits, what its listener hears."""
+"""Tests for a consumer in a group: reading, committing and rebalance callbacks."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -66,7 +66,7 @@ async def take(consumer: Consumer, count: int) -> list[str]:
     return found
 
 
-def test_a_group_reads_everything_and_goes_on_where_it_stopped() -> None:
+def test_a_group_reads_everything_and_resumes_where_it_stopped() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake)) as consumer:
             consumer.subscribe(["orders"])
@@ -94,7 +94,7 @@ def test_an_iteration_hands_out_records_that_came_with_the_first_assignment() ->
     run(scenario)
 
 
-def test_what_was_read_is_committed_before_it_is_revoked() -> None:
+def test_offsets_are_committed_before_partitions_are_revoked() -> None:
     async def scenario(fake: FakeCluster) -> None:
         listener = Listener()
         async with Consumer(settings(fake, partition_assignment_strategy="range")) as consumer:
@@ -105,13 +105,13 @@ def test_what_was_read_is_committed_before_it_is_revoked() -> None:
                 await consumer.poll(50)
         assert listener.heard[:3] == [("assigned", [A, B]), ("revoked", [A, B]), ("assigned", [A, B])]
         order = [request.api for _, request in fake.requests if request.api in (JOIN_GROUP, OFFSET_COMMIT)]
-        # Closing commits, too, when there was time to read again.
+        # Closing may add another commit if the consumer had time to read again.
         assert order[:4] == [JOIN_GROUP, JOIN_GROUP, OFFSET_COMMIT, JOIN_GROUP]
 
     run(scenario)
 
 
-def test_a_forgotten_member_hears_of_its_loss_and_joins_again() -> None:
+def test_an_unknown_member_gets_the_lost_callback_and_rejoins() -> None:
     async def scenario(fake: FakeCluster) -> None:
         listener = Listener()
         async with Consumer(settings(fake)) as consumer:
@@ -125,7 +125,7 @@ def test_a_forgotten_member_hears_of_its_loss_and_joins_again() -> None:
     run(scenario)
 
 
-def test_a_listener_may_seek_and_what_it_raises_is_raised_by_poll() -> None:
+def test_a_listener_may_seek_and_its_exceptions_propagate_from_poll() -> None:
     async def scenario(fake: FakeCluster) -> None:
         class Seeks(RebalanceListener):
             def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
@@ -143,7 +143,7 @@ def test_a_listener_may_seek_and_what_it_raises_is_raised_by_poll() -> None:
     run(scenario)
 
 
-def test_offsets_are_committed_and_read_back_by_hand() -> None:
+def test_offsets_are_committed_manually_and_read_back() -> None:
     async def scenario(fake: FakeCluster) -> None:
         fake.script(OFFSET_COMMIT, Mishap.CLOSE)
         async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
@@ -158,7 +158,7 @@ def test_offsets_are_committed_and_read_back_by_hand() -> None:
     run(scenario)
 
 
-def test_an_assignment_with_a_group_begins_at_what_the_group_committed() -> None:
+def test_a_manual_assignment_with_a_group_starts_at_the_committed_offsets() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake)) as consumer:
             await consumer.commit({A: 2})
@@ -169,7 +169,7 @@ def test_an_assignment_with_a_group_begins_at_what_the_group_committed() -> None
     run(scenario)
 
 
-def test_what_was_read_in_vain_is_read_again_from_what_the_group_committed() -> None:
+def test_uncommitted_records_can_be_reread_from_the_committed_offsets() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
             consumer.assign([A])
@@ -182,7 +182,7 @@ def test_what_was_read_in_vain_is_read_again_from_what_the_group_committed() -> 
     run(scenario)
 
 
-def test_a_group_that_does_not_take_the_member_is_told_by_poll() -> None:
+def test_poll_raises_if_the_group_rejects_the_member() -> None:
     async def scenario(fake: FakeCluster) -> None:
         fake.script(JOIN_GROUP, lambda broker, request: JoinGroupResponse(error_code=30, protocol_name=None))
         async with Consumer(settings(fake)) as consumer:
@@ -194,7 +194,7 @@ def test_a_group_that_does_not_take_the_member_is_told_by_poll() -> None:
     run(scenario)
 
 
-def test_a_poll_that_waits_is_woken() -> None:
+def test_a_blocked_poll_can_be_woken() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake)) as consumer:
             consumer.subscribe(["orders"])
@@ -207,7 +207,7 @@ def test_a_poll_that_waits_is_woken() -> None:
     run(scenario)
 
 
-def test_what_needs_a_group_is_refused_without_one() -> None:
+def test_group_operations_are_rejected_without_a_group_id() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(bootstrap_servers=fake.bootstrap_servers) as consumer:
             with pytest.raises(ConfigError, match=r"group\.id"):

@@ -1,4 +1,4 @@
-"""Claims about reading records fast: the same as reading them slowly."""
+"""Tests that the fast record reader agrees with the reference decoder."""
 
 from collections.abc import Callable
 
@@ -37,7 +37,7 @@ def quickly(batch: bytes | bytearray, header: BatchHeader) -> list[tuple[object,
 
 
 def outcome(read: Callable[[], object]) -> object:
-    """What `read` returns, or the code that it raises."""
+    """Return the result of `read`, or the error code that it raises."""
     try:
         return read()
     except KafkaError as error:
@@ -45,7 +45,7 @@ def outcome(read: Callable[[], object]) -> object:
 
 
 @given(records=st.lists(new_records, min_size=1, max_size=80), offset=st.integers(0, 2**40))
-def test_records_are_those_that_were_written(records: list[NewRecord], offset: int) -> None:
+def test_records_round_trip(records: list[NewRecord], offset: int) -> None:
     batch = build_batch(records, base_offset=offset, leader_epoch=5, compression=CompressionType.LZ4)
     header = parse_header(batch)
     found = read_records(PARTITION, batch, header, 0)
@@ -61,10 +61,10 @@ def test_records_are_those_that_were_written(records: list[NewRecord], offset: i
     byte=st.integers(0, 255),
     missing=st.integers(0, 3),
 )
-# Lengths below zero whose digits are the right ones, in one byte and in two.
+# Negative lengths with the correct magnitude, encoded in one byte and in two.
 @example(records=[NewRecord(None, bytes(20), 0, (("", None),))], at=0.0, byte=57, missing=0)
 @example(records=[NewRecord(None, bytes(100), 0)], at=0.0, byte=0xD7, missing=0)
-def test_damaged_records_are_refused_or_read_exactly_as_the_slow_way_does(
+def test_corrupt_records_give_the_same_outcome_as_the_reference_decoder(
     records: list[NewRecord], at: float, byte: int, missing: int
 ) -> None:
     batch = build_batch(records)

@@ -1,4 +1,4 @@
-"""Claims about assignors: everybody gets what it subscribed, nothing is read twice, and little moves."""
+"""Tests that assignors respect subscriptions, assign each partition once and minimize movement."""
 
 from collections.abc import Mapping, Sequence
 
@@ -45,7 +45,7 @@ def parts(topic: str, *numbers: int) -> list[TopicPartition]:
 
 @st.composite
 def groups(draw: st.DrawFn, *, equal: bool = False) -> tuple[Members, Counts]:
-    """Members with any claims, of any generation, also to what is not there."""
+    """Draw members that own arbitrary partitions, including nonexistent ones, from arbitrary generations."""
     counts = {topic: draw(st.integers(0, 9)) for topic in TOPICS[: draw(st.integers(1, 4))]}
     subscription = st.frozensets(st.sampled_from(TOPICS), max_size=4)
     shared = draw(subscription) if equal else None
@@ -75,7 +75,7 @@ def assert_valid(members: Members, counts: Counts, assignment: Mapping[str, Sequ
 
 
 def assert_even(members: Members, assignment: Mapping[str, Sequence[TopicPartition]]) -> None:
-    """Nobody could take from one that has two more."""
+    """Assert that no member could take a partition from a member that has at least two more."""
     for taker in members:
         for giver in members:
             if len(assignment[giver.member_id]) - len(assignment[taker.member_id]) > 1:
@@ -98,14 +98,14 @@ def test_the_order_in_which_members_joined_does_not_matter(name: str, group: tup
 
 
 @given(group=groups(equal=True))
-def test_sticky_shares_of_equal_members_differ_by_one_at_most(group: tuple[Members, Counts]) -> None:
+def test_sticky_counts_differ_by_at_most_one_with_equal_subscriptions(group: tuple[Members, Counts]) -> None:
     members, counts = group
     sizes = [len(partitions) for partitions in assign_sticky(members, counts).values()]
     assert max(sizes) - min(sizes) <= 1
 
 
 @given(group=groups())
-def test_sticky_leaves_nobody_short_who_could_be_helped(group: tuple[Members, Counts]) -> None:
+def test_sticky_is_as_balanced_as_the_subscriptions_allow(group: tuple[Members, Counts]) -> None:
     members, counts = group
     assert_even(members, assign_sticky(members, counts))
 
@@ -122,7 +122,7 @@ def test_sticky_changes_nothing_when_nothing_changed(group: tuple[Members, Count
 
 
 @given(group=groups(equal=True), data=st.data())
-def test_sticky_takes_nothing_from_those_who_stay_when_one_goes(
+def test_sticky_takes_nothing_from_remaining_members_when_one_leaves(
     group: tuple[Members, Counts], data: st.DataObject
 ) -> None:
     members, counts = group
@@ -148,7 +148,7 @@ def test_sticky_moves_no_more_than_a_new_member_needs(group: tuple[Members, Coun
 
 
 @given(group=groups())
-def test_cooperative_gives_away_nothing_that_another_member_still_owns(group: tuple[Members, Counts]) -> None:
+def test_cooperative_assigns_no_partition_that_another_member_still_owns(group: tuple[Members, Counts]) -> None:
     members, counts = group
     assignment = ASSIGNORS["cooperative-sticky"].assign(members, counts)
     owners = owners_of(members, counts)
@@ -159,7 +159,7 @@ def test_cooperative_gives_away_nothing_that_another_member_still_owns(group: tu
 
 
 @given(group=groups())
-def test_cooperative_arrives_where_sticky_does_after_the_owners_let_go(group: tuple[Members, Counts]) -> None:
+def test_cooperative_becomes_balanced_after_the_owners_revoke(group: tuple[Members, Counts]) -> None:
     members, counts = group
     for generation in range(10, 13):
         assignment = ASSIGNORS["cooperative-sticky"].assign(members, counts)
@@ -170,8 +170,8 @@ def test_cooperative_arrives_where_sticky_does_after_the_owners_let_go(group: tu
     assert_even(members, assignment)
 
 
-def test_range_gives_neighbours_and_the_rest_to_the_first() -> None:
-    """As Kafka's RangeAssignor does: topics of equally many partitions meet in one member."""
+def test_range_assigns_contiguous_partitions_and_the_remainder_to_the_first_members() -> None:
+    """As in Kafka's RangeAssignor, topics with equal partition counts are co-partitioned."""
     members = [member("m2", "ab"), member("m1", "ab"), member("m3", "b")]
     assert assign_range(members, {"a": 3, "b": 4}) == {
         "m1": parts("a", 0, 1) + parts("b", 0, 1),
@@ -181,7 +181,7 @@ def test_range_gives_neighbours_and_the_rest_to_the_first() -> None:
 
 
 def test_round_robin_skips_members_that_do_not_subscribe() -> None:
-    """As Kafka's RoundRobinAssignor does, with the example of its documentation."""
+    """The case is the example from the documentation of Kafka's RoundRobinAssignor."""
     members = [member("c0", "a"), member("c1", "ab"), member("c2", "abc")]
     assert assign_round_robin(members, {"a": 1, "b": 2, "c": 3}) == {
         "c0": parts("a", 0),
@@ -196,7 +196,7 @@ def test_static_members_come_first_by_their_instance_id() -> None:
     assert assign_range(members, {"a": 3}) == {"m5": parts("a", 0), "m9": parts("a", 1), "m1": parts("a", 2)}
 
 
-def test_of_two_claims_the_later_generation_counts_and_of_equal_ones_none() -> None:
+def test_the_later_generation_wins_an_ownership_conflict_and_a_tie_has_no_owner() -> None:
     """KIP-341: a zombie of an old generation does not win its partitions back."""
     members = [
         member("old", "a", parts("a", 0, 1), generation=3),
@@ -206,7 +206,7 @@ def test_of_two_claims_the_later_generation_counts_and_of_equal_ones_none() -> N
     assert owners_of(members, {"a": 3}) == {TopicPartition("a", 0): "new", TopicPartition("a", 1): "old"}
 
 
-def test_what_a_zombie_claims_is_not_held_back_from_its_owner() -> None:
+def test_a_partition_claimed_by_a_zombie_is_not_withheld_from_its_owner() -> None:
     members = [member("zombie", "a", parts("a", 0), 3), member("owner", "a", parts("a", 0), 4)]
     wanted = {"zombie": parts("a", 1), "owner": parts("a", 0)}
     assert hold_back_moved(wanted, members, {"a": 2}) == wanted
@@ -218,7 +218,7 @@ def test_what_a_zombie_claims_is_not_held_back_from_its_owner() -> None:
     generation=st.integers(-1, 2**31 - 1),
     rack=st.text(max_size=5),
 )
-def test_a_subscription_arrives_as_it_was_sent(
+def test_a_subscription_round_trips(
     topics: frozenset[str], owned: frozenset[TopicPartition], generation: int, rack: str
 ) -> None:
     told = decode_subscription("m", "i", encode_subscription(topics, owned, generation, rack, None), "range")
@@ -226,8 +226,8 @@ def test_a_subscription_arrives_as_it_was_sent(
     assert decode_assignment(encode_assignment(owned)) == owned
 
 
-def test_the_sticky_assignor_goes_by_user_data_of_both_versions() -> None:
-    """As Java's StickyAssignor writes it: topics with partitions, and since KIP-341 a generation."""
+def test_the_sticky_assignor_reads_both_user_data_versions() -> None:
+    """The format is that of Java's StickyAssignor: topics with partitions and, since KIP-341, a generation."""
     data = encode_sticky_user_data(parts("a", 1, 0), 7)
     expected = "0000000100016100000002000000000000000100000007"
     assert data == bytes.fromhex(expected)
@@ -239,11 +239,11 @@ def test_the_sticky_assignor_goes_by_user_data_of_both_versions() -> None:
     assert (told.owned, told.generation) == (frozenset(parts("a", 0, 1)), 7)
 
 
-def test_no_bytes_are_no_assignment() -> None:
+def test_empty_bytes_decode_as_an_empty_assignment() -> None:
     assert decode_assignment(b"") == frozenset()
 
 
-def test_a_thousand_members_are_served_in_a_moment() -> None:
+def test_a_thousand_members_are_assigned_evenly() -> None:
     members = [member(f"m{number:04}", "ab" if number % 2 else "a") for number in range(1000)]
     counts = {"a": 3000, "b": 2000}
     assignment = assign_sticky(members, counts)

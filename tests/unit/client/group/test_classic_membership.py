@@ -1,4 +1,4 @@
-"""Claims about a member of a classic group: what it says to the coordinator, and what its user hears."""
+"""Tests for a member of a classic group: its requests to the coordinator and its rebalance callbacks."""
 
 from collections.abc import Sequence
 from typing import TypeVar
@@ -31,7 +31,7 @@ MAX_POLL_MS = 60_000
 
 
 class Member:
-    """A membership, a clock, and a user that hears every callback at once."""
+    """A membership with a manual clock and an application that completes each callback immediately."""
 
     def __init__(self, *assignors: str, instance: str | None = None, topics: Sequence[str] = ("a",)) -> None:
         self.now_ms = 1000
@@ -53,7 +53,7 @@ class Member:
         self.it.on_poll_begin(self.now_ms)
 
     def hear(self) -> list[object]:
-        """Take every callback that is due; what was heard."""
+        """Run all pending callbacks and return them."""
         before = len(self.heard)
         while (callback := self.it.next_callback()) is not None:
             self.heard.append(callback)
@@ -75,7 +75,7 @@ class Member:
         return self.it.on_answer(response, self.now_ms)  # type: ignore[arg-type]
 
     def join(self, *assigned: TopicPartition, generation: int = 1) -> None:
-        """Join as a follower, up to the callbacks."""
+        """Join as a follower, stopping before the callbacks run."""
         self.says(JoinGroupRequest)
         protocol = self.it._assignors[0].name
         self.answer(JoinGroupResponse(generation_id=generation, protocol_name=protocol, leader="boss", member_id="me"))
@@ -83,7 +83,7 @@ class Member:
         self.answer(SyncGroupResponse(assignment=encode_assignment(assigned)))
 
     def rebalance(self) -> None:
-        """A heartbeat tells that the group rebalances."""
+        """Answer the next heartbeat with REBALANCE_IN_PROGRESS."""
         self.pass_ms(HEARTBEAT_MS)
         self.says(HeartbeatRequest)
         self.answer(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))
@@ -92,7 +92,7 @@ class Member:
         assert self.is_silent()
 
 
-def test_the_member_id_that_the_coordinator_asks_for_is_used_at_once() -> None:
+def test_the_member_rejoins_immediately_with_the_required_member_id() -> None:
     """KIP-394."""
     member = Member()
     assert member.says(JoinGroupRequest).member_id == ""
@@ -117,7 +117,7 @@ def test_a_follower_gets_what_the_leader_assigned() -> None:
     assert member.it.is_settled
 
 
-def test_the_leader_divides_among_all_and_tells_all() -> None:
+def test_the_leader_assigns_partitions_to_all_members() -> None:
     member = Member()
     member.says(JoinGroupRequest)
     metadata = encode_subscription({"a"}, (), -1, "", None)
@@ -155,7 +155,7 @@ def test_the_leader_rebalances_when_a_topic_of_the_group_grows() -> None:
     assert "partitions" in (member.says(JoinGroupRequest).reason or "")
 
 
-def test_a_static_leader_that_comes_back_leaves_the_assignment_as_it_is() -> None:
+def test_a_returning_static_leader_skips_the_assignment() -> None:
     """KIP-814."""
     member = Member(instance="i")
     member.says(JoinGroupRequest)
@@ -170,7 +170,7 @@ def test_a_static_leader_that_comes_back_leaves_the_assignment_as_it_is() -> Non
     assert member.says(SyncGroupRequest).assignments == []
 
 
-def test_an_eager_member_lets_go_of_everything_before_it_joins_again() -> None:
+def test_an_eager_member_revokes_everything_before_rejoining() -> None:
     member = Member("range")
     member.join(A0)
     member.hear()
@@ -182,7 +182,7 @@ def test_an_eager_member_lets_go_of_everything_before_it_joins_again() -> None:
     assert (join.member_id, join.reason, told.owned) == ("me", "the group rebalances", frozenset())
 
 
-def test_a_member_goes_on_with_heartbeats_while_its_user_lets_go() -> None:
+def test_heartbeats_continue_during_the_revoke_callback() -> None:
     member = Member("range")
     member.join(A0)
     member.hear()
@@ -194,8 +194,8 @@ def test_a_member_goes_on_with_heartbeats_while_its_user_lets_go() -> None:
     assert member.hear() == [Revoked(frozenset({A0}))]
 
 
-def test_a_cooperative_member_keeps_what_it_has_and_gives_up_what_it_is_told() -> None:
-    """KIP-429: the one that gives up joins again, so that somebody gets it."""
+def test_a_cooperative_member_revokes_only_reassigned_partitions() -> None:
+    """KIP-429: the member rejoins after revoking, so that the partitions can be assigned to another member."""
     member = Member("cooperative-sticky")
     member.join(A0, A1)
     member.hear()
@@ -213,7 +213,7 @@ def test_a_cooperative_member_keeps_what_it_has_and_gives_up_what_it_is_told() -
 
 
 def test_assignors_are_cooperative_only_if_all_of_them_are() -> None:
-    """KIP-429: the way from range to cooperative-sticky in two rounds of restarts."""
+    """KIP-429: this allows upgrading from range to cooperative-sticky in two rolling restarts."""
     member = Member("range", "cooperative-sticky")
     member.join(A0)
     member.hear()
@@ -236,9 +236,7 @@ def test_the_sticky_assignor_remembers_what_was_revoked() -> None:
 @pytest.mark.parametrize(
     ("code", "member_id"), [(ErrorCode.UNKNOWN_MEMBER_ID, ""), (ErrorCode.ILLEGAL_GENERATION, "me")]
 )
-def test_a_member_that_is_no_longer_known_has_lost_its_partitions_and_joins_again(
-    code: ErrorCode, member_id: str
-) -> None:
+def test_an_unknown_member_loses_its_partitions_and_rejoins(code: ErrorCode, member_id: str) -> None:
     member = Member()
     member.join(A0)
     member.hear()
@@ -250,7 +248,7 @@ def test_a_member_that_is_no_longer_known_has_lost_its_partitions_and_joins_agai
     assert member.says(JoinGroupRequest).member_id == member_id
 
 
-def test_a_loss_overtakes_a_callback_that_the_user_is_hearing() -> None:
+def test_a_loss_supersedes_a_callback_in_progress() -> None:
     member = Member("range")
     member.join(A0, A1)
     member.hear()
@@ -264,7 +262,7 @@ def test_a_loss_overtakes_a_callback_that_the_user_is_hearing() -> None:
     assert member.it.owned == frozenset()
 
 
-def test_a_moved_coordinator_is_looked_up_and_hears_the_same_member() -> None:
+def test_a_moved_coordinator_is_looked_up_and_the_member_id_is_kept() -> None:
     member = Member()
     member.join(A0)
     member.hear()
@@ -278,7 +276,7 @@ def test_a_moved_coordinator_is_looked_up_and_hears_the_same_member() -> None:
     assert member.hear() == []
 
 
-def test_an_assignment_whose_coordinator_went_away_is_asked_for_anew() -> None:
+def test_the_member_rejoins_if_the_coordinator_is_lost_during_sync() -> None:
     member = Member()
     member.says(JoinGroupRequest)
     member.answer(JoinGroupResponse(generation_id=1, protocol_name="range", leader="boss", member_id="me"))
@@ -302,7 +300,7 @@ def test_heartbeats_come_at_their_interval() -> None:
     assert member.it.wake_ms(member.now_ms) == member.now_ms + HEARTBEAT_MS
 
 
-def test_a_member_whose_user_does_not_come_back_leaves_and_returns_with_it() -> None:
+def test_a_member_leaves_after_max_poll_interval_and_rejoins_on_the_next_poll() -> None:
     """KIP-62."""
     member = Member()
     member.join(A0)
@@ -319,7 +317,7 @@ def test_a_member_whose_user_does_not_come_back_leaves_and_returns_with_it() -> 
     assert member.says(JoinGroupRequest).member_id == ""
 
 
-def test_a_poll_that_waits_for_records_is_no_absence() -> None:
+def test_a_blocked_poll_does_not_count_toward_max_poll_interval() -> None:
     member = Member()
     member.join(A0)
     member.hear()
@@ -327,7 +325,7 @@ def test_a_poll_that_waits_for_records_is_no_absence() -> None:
     member.says(HeartbeatRequest)
 
 
-def test_a_changed_subscription_is_a_reason_to_join_again() -> None:
+def test_a_subscription_change_triggers_a_rejoin() -> None:
     member = Member("cooperative-sticky", topics=("a", "b"))
     member.join(A0, B0)
     member.hear()
@@ -349,7 +347,7 @@ def test_a_changed_subscription_is_a_reason_to_join_again() -> None:
         ErrorCode.INVALID_SESSION_TIMEOUT,
     ],
 )
-def test_what_another_attempt_cannot_cure_is_an_error_until_the_user_subscribes_again(code: ErrorCode) -> None:
+def test_a_fatal_error_persists_until_the_user_subscribes_again(code: ErrorCode) -> None:
     member = Member()
     member.says(JoinGroupRequest)
     member.answer(JoinGroupResponse(error_code=code, protocol_name=None))
@@ -360,7 +358,7 @@ def test_what_another_attempt_cannot_cure_is_an_error_until_the_user_subscribes_
     member.says(JoinGroupRequest)
 
 
-def test_a_dynamic_member_leaves_with_a_reason_and_a_static_one_without_a_word() -> None:
+def test_a_dynamic_member_leaves_with_a_reason_and_a_static_member_sends_no_leave() -> None:
     """KIP-345, KIP-800."""
     dynamic, static = Member(), Member(instance="i")
     for member in (dynamic, static):
@@ -371,7 +369,7 @@ def test_a_dynamic_member_leaves_with_a_reason_and_a_static_one_without_a_word()
     assert static.it.leave() is None
 
 
-def test_a_refused_commit_is_heard_of() -> None:
+def test_a_rejected_commit_updates_the_membership() -> None:
     member = Member("cooperative-sticky")
     member.join(A0)
     member.hear()

@@ -1,4 +1,4 @@
-"""Claims about a member of a group whose coordinator assigns (KIP-848)."""
+"""Tests for a member of a group with server-side assignment (KIP-848)."""
 
 from collections.abc import Mapping
 
@@ -23,7 +23,7 @@ MAX_POLL_MS = 60_000
 
 
 class Member:
-    """A membership, a clock, and metadata that knows topic a."""
+    """A membership with a manual clock and metadata that contains topic `a`."""
 
     def __init__(self, *, instance: str | None = None, regex: str | None = None) -> None:
         self.now_ms = 1000
@@ -76,7 +76,7 @@ class Member:
         return self.it.on_answer(ConsumerGroupHeartbeatResponse(error_code=code), self.now_ms)
 
     def join(self, target: Mapping[Uuid, list[int]]) -> None:
-        """Up to the acknowledgement of the first assignment."""
+        """Join the group and acknowledge the first assignment."""
         self.says()
         self.told(1, target)
         self.hear()
@@ -90,7 +90,7 @@ def owned(request: ConsumerGroupHeartbeatRequest) -> dict[Uuid, list[int]] | Non
     return {topic.topic_id: list(topic.partitions) for topic in request.topic_partitions}
 
 
-def test_the_first_heartbeat_says_everything_and_the_next_ones_only_what_changed() -> None:
+def test_the_first_heartbeat_has_all_fields_and_later_ones_only_changes() -> None:
     member = Member()
     first = member.says()
     assert (first.member_id, first.member_epoch, first.rack_id) == ("me", 0, "r1")
@@ -114,7 +114,7 @@ def test_an_assignment_is_taken_and_acknowledged() -> None:
     assert member.it.is_settled
 
 
-def test_revocation_comes_first_and_the_coordinator_hears_of_it_afterwards() -> None:
+def test_revocation_completes_before_it_is_acknowledged() -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
@@ -127,7 +127,7 @@ def test_revocation_comes_first_and_the_coordinator_hears_of_it_afterwards() -> 
     assert owned(member.says()) == {ID_A: [1]}
 
 
-def test_heartbeats_go_on_while_the_user_lets_go() -> None:
+def test_heartbeats_continue_during_the_revoke_callback() -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
@@ -137,7 +137,7 @@ def test_heartbeats_go_on_while_the_user_lets_go() -> None:
     assert owned(member.says()) is None
 
 
-def test_a_target_that_changes_meanwhile_is_taken_up_afterwards() -> None:
+def test_a_target_that_changes_during_reconciliation_is_applied_afterwards() -> None:
     member = Member()
     member.says()
     member.told(1, {ID_A: [0]})
@@ -150,7 +150,7 @@ def test_a_target_that_changes_meanwhile_is_taken_up_afterwards() -> None:
     assert member.hear() == [Revoked(frozenset({A0})), Assigned(frozenset({A1}))]
 
 
-def test_topics_without_a_name_are_asked_for_and_then_taken() -> None:
+def test_unknown_topic_ids_are_resolved_and_then_assigned() -> None:
     member = Member()
     member.says()
     member.told(1, {ID_B: [0]})
@@ -160,7 +160,7 @@ def test_topics_without_a_name_are_asked_for_and_then_taken() -> None:
     assert member.hear() == [Assigned(frozenset({B0}))]
 
 
-def test_a_topic_that_metadata_forgets_for_a_moment_is_kept() -> None:
+def test_a_topic_briefly_missing_from_metadata_is_kept() -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.it.on_metadata({}, {}, member.now_ms)
@@ -168,7 +168,7 @@ def test_a_topic_that_metadata_forgets_for_a_moment_is_kept() -> None:
 
 
 @pytest.mark.parametrize("code", [ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID])
-def test_a_fenced_member_has_lost_its_partitions_and_joins_again_as_itself(code: ErrorCode) -> None:
+def test_a_fenced_member_loses_its_partitions_and_rejoins_with_the_same_id(code: ErrorCode) -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
@@ -182,7 +182,7 @@ def test_a_fenced_member_has_lost_its_partitions_and_joins_again_as_itself(code:
     assert (again.member_id, again.member_epoch, owned(again), again.subscribed_topic_names) == ("me", 0, {}, ["a"])
 
 
-def test_after_a_lost_answer_everything_is_said_again_to_a_coordinator_that_is_looked_up() -> None:
+def test_a_lost_response_triggers_a_coordinator_lookup_and_a_full_heartbeat() -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
@@ -203,7 +203,7 @@ def test_after_a_lost_answer_everything_is_said_again_to_a_coordinator_that_is_l
         ErrorCode.GROUP_MAX_SIZE_REACHED,
     ],
 )
-def test_what_another_attempt_cannot_cure_is_an_error(code: ErrorCode) -> None:
+def test_a_non_retriable_error_is_fatal(code: ErrorCode) -> None:
     member = Member()
     member.says()
     member.refused(code)
@@ -212,7 +212,7 @@ def test_what_another_attempt_cannot_cure_is_an_error(code: ErrorCode) -> None:
     assert member.is_silent()
 
 
-def test_a_pattern_is_the_coordinators_to_evaluate() -> None:
+def test_a_regex_subscription_is_sent_to_the_coordinator() -> None:
     member = Member(regex="a.*")
     assert member.says().subscribed_topic_regex == "a.*"
     member.told(1)
@@ -222,7 +222,7 @@ def test_a_pattern_is_the_coordinators_to_evaluate() -> None:
 
 
 @pytest.mark.parametrize(("instance", "epoch"), [(None, -1), ("i", -2)])
-def test_leaving_is_an_epoch(instance: str | None, epoch: int) -> None:
+def test_leaving_is_signalled_by_a_negative_epoch(instance: str | None, epoch: int) -> None:
     member = Member(instance=instance)
     member.join({ID_A: [0]})
     leave = member.it.leave()
@@ -230,7 +230,7 @@ def test_leaving_is_an_epoch(instance: str | None, epoch: int) -> None:
     assert (leave.member_epoch, leave.instance_id) == (epoch, instance)
 
 
-def test_a_member_whose_user_does_not_come_back_leaves_and_returns_with_it() -> None:
+def test_a_member_leaves_after_max_poll_interval_and_rejoins_on_the_next_poll() -> None:
     member = Member()
     member.join({ID_A: [0]})
     member.it.on_poll_end(member.now_ms)
@@ -243,7 +243,7 @@ def test_a_member_whose_user_does_not_come_back_leaves_and_returns_with_it() -> 
     assert member.says().member_epoch == 0
 
 
-def test_after_a_fence_the_member_is_back_after_a_short_pause() -> None:
+def test_a_fenced_member_rejoins_after_a_short_backoff() -> None:
     member = Member()
     member.says()
     member.refused(ErrorCode.UNKNOWN_MEMBER_ID)
@@ -253,7 +253,7 @@ def test_after_a_fence_the_member_is_back_after_a_short_pause() -> None:
     assert member.says().member_epoch == 0
 
 
-def test_a_stale_epoch_of_a_commit_brings_the_next_heartbeat_forward() -> None:
+def test_a_stale_epoch_on_commit_triggers_an_early_heartbeat() -> None:
     member = Member()
     member.join({ID_A: [0]})
     assert member.is_silent()

@@ -1,4 +1,4 @@
-"""Claims about the way into a cluster: bootstrap, pool, metadata, attempts."""
+"""Tests for cluster access: bootstrap, the connection pool, metadata and retries."""
 
 import asyncio
 import itertools
@@ -39,7 +39,7 @@ def run(
     asyncio.run(main())
 
 
-def test_one_living_bootstrap_server_is_enough() -> None:
+def test_one_live_bootstrap_server_is_enough() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         await fake.brokers[1].stop()
         await fake.brokers[3].stop()
@@ -60,7 +60,7 @@ def test_a_silent_bootstrap_server_does_not_hold_up_the_others() -> None:
     asyncio.run(main())
 
 
-def test_when_nobody_is_there_every_address_is_named() -> None:
+def test_the_error_names_every_address_if_none_is_reachable() -> None:
     async def main() -> None:
         async with FakeCluster(2) as fake:
             servers = fake.bootstrap_servers
@@ -73,7 +73,7 @@ def test_when_nobody_is_there_every_address_is_named() -> None:
     asyncio.run(main())
 
 
-def test_callers_that_need_the_same_connection_share_it_and_channels_do_not() -> None:
+def test_callers_share_a_connection_but_channels_do_not() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         await cluster.refresh(cluster.deadline())
         first, second = await asyncio.gather(cluster.connection(2), cluster.connection(2))
@@ -131,8 +131,8 @@ def test_the_leader_is_found_again_after_it_moved() -> None:
     run(scenario)
 
 
-def test_a_broker_that_believes_in_an_old_leader_is_not_the_only_one_to_be_asked() -> None:
-    """It may be cut off from the others, and not from its clients."""
+def test_a_broker_with_stale_metadata_is_not_the_only_one_queried() -> None:
+    """The broker may be partitioned from the other nodes but still reachable by clients."""
 
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         fake.add_topic("orders")
@@ -144,7 +144,7 @@ def test_a_broker_that_believes_in_an_old_leader_is_not_the_only_one_to_be_asked
     run(scenario)
 
 
-def test_attempts_end_with_the_deadline_and_the_last_error() -> None:
+def test_retries_end_at_the_deadline_with_the_last_error() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         fake.add_topic("orders", leader=-1)
         deadline = cluster.deadline(20)
@@ -155,7 +155,7 @@ def test_attempts_end_with_the_deadline_and_the_last_error() -> None:
     run(scenario, clock=HeldClock())
 
 
-def test_an_error_that_no_attempt_cures_is_raised_at_once() -> None:
+def test_a_non_retriable_error_is_raised_immediately() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         deadline = cluster.deadline()
         with pytest.raises(ClientError) as raised:
@@ -166,7 +166,7 @@ def test_an_error_that_no_attempt_cures_is_raised_at_once() -> None:
     run(scenario)
 
 
-def test_a_partition_that_was_added_is_found_without_a_word_from_outside() -> None:
+def test_an_added_partition_is_discovered_automatically() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         topic = fake.add_topic("orders")
         await cluster.leader_connection(ORDERS, cluster.deadline())
@@ -176,7 +176,7 @@ def test_a_partition_that_was_added_is_found_without_a_word_from_outside() -> No
     run(scenario)
 
 
-def test_a_topic_that_comes_to_be_is_waited_for() -> None:
+def test_a_topic_being_created_is_waited_for() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         def not_yet(broker: FakeBroker, request: MetadataRequest) -> MetadataResponse:
             response = answer_metadata(broker, request)
@@ -191,7 +191,7 @@ def test_a_topic_that_comes_to_be_is_waited_for() -> None:
     run(scenario)
 
 
-def test_a_broker_that_knows_no_brokers_yet_is_not_believed() -> None:
+def test_metadata_without_brokers_is_ignored() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         fake.script(METADATA, lambda broker, request: MetadataResponse())
         with pytest.raises(ClientError, match="it knows no brokers yet"):
@@ -202,7 +202,7 @@ def test_a_broker_that_knows_no_brokers_yet_is_not_believed() -> None:
     run(scenario)
 
 
-def test_background_refreshes_survive_failures_and_tell_their_listeners() -> None:
+def test_background_refreshes_survive_failures_and_notify_listeners() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         heard = asyncio.Event()
         cluster.subscribe(heard.set)
@@ -216,7 +216,7 @@ def test_background_refreshes_survive_failures_and_tell_their_listeners() -> Non
     run(scenario)
 
 
-def test_metadata_is_asked_for_again_when_it_is_old() -> None:
+def test_old_metadata_is_refreshed() -> None:
     async def main() -> None:
         async with FakeCluster(1) as fake, asyncio.timeout(10):
             cluster = cluster_of(fake.bootstrap_servers, metadata_max_age_ms=0)

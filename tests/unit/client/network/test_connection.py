@@ -1,4 +1,4 @@
-"""Claims about one connection."""
+"""Tests for a single broker connection."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -51,7 +51,7 @@ def test_both_sides_use_the_highest_version_that_they_share() -> None:
 
 
 @pytest.mark.parametrize("offered", [range(0), range(20, 25)])
-def test_an_api_without_a_common_version_is_refused_by_name(offered: range) -> None:
+def test_an_api_without_a_common_version_is_named_in_the_error(offered: range) -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         with pytest.raises(ClientError, match="no common version of Produce") as raised:
             connection.version_for(PRODUCE)
@@ -61,8 +61,8 @@ def test_an_api_without_a_common_version_is_refused_by_name(offered: range) -> N
 
 
 @pytest.mark.parametrize("highest", [0, 1, 2, 3])
-def test_a_broker_that_knows_older_versions_of_api_versions_is_asked_again(highest: int) -> None:
-    """KIP-511: the refusal comes in version 0 and names what is supported."""
+def test_api_versions_is_retried_at_an_older_version(highest: int) -> None:
+    """KIP-511: the error response uses version 0 and lists the supported versions."""
 
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         assert connection.version_for(METADATA) == METADATA.versions.stop - 1
@@ -71,7 +71,7 @@ def test_a_broker_that_knows_older_versions_of_api_versions_is_asked_again(highe
     run(scenario, versions={API_VERSIONS: range(highest + 1)})
 
 
-def test_requests_are_pipelined_and_answered_each_for_itself() -> None:
+def test_pipelined_requests_each_get_their_own_response() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         names = [f"topic-{number}" for number in range(20)]
         answers = [connection.start(MetadataRequest(topics=[MetadataRequestTopic(name=name)])) for name in names]
@@ -82,7 +82,7 @@ def test_requests_are_pipelined_and_answered_each_for_itself() -> None:
     run(scenario)
 
 
-def test_answers_larger_than_the_shared_buffer_arrive_whole_and_so_does_what_follows_them() -> None:
+def test_responses_larger_than_the_shared_buffer_and_their_successors_arrive_intact() -> None:
     def answer(broker: object, request: MetadataRequest) -> MetadataResponse:
         return MetadataResponse(cluster_id="x" * len(request.topics or ()) * 1000)
 
@@ -95,7 +95,7 @@ def test_answers_larger_than_the_shared_buffer_arrive_whole_and_so_does_what_fol
     run(scenario)
 
 
-def test_a_late_answer_ends_the_connection_and_everything_under_way_on_it() -> None:
+def test_a_timeout_closes_the_connection_and_fails_all_in_flight_requests() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         fake.script(METADATA, Mishap.SILENCE)
         late = connection.start(MetadataRequest(), timeout_ms=1)
@@ -113,7 +113,7 @@ def test_a_late_answer_ends_the_connection_and_everything_under_way_on_it() -> N
     run(scenario)
 
 
-def test_a_closed_connection_fails_every_request_under_way_by_name() -> None:
+def test_a_closed_connection_fails_every_in_flight_request_with_a_clear_error() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         fake.script(METADATA, Mishap.CLOSE)
         first, second = connection.start(MetadataRequest()), connection.start(FetchRequest())
@@ -125,7 +125,7 @@ def test_a_closed_connection_fails_every_request_under_way_by_name() -> None:
     run(scenario)
 
 
-def test_a_cancelled_request_leaves_the_connection_in_order() -> None:
+def test_a_cancelled_request_leaves_the_connection_usable() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         connection.start(MetadataRequest(topics=None)).cancel()
         answer = await connection.call(MetadataRequest(topics=[MetadataRequestTopic(name="t")]))
@@ -134,7 +134,7 @@ def test_a_cancelled_request_leaves_the_connection_in_order() -> None:
     run(scenario)
 
 
-def test_an_answer_above_the_limit_ends_the_connection_before_it_is_received() -> None:
+def test_an_oversized_response_closes_the_connection_before_it_is_read() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         fake.script(METADATA, lambda broker, request: MetadataResponse(cluster_id="x" * 20000))
         with pytest.raises(ClientError, match="larger than the limit of 10000"):
@@ -146,9 +146,9 @@ def test_an_answer_above_the_limit_ends_the_connection_before_it_is_received() -
     run(scenario, settings=limited)
 
 
-def test_an_answer_that_cannot_be_read_ends_the_connection() -> None:
+def test_a_malformed_response_closes_the_connection() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
-        # An answer of another API, which has nothing of this one.
+        # A response of another API, which does not decode as Metadata.
         fake.script(METADATA, lambda broker, request: ListOffsetsResponse())
         with pytest.raises(ClientError) as raised:
             await connection.call(MetadataRequest())
@@ -158,7 +158,7 @@ def test_an_answer_that_cannot_be_read_ends_the_connection() -> None:
     run(scenario, versions={METADATA: range(1, 5)})
 
 
-def test_nobody_at_the_address_is_said_in_the_words_of_the_system() -> None:
+def test_a_refused_connection_reports_the_os_error() -> None:
     async def main() -> None:
         async with FakeCluster() as fake:
             endpoint = fake.brokers[1].endpoint
@@ -168,7 +168,7 @@ def test_nobody_at_the_address_is_said_in_the_words_of_the_system() -> None:
     asyncio.run(main())
 
 
-def test_a_listener_that_is_no_broker_is_recognised() -> None:
+def test_a_server_that_is_not_a_broker_is_detected() -> None:
     async def main() -> None:
         async def web(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -184,7 +184,7 @@ def test_a_listener_that_is_no_broker_is_recognised() -> None:
     asyncio.run(main())
 
 
-def test_a_listener_that_says_nothing_is_given_up() -> None:
+def test_connecting_to_a_silent_server_times_out() -> None:
     async def main() -> None:
         async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             await reader.read()
@@ -201,8 +201,8 @@ def test_a_listener_that_says_nothing_is_given_up() -> None:
     asyncio.run(main())
 
 
-def test_other_event_loops_have_other_transports() -> None:
-    """uvloop is what many servers run on."""
+def test_a_connection_works_on_uvloop() -> None:
+    """Many applications run on uvloop, which has its own transports."""
 
     async def main() -> None:
         async with FakeCluster() as fake, asyncio.timeout(10):

@@ -1,4 +1,4 @@
-"""Claims about the metadata cache."""
+"""Tests for the metadata cache."""
 
 from client.network.metadata import Leader, MetadataCache
 from cluster.errors import ErrorCode
@@ -34,7 +34,7 @@ def answer(
 
 
 def test_a_leader_epoch_never_goes_back() -> None:
-    """KIP-320: the answer of a broker that lags behind does not undo what is known."""
+    """KIP-320: a response from a lagging broker does not overwrite newer metadata."""
     cache = MetadataCache()
     cache.apply(answer(2, 5))
     cache.apply(answer(1, 4))
@@ -43,7 +43,7 @@ def test_a_leader_epoch_never_goes_back() -> None:
     assert cache.leader(ORDERS) == Leader(1, 6)
 
 
-def test_a_topic_that_was_made_again_starts_with_new_epochs() -> None:
+def test_a_recreated_topic_starts_with_new_epochs() -> None:
     cache = MetadataCache()
     cache.apply(answer(2, 5))
     cache.apply(answer(1, 0, OTHER))
@@ -51,14 +51,14 @@ def test_a_topic_that_was_made_again_starts_with_new_epochs() -> None:
     assert (cache.topic_name(ONE), cache.topic_name(OTHER)) == (None, "orders")
 
 
-def test_without_topic_ids_the_latest_answer_counts() -> None:
+def test_without_topic_ids_the_latest_response_wins() -> None:
     cache = MetadataCache()
     cache.apply(answer(2, 5, ZERO_UUID))
     cache.apply(answer(1, 0, ZERO_UUID))
     assert cache.leader(ORDERS) == Leader(1, 0)
 
 
-def test_a_partition_whose_leader_nobody_knows_has_none() -> None:
+def test_a_partition_with_an_unknown_leader_has_no_leader() -> None:
     cache = MetadataCache()
     assert cache.leader(ORDERS) is None
     for leader_id in (-1, 3):
@@ -76,7 +76,7 @@ def test_a_topic_with_an_error_is_forgotten_and_its_error_kept() -> None:
     assert cache.errors == {}
 
 
-def test_a_hint_moves_the_leader_forward_only() -> None:
+def test_a_leader_hint_applies_only_with_a_newer_epoch() -> None:
     """KIP-951."""
     cache = MetadataCache()
     cache.apply(answer(1, 3))
@@ -88,7 +88,7 @@ def test_a_hint_moves_the_leader_forward_only() -> None:
     assert not cache.apply_hint(ORDERS, LeaderIdAndEpoch(leader_id=9, leader_epoch=5), [])
 
 
-def test_topics_that_are_no_longer_followed_leave_nothing_behind() -> None:
+def test_untracked_topics_are_removed_from_the_cache() -> None:
     cache = MetadataCache()
     cache.apply(answer(1, 3))
     cache.forget_topics([])

@@ -49,7 +49,7 @@ def fence_leader(fake):
 
 
 async def checks(fake, number):
-    """Wait until the client has asked so many more times which brokers are in service."""
+    """Wait until the client has sent `number` more DescribeCluster requests."""
     number += len(fake.asked(DESCRIBE_CLUSTER))
     while len(fake.asked(DESCRIBE_CLUSTER)) < number:  # noqa: ASYNC110
         await asyncio.sleep(0.005)
@@ -84,7 +84,7 @@ def test_an_admin_call_ends_when_the_broker_that_it_waits_for_is_fenced(call, fa
     run(scenario)
 
 
-def test_a_question_for_a_fenced_broker_fails_without_retries():
+def test_a_request_to_a_fenced_broker_fails_without_retries():
     async def scenario(fake):
         await fake.brokers[3].stop()
         fence_leader(fake)

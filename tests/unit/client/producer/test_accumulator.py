@@ -1,4 +1,4 @@
-"""Claims about records on their way: when they go, in which order, under which numbers."""
+"""Tests for the record accumulator: when batches are sent, in which order, and with which sequence numbers."""
 
 import pytest
 
@@ -15,7 +15,9 @@ LARGE = 1 << 20
 
 
 def accumulator(*, idempotent: bool = True, is_known: bool = True, **changes: int) -> Accumulator:
-    """With `is_known` as if the leaders of both partitions had acknowledged batches of the producer before."""
+    """Return an accumulator. With `is_known`, both partition leaders have already acknowledged a batch from the
+    producer.
+    """
     settings = {
         "batch_size": 200,
         "linger_ms": 10,
@@ -39,7 +41,7 @@ def record(text: str = "v") -> NewRecord:
 
 
 def put_batches(made: Accumulator, count: int, partition: TopicPartition = A, *, records: int = 1) -> None:
-    """`count` batches of `records` records."""
+    """Append `count` batches of `records` records each."""
     for _ in range(count):
         for _ in range(records - 1):
             made.append(partition, record(), 0)
@@ -56,11 +58,11 @@ def header(batch: Batch) -> BatchHeader:
 
 
 def sequence(batch: Batch) -> tuple[int, int]:
-    """(epoch, base sequence)."""
+    """Return the batch's (epoch, base sequence)."""
     return header(batch).producer_epoch, header(batch).base_sequence
 
 
-def test_a_batch_lingers_for_company_and_then_goes() -> None:
+def test_a_batch_is_sent_after_the_linger_time() -> None:
     made = accumulator()
     assert made.append(A, record(), 100).is_new
     assert not made.append(A, record(), 105).is_new
@@ -81,7 +83,7 @@ def test_a_full_batch_does_not_linger() -> None:
 
 
 @pytest.mark.parametrize("reason", ["flushes", "is_starved"])
-def test_nothing_lingers_while_somebody_waits_for_it(reason: str) -> None:
+def test_batches_do_not_linger_during_a_flush_or_when_memory_is_exhausted(reason: str) -> None:
     made = accumulator()
     made.append(A, record(), 0)
     setattr(made, reason, 1)
@@ -110,7 +112,7 @@ def test_batches_of_a_partition_carry_ascending_sequences() -> None:
         assert checksum_matches(batch.encoded, header(batch))
 
 
-def test_without_idempotence_batches_carry_no_numbers() -> None:
+def test_without_idempotence_batches_have_no_sequence_numbers() -> None:
     made = accumulator(idempotent=False)
     put_batches(made, 1)
     batch = drain(made)
@@ -136,7 +138,7 @@ def test_nothing_is_sent_before_there_is_a_producer_id() -> None:
     assert made.ready(0) == [A]
 
 
-def test_a_partition_has_so_many_batches_in_flight_and_no_more() -> None:
+def test_in_flight_batches_per_partition_are_limited() -> None:
     made = accumulator()
     put_batches(made, 7)
     batches = [drain(made) for _ in range(5)]
@@ -145,8 +147,10 @@ def test_a_partition_has_so_many_batches_in_flight_and_no_more() -> None:
     assert made.ready(0) == [A]
 
 
-def test_until_the_leader_knows_the_producer_one_batch_is_under_way() -> None:
-    """A leader takes any first sequence number: were the second batch written first, the first one never could be."""
+def test_only_one_batch_is_in_flight_until_the_leader_knows_the_producer() -> None:
+    """A leader accepts any initial sequence number. If the second batch were written first, the first would be rejected
+    forever.
+    """
     made = accumulator(is_known=False)
     put_batches(made, 3)
     first = drain(made)
@@ -157,7 +161,7 @@ def test_until_the_leader_knows_the_producer_one_batch_is_under_way() -> None:
     assert [sequence(drain(made)), sequence(drain(made))] == [(0, 1), (0, 2)]
 
 
-def test_a_request_takes_one_batch_of_a_partition_up_to_its_size() -> None:
+def test_a_request_takes_one_batch_per_partition_up_to_the_size_limit() -> None:
     made = accumulator()
     put_batches(made, 2)
     put_batches(made, 1, B)
@@ -165,7 +169,7 @@ def test_a_request_takes_one_batch_of_a_partition_up_to_its_size() -> None:
     assert [batch.partition for batch in made.drain([A, B], 2 * size, 0)] == [A, B]
 
 
-def test_memory_is_taken_by_records_and_given_back_with_their_batch() -> None:
+def test_memory_is_reserved_per_record_and_released_with_the_batch() -> None:
     made = accumulator(buffer_memory=1000)
     put_batches(made, 1)
     used = record_size(record("x" * 150))
@@ -177,7 +181,7 @@ def test_memory_is_taken_by_records_and_given_back_with_their_batch() -> None:
     assert made.has_room(5000), "alone, a record of any size goes"
 
 
-def test_while_a_batch_is_to_be_sent_again_nothing_behind_it_is_sent() -> None:
+def test_a_batch_awaiting_retry_blocks_later_batches() -> None:
     made = accumulator()
     put_batches(made, 4)
     first, second, third = (drain(made) for _ in range(3))
@@ -194,7 +198,7 @@ def test_while_a_batch_is_to_be_sent_again_nothing_behind_it_is_sent() -> None:
     assert [sequence(batch) for batch in sent] == [(0, 0), (0, 1), (0, 2), (0, 3)]
 
 
-def test_a_retry_keeps_its_number() -> None:
+def test_a_retry_keeps_its_sequence_number() -> None:
     made = accumulator()
     put_batches(made, 1)
     batch = drain(made)
@@ -204,22 +208,22 @@ def test_a_retry_keeps_its_number() -> None:
     assert batch.attempts == 2
 
 
-def test_an_error_that_no_retry_cures_ends_the_batch() -> None:
+def test_a_non_retriable_error_fails_the_batch() -> None:
     made = accumulator()
     put_batches(made, 1)
     assert not made.on_failed(drain(made), ErrorCode.MESSAGE_TOO_LARGE, 0, 0)
     assert made.is_empty
 
 
-def test_retries_are_counted() -> None:
+def test_retries_are_limited() -> None:
     made = accumulator(retries=1)
     put_batches(made, 1)
     assert made.on_failed(drain(made), ErrorCode.NETWORK_EXCEPTION, 0, 0)
     assert not made.on_failed(drain(made), ErrorCode.NETWORK_EXCEPTION, 0, 0)
 
 
-def test_what_follows_a_batch_that_was_given_up_is_numbered_anew_under_a_new_epoch() -> None:
-    """KIP-360: the broker expects the sequence of the batch that it will never see."""
+def test_batches_after_a_failed_batch_are_resequenced_under_a_new_epoch() -> None:
+    """KIP-360: otherwise the broker would keep expecting the sequence number of the failed batch."""
     made = accumulator()
     put_batches(made, 4)
     first, second, third = (drain(made) for _ in range(3))
@@ -234,8 +238,8 @@ def test_what_follows_a_batch_that_was_given_up_is_numbered_anew_under_a_new_epo
         made.on_acknowledged(batch)
 
 
-def test_what_follows_a_batch_that_was_written_after_all_is_not_sent_twice() -> None:
-    """A batch is given up with its outcome unknown; its successor was accepted, so that it cannot be numbered anew."""
+def test_the_successor_of_an_expired_but_written_batch_is_not_duplicated() -> None:
+    """A batch expires with an unknown outcome. Its successor was accepted, so the successor must not be resequenced."""
     made = accumulator(delivery_timeout_ms=100)
     put_batches(made, 1)
     first = drain(made)
@@ -249,7 +253,7 @@ def test_what_follows_a_batch_that_was_written_after_all_is_not_sent_twice() -> 
     assert sequence(drain(made, 120)) == (1, 0)
 
 
-def test_a_leader_that_lost_acknowledged_records_is_reported_and_not_papered_over() -> None:
+def test_loss_of_acknowledged_records_on_the_leader_is_reported() -> None:
     made = accumulator()
     put_batches(made, 2)
     made.on_acknowledged(drain(made))
@@ -259,7 +263,7 @@ def test_a_leader_that_lost_acknowledged_records_is_reported_and_not_papered_ove
     assert sequence(drain(made)) == (1, 0), "later records go on under a new epoch"
 
 
-def test_a_broker_that_forgot_the_producer_hears_from_a_new_epoch() -> None:
+def test_the_epoch_is_bumped_when_the_broker_has_forgotten_the_producer() -> None:
     made = accumulator()
     put_batches(made, 2)
     made.on_acknowledged(drain(made))
@@ -268,7 +272,7 @@ def test_a_broker_that_forgot_the_producer_hears_from_a_new_epoch() -> None:
     assert sequence(drain(made)) == (1, 0)
 
 
-def test_other_partitions_keep_their_epoch_until_nothing_of_them_is_under_way() -> None:
+def test_other_partitions_keep_their_epoch_while_they_have_batches_in_flight() -> None:
     made = accumulator()
     put_batches(made, 3, B)
     before = drain(made, partition=B)
@@ -281,7 +285,7 @@ def test_other_partitions_keep_their_epoch_until_nothing_of_them_is_under_way() 
     assert sequence(drain(made, partition=B)) == (1, 0)
 
 
-def test_when_epochs_are_used_up_another_producer_id_is_asked_for() -> None:
+def test_a_new_producer_id_is_requested_when_epochs_are_exhausted() -> None:
     made = accumulator()
     made.set_producer_id(ProducerId(7, 32766))
     put_batches(made, 2)
@@ -292,7 +296,7 @@ def test_when_epochs_are_used_up_another_producer_id_is_asked_for() -> None:
     assert (header(batch).producer_id, sequence(batch)) == (8, (0, 0))
 
 
-def test_batches_that_waited_too_long_are_given_up_but_not_those_in_flight() -> None:
+def test_queued_batches_expire_but_in_flight_batches_do_not() -> None:
     """KIP-91."""
     made = accumulator(delivery_timeout_ms=100)
     put_batches(made, 2)
@@ -305,7 +309,7 @@ def test_batches_that_waited_too_long_are_given_up_but_not_those_in_flight() -> 
     assert made.is_empty
 
 
-def test_giving_up_everything_leaves_nothing() -> None:
+def test_failing_all_batches_empties_the_accumulator() -> None:
     made = accumulator()
     put_batches(made, 3)
     flying = drain(made)

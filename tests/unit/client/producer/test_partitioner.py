@@ -1,4 +1,4 @@
-"""Claims about the choice of a partition."""
+"""Tests for the partitioner."""
 
 import random
 
@@ -20,11 +20,11 @@ from tests.unit.client.manual_clocks import HalfRng
         (b"abc", 479470107),
     ],
 )
-def test_the_hash_is_the_one_of_kafka_s_java_client(key: bytes, expected: int) -> None:
+def test_the_hash_matches_the_java_client(key: bytes, expected: int) -> None:
     assert murmur2(key) == expected & 0xFFFFFFFF
 
 
-def test_the_hash_agrees_with_another_client_s_on_keys_of_every_length() -> None:
+def test_the_hash_matches_kafka_python_for_keys_of_every_length() -> None:
     rng = random.Random(7)
     for length in range(70):
         key = rng.randbytes(length)
@@ -38,14 +38,14 @@ def test_equal_keys_share_a_partition_and_different_ones_spread() -> None:
     assert set(partitions) == set(range(7))
 
 
-def test_records_without_a_key_stay_until_a_partition_got_its_share_of_bytes() -> None:
+def test_keyless_records_stick_to_a_partition_until_its_byte_limit() -> None:
     """KIP-794."""
     sticky = StickyPartition(100, HalfRng())
     chosen = [sticky.choose([0, 1, 2], 40) for _ in range(9)]
     assert chosen == [0, 0, 0, 1, 1, 1, 0, 0, 0]
 
 
-def test_a_partition_that_is_not_available_any_more_is_left() -> None:
+def test_the_sticky_partition_changes_when_it_becomes_unavailable() -> None:
     sticky = StickyPartition(1000, HalfRng())
     assert sticky.choose([0, 1], 1) == 0
     assert sticky.choose([1], 1) == 1

@@ -1,4 +1,4 @@
-"""Claims about the producer: what is acknowledged is written, once and in order."""
+"""Tests that the producer writes every acknowledged record exactly once and in order."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -52,7 +52,7 @@ def run(
 
 
 def refusal(code: int, **fields: object) -> Answer:
-    """An answer that refuses every batch of a request."""
+    """Return a handler that rejects every batch of a request with `code`."""
 
     def answer(broker: FakeBroker, request: ProduceRequest) -> ProduceResponse:
         return ProduceResponse(
@@ -101,7 +101,7 @@ def test_records_that_are_sent_together_share_a_batch_and_have_offsets_of_their_
     run(scenario, linger_ms=1000)
 
 
-def test_leaving_the_block_sends_what_lingers() -> None:
+def test_exiting_the_context_manager_flushes_lingering_records() -> None:
     async def main() -> None:
         async with FakeCluster() as fake, asyncio.timeout(10):
             fake.add_topic("orders")
@@ -112,7 +112,7 @@ def test_leaving_the_block_sends_what_lingers() -> None:
     asyncio.run(main())
 
 
-def test_equal_keys_go_to_the_partition_that_their_hash_names() -> None:
+def test_keyed_records_are_partitioned_by_key_hash() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders", 5)
         for key in (b"a", b"b", b"c", b"a"):
@@ -122,8 +122,8 @@ def test_equal_keys_go_to_the_partition_that_their_hash_names() -> None:
     run(scenario)
 
 
-def test_many_batches_in_flight_arrive_in_order_and_once_whatever_goes_wrong() -> None:
-    """KIP-98: closed connections, silence, lost answers and refusals, with five batches in flight."""
+def test_pipelined_batches_are_written_once_and_in_order_despite_faults() -> None:
+    """KIP-98: closed connections, timeouts, lost responses and errors, with five batches in flight."""
 
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
@@ -156,7 +156,7 @@ def test_the_new_leader_gets_the_records_when_the_old_one_dies() -> None:
     run(scenario)
 
 
-def test_a_hint_at_the_new_leader_saves_the_question_for_it() -> None:
+def test_a_leader_hint_avoids_a_metadata_request() -> None:
     """KIP-951."""
 
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
@@ -181,7 +181,7 @@ def test_a_hint_at_the_new_leader_saves_the_question_for_it() -> None:
     run(scenario)
 
 
-def test_a_refusal_reaches_the_records_it_is_about_with_the_words_of_the_broker() -> None:
+def test_a_broker_error_fails_the_affected_records_with_the_broker_message() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders", 2)
         to_blame = BatchIndexAndErrorMessage(batch_index=0, batch_index_error_message="Null key in compacted topic.")
@@ -196,7 +196,7 @@ def test_a_refusal_reaches_the_records_it_is_about_with_the_words_of_the_broker(
     run(scenario)
 
 
-def test_records_that_cannot_be_written_in_time_fail_and_say_how_long_they_tried() -> None:
+def test_expired_records_fail_with_the_elapsed_time() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         log = fake.add_topic("orders").logs[0]
         await producer.send_and_wait("orders", b"v")
@@ -208,7 +208,7 @@ def test_records_that_cannot_be_written_in_time_fail_and_say_how_long_they_tried
     run(scenario, clock=HeldClock(), delivery_timeout_ms=60)
 
 
-def test_who_waited_in_vain_hears_what_for() -> None:
+def test_a_delivery_timeout_reports_its_cause() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         fake.script(PRODUCE, *[refusal(ErrorCode.NOT_ENOUGH_REPLICAS)] * 10_000)
@@ -230,7 +230,7 @@ def test_a_silent_leader_is_not_waited_for_longer_than_the_delivery_timeout() ->
     run(scenario, delivery_timeout_ms=30)
 
 
-def test_sending_waits_for_room_and_goes_on_in_the_order_of_the_calls() -> None:
+def test_send_blocks_while_the_buffer_is_full_and_resumes_in_call_order() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         await asyncio.gather(*(producer.send("orders", b"%03d" % number + b"x" * 500) for number in range(40)))
@@ -240,7 +240,7 @@ def test_sending_waits_for_room_and_goes_on_in_the_order_of_the_calls() -> None:
     run(scenario, buffer_memory=2000, linger_ms=60_000)
 
 
-def test_sending_gives_up_when_there_is_no_room_in_time() -> None:
+def test_send_times_out_if_the_buffer_stays_full() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         await producer.partitions_for("orders")
@@ -253,7 +253,7 @@ def test_sending_gives_up_when_there_is_no_room_in_time() -> None:
     run(scenario, clock=HeldClock(), buffer_memory=1000, max_block_ms=20, delivery_timeout_ms=200)
 
 
-def test_what_cannot_be_sent_at_all_is_refused_at_the_call() -> None:
+def test_send_raises_for_a_record_that_can_never_be_sent() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders", 2)
         with pytest.raises(ClientError, match=r"max\.request\.size is 1000") as raised:
@@ -267,7 +267,7 @@ def test_what_cannot_be_sent_at_all_is_refused_at_the_call() -> None:
     run(scenario, clock=HeldClock(), max_request_size=1000, max_block_ms=20)
 
 
-def test_a_topic_may_come_to_be_by_sending_to_it() -> None:
+def test_send_can_auto_create_a_topic() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.auto_create = True
         await producer.send_and_wait("fresh", b"v")
@@ -276,7 +276,7 @@ def test_a_topic_may_come_to_be_by_sending_to_it() -> None:
     run(scenario)
 
 
-def test_acks_of_the_leader_alone_carry_no_numbers() -> None:
+def test_acks_1_batches_have_no_sequence_numbers() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         await producer.send_and_wait("orders", b"v")
@@ -286,7 +286,7 @@ def test_acks_of_the_leader_alone_carry_no_numbers() -> None:
     run(scenario, acks="1")
 
 
-def test_without_acks_nobody_waits_and_nobody_knows_an_offset() -> None:
+def test_acks_0_awaits_no_response_and_returns_no_offset() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         arrived = fake.appended
@@ -310,7 +310,7 @@ def test_batches_are_compressed_as_configured(codec: str) -> None:
     run(scenario, compression_type=codec)
 
 
-def test_the_producer_id_is_asked_for_until_it_is_given() -> None:
+def test_init_producer_id_is_retried_until_it_succeeds() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         fake.script(INIT_PRODUCER_ID, Mishap.CLOSE, Mishap.CLOSE_AFTER)
@@ -321,7 +321,7 @@ def test_the_producer_id_is_asked_for_until_it_is_given() -> None:
 
 
 @pytest.mark.parametrize("highest", [3, 8, 9, 12, 13])
-def test_brokers_are_spoken_to_in_their_version(highest: int) -> None:
+def test_produce_uses_the_highest_version_that_the_broker_supports(highest: int) -> None:
     """From version 13 on topics have ids in place of names (KIP-516)."""
 
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
@@ -331,7 +331,7 @@ def test_brokers_are_spoken_to_in_their_version(highest: int) -> None:
     run(scenario, versions={PRODUCE: range(3, highest + 1)})
 
 
-def test_a_broker_without_topic_ids_is_told_names() -> None:
+def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         assert (await producer.send_and_wait("orders", b"v")).offset == 0
@@ -340,7 +340,7 @@ def test_a_broker_without_topic_ids_is_told_names() -> None:
     run(scenario, versions={METADATA: range(9)})
 
 
-def test_closing_without_patience_fails_what_is_left() -> None:
+def test_closing_without_waiting_fails_pending_records() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         fake.script(PRODUCE, Mishap.SILENCE)

@@ -1,4 +1,4 @@
-"""Claims about a producer with a transactional id, against fake brokers: all of a transaction counts, or nothing."""
+"""Tests that a transactional producer's writes are atomic, against fake brokers."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -25,7 +25,7 @@ BOTH = pytest.mark.parametrize("version", [1, 2])
 def run(
     scenario: Callable[[FakeCluster, Producer], Awaitable[None]], version: int = 2, **settings: Setting
 ) -> FakeCluster:
-    """The cluster, as the scenario and the end of its producer left it."""
+    """Run the scenario, close its producer and return the cluster."""
 
     async def main() -> FakeCluster:
         async with FakeCluster(3) as fake, asyncio.timeout(10):
@@ -82,7 +82,7 @@ def test_a_block_is_committed_at_its_end_and_aborted_by_an_exception(version: in
 
 
 @BOTH
-def test_lost_connections_at_every_step_neither_double_a_record_nor_a_commit(version: int) -> None:
+def test_lost_connections_at_every_step_duplicate_neither_records_nor_commits(version: int) -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.script(INIT_PRODUCER_ID, Mishap.CLOSE)
         fake.script(PRODUCE, Mishap.CLOSE_AFTER, Mishap.CLOSE, answer_produce, Mishap.CLOSE_AFTER)
@@ -100,7 +100,7 @@ def test_lost_connections_at_every_step_neither_double_a_record_nor_a_commit(ver
 
 
 @BOTH
-def test_a_transaction_that_lacks_a_record_is_not_committed_though_nobody_looked(version: int) -> None:
+def test_a_failed_record_prevents_the_commit_even_if_its_delivery_is_not_awaited(version: int) -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD))
         with pytest.raises(AbortableError) as caught:
@@ -114,7 +114,7 @@ def test_a_transaction_that_lacks_a_record_is_not_committed_though_nobody_looked
     run(scenario, version)
 
 
-def test_a_send_that_raises_spoils_the_transaction_also_for_those_who_ignore_it() -> None:
+def test_a_send_that_raises_prevents_the_commit_even_if_the_error_is_ignored() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -160,7 +160,7 @@ def test_a_record_that_waited_for_its_topic_never_joins_the_next_transaction() -
     run(scenario)
 
 
-def test_a_record_that_comes_too_late_for_a_commit_does_not_spoil_it() -> None:
+def test_a_send_too_late_for_a_commit_does_not_fail_the_commit() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -178,7 +178,7 @@ def test_a_record_that_comes_too_late_for_a_commit_does_not_spoil_it() -> None:
     run(scenario)
 
 
-def test_an_abort_drops_what_was_not_sent_and_tells_its_deliveries() -> None:
+def test_an_abort_drops_unsent_records_and_fails_their_deliveries() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         delivery = await producer.send("orders", b"v", partition=0)
@@ -190,7 +190,7 @@ def test_an_abort_drops_what_was_not_sent_and_tells_its_deliveries() -> None:
     run(scenario, linger_ms=60_000)
 
 
-def test_a_commit_that_takes_too_long_can_be_asked_about_again() -> None:
+def test_a_timed_out_commit_can_be_retried() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -205,7 +205,7 @@ def test_a_commit_that_takes_too_long_can_be_asked_about_again() -> None:
     run(scenario, request_timeout_ms=500)
 
 
-def test_a_commit_that_nobody_waited_for_is_told_before_anything_else_begins() -> None:
+def test_the_outcome_of_an_unawaited_commit_is_reported_before_the_next_transaction() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -221,7 +221,7 @@ def test_a_commit_that_nobody_waited_for_is_told_before_anything_else_begins() -
     run(scenario)
 
 
-def test_an_abort_from_elsewhere_is_told_to_who_waits_for_the_commit() -> None:
+def test_a_concurrent_abort_is_reported_to_the_caller_waiting_for_the_commit() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -236,8 +236,8 @@ def test_an_abort_from_elsewhere_is_told_to_who_waits_for_the_commit() -> None:
     run(scenario, request_timeout_ms=100)
 
 
-def test_a_producer_that_goes_aborts_what_is_open() -> None:
-    """Readers of committed records would wait for its timeout."""
+def test_closing_the_producer_aborts_the_open_transaction() -> None:
+    """Otherwise read_committed consumers would be blocked until the transaction times out."""
 
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
@@ -247,7 +247,7 @@ def test_a_producer_that_goes_aborts_what_is_open() -> None:
 
 
 @BOTH
-def test_a_fenced_producer_says_so_to_everybody(version: int) -> None:
+def test_a_fenced_producer_raises_on_every_call(version: int) -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         async with Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="t") as successor:
             await producer.begin()
@@ -281,7 +281,7 @@ def test_transactions_need_an_id_and_idempotence() -> None:
         asyncio.run(begin())
 
 
-def test_programs_without_an_event_loop_have_the_same_block() -> None:
+def test_the_sync_producer_has_the_same_transaction_block() -> None:
     async def scenario(fake: FakeCluster, _: Producer) -> None:
         def program() -> None:
             with sync.Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="s", linger_ms=0) as producer:

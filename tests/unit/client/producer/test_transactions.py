@@ -1,4 +1,4 @@
-"""Claims about a producer's transactions: what is committed counts as a whole, and nothing is ever guessed."""
+"""Tests for the producer's transaction state machine: commits are atomic, and an unknown outcome is never guessed."""
 
 from collections import deque
 from enum import Enum, auto
@@ -31,19 +31,19 @@ BOTH = pytest.mark.parametrize("version", [1, 2])
 
 
 class Fault(Enum):
-    """What may happen to a request on its way."""
+    """A fault that can affect a request or its response."""
 
     NONE = auto()
     NEVER_ARRIVED = auto()
     ANSWER_LOST = auto()
     BUSY = auto()
     MOVED = auto()
-    #: It arrives behind the one that takes its place.
+    #: The request arrives after its retry.
     LATE = auto()
 
 
 class Producer:
-    """Transactions, their coordinator, and a clock."""
+    """A transaction state machine with a fake coordinator and a manual clock."""
 
     def __init__(self, version: int) -> None:
         self.version = version
@@ -56,7 +56,7 @@ class Producer:
         self.asked: list[Any] = []
 
     def ask(self, *, is_drained: bool = True) -> Any:
-        """The next request, after whatever pause it takes; None when there is none."""
+        """Return the next request, advancing the clock past any backoff, or None if there is no request."""
         request = self.it.next_request(self.now_ms, is_drained=is_drained)
         wake_ms = self.it.wake_ms(self.now_ms)
         if request is None and wake_ms is not None:
@@ -67,7 +67,7 @@ class Producer:
         return request
 
     def settle(self, faults: deque[Fault] | None = None) -> None:
-        """Ask until there is nothing to be asked, under `faults` as long as there are any."""
+        """Exchange requests until none are left, applying one of `faults` to each while any remain."""
         for _ in range(200):
             request = self.ask()
             if request is None:
@@ -89,7 +89,7 @@ class Producer:
             case Fault.MOVED:
                 self.it.on_answer(refused(request, ErrorCode.NOT_COORDINATOR), self.now_ms)
             case Fault.LATE:
-                # A first request that comes late fences its own producer, as it would any other.
+                # A late InitProducerId would fence its own producer, as it would fence any other.
                 if not isinstance(request, InitProducerIdRequest):
                     self.late.append(request)
                 self.it.on_answer(LOST, self.now_ms)
@@ -127,7 +127,7 @@ class Producer:
 
 
 @BOTH
-def test_what_is_committed_counts_as_a_whole(version: int) -> None:
+def test_a_commit_covers_all_partitions_and_offsets(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0, B0)
@@ -164,7 +164,7 @@ def test_version_1_adds_partitions_and_groups_before_anything_is_sent_for_them()
     assert [producer.it.version_max(request) for request in producer.asked] == [5, 3, 4, 4, 4]
 
 
-def test_version_2_asks_nobody_before_it_sends_and_gets_a_new_epoch_at_the_end() -> None:
+def test_version_2_adds_partitions_implicitly_and_bumps_the_epoch_at_the_end() -> None:
     """KIP-890."""
     producer = Producer(2)
     producer.begin()
@@ -184,7 +184,7 @@ def test_version_2_asks_nobody_before_it_sends_and_gets_a_new_epoch_at_the_end()
 
 
 @BOTH
-def test_the_end_waits_for_the_last_record(version: int) -> None:
+def test_end_txn_waits_for_the_last_record(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -194,7 +194,7 @@ def test_the_end_waits_for_the_last_record(version: int) -> None:
 
 
 @BOTH
-def test_a_transaction_with_nothing_in_it_ends_without_a_word(version: int) -> None:
+def test_an_empty_transaction_ends_without_a_request(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     asked = len(producer.asked)
@@ -207,7 +207,7 @@ def test_a_transaction_with_nothing_in_it_ends_without_a_word(version: int) -> N
 
 
 @BOTH
-def test_records_that_never_left_are_aborted_without_a_word(version: int) -> None:
+def test_a_transaction_with_only_unsent_records_aborts_without_a_request(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.it.enlist(A0)
@@ -218,7 +218,7 @@ def test_records_that_never_left_are_aborted_without_a_word(version: int) -> Non
 
 
 @BOTH
-def test_who_starts_under_the_same_id_fences_the_one_before(version: int) -> None:
+def test_a_new_producer_with_the_same_id_fences_the_old_one(version: int) -> None:
     old, new = Producer(version), Producer(version)
     new.coordinator = old.coordinator
     old.begin()
@@ -235,8 +235,8 @@ def test_who_starts_under_the_same_id_fences_the_one_before(version: int) -> Non
 
 
 @BOTH
-def test_records_that_were_given_up_leave_nothing_but_an_abort_and_then_a_new_epoch(version: int) -> None:
-    """KIP-360: they may still arrive, and must not count for the next transaction."""
+def test_failed_in_flight_records_force_an_abort_and_an_epoch_bump(version: int) -> None:
+    """KIP-360: the records may still arrive, and must not become part of the next transaction."""
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -253,7 +253,7 @@ def test_records_that_were_given_up_leave_nothing_but_an_abort_and_then_a_new_ep
     assert [ended.is_committed for ended in producer.coordinator.ended] == [False]
 
 
-def test_records_that_never_left_cost_no_epoch() -> None:
+def test_failed_unsent_records_need_no_epoch_bump() -> None:
     producer = Producer(1)
     producer.begin()
     producer.write(A0)
@@ -266,7 +266,7 @@ def test_records_that_never_left_cost_no_epoch() -> None:
 
 
 @BOTH
-def test_a_commit_without_an_answer_is_asked_about_until_there_is_one(version: int) -> None:
+def test_a_commit_is_retried_until_it_gets_a_response(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -284,7 +284,7 @@ def test_a_commit_without_an_answer_is_asked_about_until_there_is_one(version: i
 
 
 @BOTH
-def test_who_did_not_hear_of_a_commit_cannot_do_the_same_work_again(version: int) -> None:
+def test_a_new_transaction_cannot_begin_until_the_commit_is_reported_to_the_user(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -299,7 +299,7 @@ def test_who_did_not_hear_of_a_commit_cannot_do_the_same_work_again(version: int
 
 
 @BOTH
-def test_a_commit_that_never_left_can_still_be_aborted(version: int) -> None:
+def test_an_unsent_commit_can_still_be_aborted(version: int) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -314,7 +314,7 @@ def test_a_commit_that_never_left_can_still_be_aborted(version: int) -> None:
 
 @BOTH
 @pytest.mark.parametrize("code", [ErrorCode.PRODUCER_FENCED, ErrorCode.TRANSACTION_ABORTABLE])
-def test_a_refusal_after_a_commit_without_an_answer_proves_nothing(version: int, code: ErrorCode) -> None:
+def test_an_error_after_a_lost_commit_response_leaves_the_outcome_unknown(version: int, code: ErrorCode) -> None:
     producer = Producer(version)
     producer.begin()
     producer.write(A0)
@@ -325,8 +325,8 @@ def test_a_refusal_after_a_commit_without_an_answer_proves_nothing(version: int,
         producer.it.commit()
 
 
-def test_a_cluster_that_moves_to_version_2_gets_a_new_epoch_first() -> None:
-    """KIP-890: what was sent by the old rules must not join by the new ones."""
+def test_upgrading_to_version_2_bumps_the_epoch_first() -> None:
+    """KIP-890: records sent under version 1 must not be added implicitly to a version 2 transaction."""
     producer = Producer(1)
     producer.begin()
     producer.write(A0)
@@ -342,7 +342,7 @@ def test_a_cluster_that_moves_to_version_2_gets_a_new_epoch_first() -> None:
     assert [ended.is_committed for ended in producer.coordinator.ended] == [True, True]
 
 
-def test_offsets_are_repeated_only_for_partitions_that_lack_them() -> None:
+def test_offset_commits_are_retried_only_for_failed_partitions() -> None:
     producer = Producer(2)
     producer.begin()
     producer.send_offsets(a=1, b=2)
@@ -356,7 +356,7 @@ def test_offsets_are_repeated_only_for_partitions_that_lack_them() -> None:
 @pytest.mark.parametrize(
     "code", [ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID]
 )
-def test_who_has_lost_its_partitions_cannot_commit_their_offsets(code: ErrorCode) -> None:
+def test_a_member_that_lost_its_partitions_cannot_commit_their_offsets(code: ErrorCode) -> None:
     """KIP-447."""
     producer = Producer(2)
     producer.begin()
@@ -372,8 +372,8 @@ def test_who_has_lost_its_partitions_cannot_commit_their_offsets(code: ErrorCode
 
 
 @BOTH
-def test_a_forgotten_producer_gets_another_id_and_ends_nothing(version: int) -> None:
-    """Its id has expired: the coordinator would refuse every end of the transaction."""
+def test_an_expired_producer_gets_a_new_id_without_sending_end_txn(version: int) -> None:
+    """The producer id has expired, so the coordinator would reject any EndTxn."""
     producer = Producer(version)
     producer.begin()
     producer.send_offsets(a=1)
@@ -400,7 +400,7 @@ STEPS = {
 
 @pytest.mark.parametrize(("version", "step"), [(version, step) for version, steps in STEPS.items() for step in steps])
 @pytest.mark.parametrize("commits", [True, False])
-def test_after_any_error_at_any_step_it_goes_on_or_is_aborted_or_says_that_it_is_over(
+def test_any_error_at_any_step_leads_to_a_retry_an_abort_or_a_fatal_error(
     version: int, step: type, commits: bool
 ) -> None:
     for code in ErrorCode:
@@ -432,7 +432,7 @@ def test_after_any_error_at_any_step_it_goes_on_or_is_aborted_or_says_that_it_is
             assert not code.retriable, code
             continue
         assert it.phase is Phase.IDLE, code
-        # Whoever has heard no error has everything committed; an abort leaves nothing.
+        # If the user saw no error, everything is committed. After an abort, nothing is.
         ended = [each.is_committed for each in producer.coordinator.ended]
         assert ended.count(True) <= 1, code
         if commits and (code is ErrorCode.NONE or code.retriable):
@@ -452,13 +452,13 @@ work = st.tuples(st.frozensets(st.sampled_from([A0, A1, B0])), st.booleans(), st
 
 @BOTH
 @given(transactions=st.lists(work, min_size=1, max_size=5))
-def test_what_the_user_hears_is_what_the_coordinator_did(
+def test_the_outcome_reported_to_the_user_matches_the_coordinator(
     version: int, transactions: list[tuple[frozenset[TopicPartition], bool, bool, list[Fault]]]
 ) -> None:
-    """Requests and answers are lost, repeated and, where epochs guard against it, late."""
+    """Requests and responses are lost, repeated and, where epochs protect against it, delayed."""
     producer = Producer(version)
     for number, (partitions, has_offsets, commits, drawn) in enumerate(transactions):
-        # In version 1 nothing tells a late request of one transaction from those of the next (KIP-890).
+        # Version 1 cannot distinguish a delayed request from a request of the next transaction (KIP-890).
         due = deque(fault for fault in drawn if version == 2 or fault is not Fault.LATE)
         producer.begin(due)
         before = len(producer.coordinator.ended)

@@ -1,4 +1,4 @@
-"""Claims about connections that log in: who gets in, what is told to who does not, and logins that end."""
+"""Tests for SASL on client connections: authentication, error messages and re-authentication."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -30,7 +30,7 @@ QUICK = {"retry.backoff.ms": 1, "retry.backoff.max.ms": 2, "default.api.timeout.
 
 
 def ask(logins: FakeLogins | None, settings: dict[str, Any], brokers: int = 1) -> FakeCluster:
-    """One question of a client; raises what it gets to hear."""
+    """Send one request from a new client and return the cluster. Raises the client's error."""
 
     async def main() -> FakeCluster:
         async with FakeCluster(brokers, logins=logins) as fake:
@@ -57,14 +57,14 @@ def ask(logins: FakeLogins | None, settings: dict[str, Any], brokers: int = 1) -
         },
     ],
 )
-def test_a_client_logs_in_before_it_asks(settings: dict[str, Any]) -> None:
+def test_a_client_authenticates_before_its_first_request(settings: dict[str, Any]) -> None:
     logins = FakeLogins(PASSWORDS)
     ask(logins, settings)
     assert logins.succeeded == [settings.get("sasl.mechanism") or settings.get("sasl.mechanisms") or "OAUTHBEARER"]
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_a_wrong_password_is_tried_once_whoever_else_could_be_asked(mechanism: str) -> None:
+def test_a_wrong_password_is_not_retried_on_other_brokers(mechanism: str) -> None:
     logins = FakeLogins(PASSWORDS)
     fake: list[FakeCluster] = []
 
@@ -109,14 +109,14 @@ def test_a_wrong_password_is_tried_once_whoever_else_could_be_asked(mechanism: s
         ),
     ],
 )
-def test_what_keeps_somebody_out_is_said_at_once(
+def test_an_authentication_failure_is_raised_immediately_with_its_reason(
     logins: FakeLogins | None, settings: dict[str, Any], told: str
 ) -> None:
     with pytest.raises(AuthenticationError, match=told):
         ask(logins, settings)
 
 
-def test_who_does_not_log_in_is_told_to() -> None:
+def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
     with pytest.raises(ClientError, match=r"perhaps it wants a login .* -> set security.protocol=SASL_PLAINTEXT"):
         ask(FakeLogins(PASSWORDS), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
@@ -135,20 +135,20 @@ def test_who_does_not_log_in_is_told_to() -> None:
         ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username is a function"),
     ],
 )
-def test_credentials_that_lack_something_are_refused_by_the_constructor(settings: dict[str, Any], told: str) -> None:
+def test_incomplete_credentials_are_rejected_by_the_constructor(settings: dict[str, Any], told: str) -> None:
     with pytest.raises(ConfigError, match=told) as refused:
         Admin({"bootstrap.servers": "a:1", "security.protocol": "SASL_SSL", **settings})
     assert "s3cret" not in str(refused.value)
 
 
-def test_what_is_given_by_itself_counts_more_than_what_was_pasted() -> None:
+def test_explicit_credentials_override_the_jaas_config() -> None:
     jaas = 'PlainLoginModule required username="bob" password="other";'
     logins = FakeLogins(PASSWORDS)
     ask(logins, {"sasl.mechanism": "PLAIN", "sasl.jaas.config": jaas, **ALICE})
     assert logins.succeeded == ["PLAIN"]
 
 
-# Logins that end.
+# Session expiry and re-authentication.
 
 LIFETIME_MS = 100_000
 
@@ -158,7 +158,7 @@ def on_connection(
     credentials: Any = None,
     lifetime_ms: int = LIFETIME_MS,
 ) -> FakeLogins:
-    """A connection whose login ends after `lifetime_ms`, by a clock that stands still."""
+    """Run the scenario on a connection whose session expires after `lifetime_ms` on a manual clock."""
     logins = FakeLogins(PASSWORDS, lifetime_ms=lifetime_ms)
 
     async def main() -> None:
@@ -185,7 +185,7 @@ def question(name: str) -> MetadataRequest:
     return MetadataRequest(topics=[MetadataRequestTopic(name=name)])
 
 
-def test_a_login_is_renewed_before_it_ends_and_nothing_that_is_sent_meanwhile_is_lost() -> None:
+def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
     """KIP-368."""
 
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
@@ -203,7 +203,7 @@ def test_a_login_is_renewed_before_it_ends_and_nothing_that_is_sent_meanwhile_is
     assert len(on_connection(scenario).succeeded) == 2
 
 
-def test_there_is_time_to_renew_a_login_while_requests_go_on() -> None:
+def test_requests_continue_while_reauthentication_is_due() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         clock.now += int(LIFETIME_MS * 0.8)
         await connection.call(question("early"))
@@ -216,7 +216,7 @@ def test_there_is_time_to_renew_a_login_while_requests_go_on() -> None:
     on_connection(scenario)
 
 
-def test_a_connection_that_is_not_used_is_left_alone() -> None:
+def test_an_idle_connection_is_not_reauthenticated() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         clock.now += 100 * LIFETIME_MS
         fake.brokers[1].logins[0].is_expired = True
@@ -227,19 +227,19 @@ def test_a_connection_that_is_not_used_is_left_alone() -> None:
 
 
 @pytest.mark.parametrize("lifetime_ms", [1, 200, 1000])
-def test_a_login_of_a_moment_is_renewed_once_a_second_and_still_loses_nothing(lifetime_ms: int) -> None:
+def test_a_very_short_session_is_renewed_once_a_second_without_losing_requests(lifetime_ms: int) -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         for number in range(3):
             begun = clock.now
             clock.now += lifetime_ms
             assert (await connection.call(question(str(number)))).topics
-            # Kafka refuses who comes back sooner.
+            # Kafka rejects a re-authentication within one second of the previous one.
             assert clock.now - begun >= 1000
 
     on_connection(scenario, lifetime_ms=lifetime_ms)
 
 
-def test_who_is_not_let_in_again_is_told_so_with_everything_that_waited() -> None:
+def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         assert fake.logins is not None
         fake.logins.passwords = {"alice": "changed"}
@@ -255,7 +255,7 @@ def test_who_is_not_let_in_again_is_told_so_with_everything_that_waited() -> Non
     on_connection(scenario)
 
 
-def test_a_connection_that_is_lost_while_the_login_is_renewed_fails_as_any_other() -> None:
+def test_a_connection_lost_during_reauthentication_fails_like_any_other() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
         clock.now += LIFETIME_MS
@@ -267,7 +267,7 @@ def test_a_connection_that_is_lost_while_the_login_is_renewed_fails_as_any_other
 
 
 class Flaky(PasswordCredentials):
-    """Whose token server is away now and then."""
+    """Credentials that fail `failures` times, as if the token server were unavailable."""
 
     def __init__(self) -> None:
         super().__init__("PLAIN", "alice", "s3cret")
@@ -280,7 +280,7 @@ class Flaky(PasswordCredentials):
         return await super().begin()
 
 
-def test_as_long_as_there_is_time_a_missing_token_is_asked_for_again() -> None:
+def test_fetching_a_token_is_retried_until_the_session_expires() -> None:
     credentials = Flaky()
 
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
@@ -297,13 +297,13 @@ def test_as_long_as_there_is_time_a_missing_token_is_asked_for_again() -> None:
         clock.now += LIFETIME_MS
         with pytest.raises(ClientError, match="could not be renewed: no token server") as lost:
             await connection.call(question("too late"))
-        # Elsewhere, or later, it may be possible again.
+        # The error is retriable, because another connection or a later attempt may succeed.
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
 
     on_connection(scenario, credentials)
 
 
-# What works in the background.
+# Authentication failures in background tasks.
 
 
 def quick(fake: FakeCluster) -> dict[str, Any]:
@@ -317,7 +317,7 @@ def quick(fake: FakeCluster) -> dict[str, Any]:
     }
 
 
-def test_records_for_a_leader_that_does_not_let_us_in_fail_at_once() -> None:
+def test_records_fail_immediately_if_authentication_with_the_leader_fails() -> None:
     async def main() -> None:
         logins = FakeLogins(dict(PASSWORDS))
         async with FakeCluster(2, logins=logins) as fake, asyncio.timeout(10):
@@ -339,7 +339,7 @@ def test_records_for_a_leader_that_does_not_let_us_in_fail_at_once() -> None:
 
 
 @pytest.mark.parametrize("group", ["", "billing"])
-def test_poll_tells_of_a_refusal_and_goes_on_when_it_is_cured(group: str) -> None:
+def test_poll_raises_an_authentication_error_and_recovers_once_it_is_fixed(group: str) -> None:
     async def main() -> None:
         logins = FakeLogins({"alice": "changed"})
         async with FakeCluster(logins=logins) as fake, asyncio.timeout(10):
@@ -360,7 +360,7 @@ def test_poll_tells_of_a_refusal_and_goes_on_when_it_is_cured(group: str) -> Non
                     try:
                         records = await consumer.poll(10_000)
                     except AuthenticationError:
-                        # Of an attempt before the cure.
+                        # This error is from an attempt made before the password was fixed.
                         pass
                 assert [record.value for record in records] == [b"a"]
                 assert topic.logs[0].end == 1
@@ -368,7 +368,7 @@ def test_poll_tells_of_a_refusal_and_goes_on_when_it_is_cured(group: str) -> Non
     asyncio.run(main())
 
 
-def test_credentials_are_made_of_librdkafka_s_names_as_well() -> None:
+def test_credentials_can_use_librdkafka_key_names() -> None:
     config = client_config(
         {
             "metadata.broker.list": "a:1",

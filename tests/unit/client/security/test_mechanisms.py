@@ -1,4 +1,4 @@
-"""Claims about what is said in each mechanism of SASL."""
+"""Tests for the messages of each SASL mechanism."""
 
 import base64
 
@@ -23,7 +23,7 @@ def example() -> ScramExchange:
     return ScramExchange(SHA_256, "user", PASSWORDS, NONCE)
 
 
-def test_scram_says_what_the_standard_says() -> None:
+def test_scram_matches_the_rfc_example() -> None:
     exchange = example()
     assert exchange.first == b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO"
     assert exchange.reply(FIRST) == PROOF
@@ -47,7 +47,7 @@ def test_scram_says_what_the_standard_says() -> None:
         (FIRST.replace(b"4096", "4096٣".encode()), "its salt or iteration count is invalid"),
     ],
 )
-def test_a_broker_that_asks_for_something_else_is_told_nothing(challenge: bytes, told: str) -> None:
+def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, told: str) -> None:
     with pytest.raises(ExchangeFailed, match=told):
         example().reply(challenge)
 
@@ -61,7 +61,7 @@ def test_a_broker_that_asks_for_something_else_is_told_nothing(challenge: bytes,
         (b"v=6rri", "could not prove"),
     ],
 )
-def test_a_broker_that_only_says_yes_is_not_believed(challenge: bytes, told: str) -> None:
+def test_a_server_without_a_valid_signature_is_rejected(challenge: bytes, told: str) -> None:
     exchange = example()
     exchange.reply(FIRST)
     with pytest.raises(ExchangeFailed, match=told):
@@ -69,7 +69,7 @@ def test_a_broker_that_only_says_yes_is_not_believed(challenge: bytes, told: str
 
 
 @given(name=st.text(min_size=1), password=st.text(min_size=1), mechanism=st.sampled_from(ScramMechanism))
-def test_whoever_knows_the_password_gets_in(name: str, password: str, mechanism: ScramMechanism) -> None:
+def test_scram_succeeds_with_the_right_password(name: str, password: str, mechanism: ScramMechanism) -> None:
     server = ScramServer(mechanism, {name: password})
     exchange = ScramExchange(mechanism, name, SaltedPasswords(mechanism, password), "nonce")
     first = server.answer(exchange.first)
@@ -81,7 +81,7 @@ def test_whoever_knows_the_password_gets_in(name: str, password: str, mechanism:
     assert exchange.reply(signature) is None
 
 
-def test_whoever_does_not_know_it_does_not() -> None:
+def test_scram_fails_with_a_wrong_password() -> None:
     server = ScramServer(SHA_256, {"user": "pen"})
     exchange = example()
     first = server.answer(exchange.first)
@@ -90,7 +90,7 @@ def test_whoever_does_not_know_it_does_not() -> None:
 
 
 @given(st.lists(st.binary() | st.sampled_from([FIRST, SIGNATURE]) | st.text().map(str.encode), max_size=3))
-def test_whatever_a_broker_says_is_answered_or_refused(challenges: list[bytes]) -> None:
+def test_any_server_message_is_answered_or_rejected(challenges: list[bytes]) -> None:
     exchange = example()
     for challenge in challenges:
         try:
@@ -101,7 +101,7 @@ def test_whatever_a_broker_says_is_answered_or_refused(challenges: list[bytes]) 
             return
 
 
-def test_a_delegation_token_is_named_as_one() -> None:
+def test_a_delegation_token_sets_the_tokenauth_extension() -> None:
     """KIP-48."""
     exchange = ScramExchange(SHA_256, "id", PASSWORDS, "nonce", is_token=True)
     assert exchange.first == b"n,,n=id,r=nonce,tokenauth=true"
@@ -113,7 +113,7 @@ def test_a_plain_password_is_sent_as_it_is() -> None:
     assert exchange.reply(b"") is None
 
 
-def test_a_token_is_sent_with_what_else_the_broker_is_told() -> None:
+def test_a_bearer_token_is_sent_with_its_extensions() -> None:
     exchange = BearerExchange("a.b-c_d", {"logicalCluster": "lkc-1"})
     assert exchange.first == b"n,,\1auth=Bearer a.b-c_d\1logicalCluster=lkc-1\1\1"
     assert exchange.reply(b"") is None
@@ -134,10 +134,12 @@ def test_a_token_is_sent_with_what_else_the_broker_is_told() -> None:
         ("a", {"b1": "c"}),
     ],
 )
-def test_what_would_change_the_message_is_no_token(token: str, extensions: dict[str, str]) -> None:
+def test_tokens_and_extensions_that_would_corrupt_the_message_are_rejected(
+    token: str, extensions: dict[str, str]
+) -> None:
     with pytest.raises(ValueError):
         BearerExchange(token, extensions)
 
 
-def test_no_password_is_shown() -> None:
+def test_repr_does_not_show_the_password() -> None:
     assert "pencil" not in repr(example()) + repr(PASSWORDS)

@@ -1,4 +1,4 @@
-"""Claims about TLS with brokers: whom a client believes, what it shows, and what it says when that fails."""
+"""Tests for client TLS: broker verification, client certificates and error messages."""
 
 import asyncio
 import os
@@ -40,7 +40,7 @@ def server(own: Issued | None = None, *, wants_certificates: bool = False) -> ss
 def ask(
     tls: ssl.SSLContext | None, settings: dict[str, Any], logins: FakeLogins | None = None, loop: Any = None
 ) -> None:
-    """One question of a client; raises what it gets to hear."""
+    """Send one request from a new client. Raises the client's error."""
 
     async def main() -> None:
         async with FakeCluster(tls=tls, logins=logins) as fake:
@@ -53,7 +53,7 @@ def ask(
 
 
 @pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
-def test_a_client_believes_whom_its_authority_vouches_for(loop: Any) -> None:
+def test_a_client_trusts_brokers_signed_by_its_ca(loop: Any) -> None:
     ask(server(), BELIEVING, loop=loop)
     own = {"ssl.key.pem": ALICE.key_pem("p").decode(), "ssl.key.password": "p"}
     own["ssl.certificate.pem"] = ALICE.chain.decode()
@@ -77,14 +77,14 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
 
 @pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
 @pytest.mark.parametrize("number", range(len(REFUSALS)))
-def test_who_is_not_believed_is_not_asked_again(number: int, loop: Any) -> None:
+def test_a_failed_tls_handshake_is_not_retried(number: int, loop: Any) -> None:
     tls, settings, told = REFUSALS[number]
     with pytest.raises(AuthenticationError, match=told) as refused:
         ask(tls(), settings, loop=loop)
     assert refused.value.code is ErrorCode.INVALID_CONFIG
 
 
-def test_any_host_will_do_for_who_says_so() -> None:
+def test_host_name_verification_can_be_disabled() -> None:
     broker = server(AUTHORITY.issue("broker", hosts=["kafka.example.com"]))
     ask(broker, {**BELIEVING, "ssl.endpoint.identification.algorithm": ""})
     ask(broker, {**BELIEVING, "ssl_endpoint_identification_algorithm": "none"})
@@ -101,8 +101,10 @@ def test_any_host_will_do_for_who_says_so() -> None:
         ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
     ],
 )
-def test_what_a_broker_objects_to_is_told(alert: str, own: dict[str, str], told: str | None) -> None:
-    """Java sends an alert when TLS 1.3 has begun already; other servers close."""
+def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str], told: str | None) -> None:
+    """With TLS 1.3, Java brokers send an alert after the client has finished its handshake. Other servers just
+    close.
+    """
     error = ssl.SSLError(1, "[SSL] ...")
     error.reason = alert
     refused = explain(client_config({"bootstrap.servers": "a:1", **own}), error, Endpoint("a", 1))
@@ -110,17 +112,17 @@ def test_what_a_broker_objects_to_is_told(alert: str, own: dict[str, str], told:
     assert str(refused).count("that it trusts") <= 1
 
 
-def test_a_broker_that_wants_certificates_may_close_without_a_word() -> None:
+def test_a_silent_close_after_the_handshake_suggests_a_client_certificate() -> None:
     with pytest.raises(ClientError, match="perhaps it requires a client certificate or does not trust this one"):
         ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
 
 
-def test_a_port_for_tls_may_close_without_a_word() -> None:
+def test_a_silent_close_on_a_plaintext_connection_suggests_tls() -> None:
     with pytest.raises(ClientError, match=r"perhaps it speaks TLS on this port.* -> set security.protocol=SSL"):
         ask(server(), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
 
-def test_a_port_for_tls_may_say_what_it_is_as_java_does() -> None:
+def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
     async def main() -> None:
         async def alert(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(b"\x15\x03\x03\x00\x02\x02P")
@@ -148,13 +150,13 @@ def test_a_port_for_tls_may_say_what_it_is_as_java_does() -> None:
         ({"ssl.enabled.protocols": ""}, "ssl.enabled.protocols is empty"),
     ],
 )
-def test_certificates_that_cannot_be_used_are_refused_by_the_constructor(settings: dict[str, Any], told: str) -> None:
+def test_unusable_certificates_are_rejected_by_the_constructor(settings: dict[str, Any], told: str) -> None:
     with pytest.raises(ConfigError, match=told) as refused:
         Admin({"bootstrap.servers": "a:1", "security.protocol": "SSL", **settings})
     assert "s3cret" not in str(refused.value)
 
 
-def test_renewed_files_count_from_the_next_connection_on(tmp_path: Path) -> None:
+def test_renewed_certificate_files_apply_to_new_connections(tmp_path: Path) -> None:
     own, authorities = tmp_path / "own.pem", tmp_path / "authorities.pem"
     own.write_bytes(ALICE.pem())
     authorities.write_bytes(AUTHORITY.pem)
@@ -163,7 +165,7 @@ def test_renewed_files_count_from_the_next_connection_on(tmp_path: Path) -> None
     broker = server(wants_certificates=True)
     assert shake_hands(tls.context(), broker) == ALICE.certificate
     assert tls.context() is tls.context()
-    # Whoever writes the new one may not be done with it.
+    # The new file may be only partly written.
     own.write_bytes(ALICE.pem()[:100])
     assert shake_hands(tls.context(), broker) == ALICE.certificate
     renewed = AUTHORITY.issue("alice")

@@ -1,4 +1,4 @@
-"""Claims about tokens: where they come from, how long they are used, and what is told when there is none."""
+"""Tests for OAuth tokens: sources, caching and error messages."""
 
 import asyncio
 import base64
@@ -25,7 +25,7 @@ Answer = tuple[int, dict[str, str], bytes]
 
 
 class Issuer:
-    """An authorization server; `answers` are (status, headers, body), the last one for ever."""
+    """A fake authorization server. `answers` are (status, headers, body); the last one repeats."""
 
     def __init__(self, *answers: Answer) -> None:
         self.answers = list(answers)
@@ -61,7 +61,7 @@ def source(issuer: Issuer, clock: HandClock, **more: Any) -> TokenEndpoint:
     return TokenEndpoint(f"http://127.0.0.1:{issuer.port}/token", "me", "s3cret:/", "", 5000, clock, **more)
 
 
-def test_a_token_is_asked_for_with_id_secret_and_scope() -> None:
+def test_a_token_is_requested_with_client_id_secret_and_scope() -> None:
     async def main() -> None:
         async with Issuer(issued("a")) as issuer:
             url = f"http://127.0.0.1:{issuer.port}/token"
@@ -90,13 +90,13 @@ def jwt(claims: dict[str, Any]) -> str:
     ],
     ids=range(4),
 )
-def test_a_token_is_used_for_four_fifths_of_its_life(answer: Answer) -> None:
+def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> None:
     async def main() -> None:
         clock = HandClock()
         async with Issuer(answer, issued("b", expires_in=100)) as issuer:
             tokens = source(issuer, clock)
             first = await tokens.token()
-            # Connections that open at the same time share one.
+            # Connections that open concurrently share one token.
             assert set(await asyncio.gather(*(tokens.token() for _ in range(5)))) == {first}
             clock.now = 79_999
             assert await tokens.token() == first
@@ -118,7 +118,7 @@ def test_a_token_is_used_for_four_fifths_of_its_life(answer: Answer) -> None:
         ((400, {}, b"<html>"), r"answered 400 X -> check the client id", True),
         ((503, {}, b""), "answered 503", False),
         ((429, {}, b"[]"), "answered 429", False),
-        # Whoever follows would show the secret to somebody else.
+        # Following the redirect would send the secret to another server.
         ((307, {"Location": "http://127.0.0.1:1/"}, b""), "answered 307", True),
         ((302, {"Location": "http://127.0.0.1:1/"}, b""), "answered 302", True),
         ((200, {}, b"{}"), "without an access_token", True),
@@ -128,7 +128,7 @@ def test_a_token_is_used_for_four_fifths_of_its_life(answer: Answer) -> None:
     ],
     ids=range(10),
 )
-def test_why_there_is_no_token_is_told(answer: Answer, told: str, is_final: bool) -> None:
+def test_a_failed_token_request_reports_the_reason(answer: Answer, told: str, is_final: bool) -> None:
     async def main() -> None:
         async with Issuer(answer) as issuer:
             await source(issuer, HandClock()).token()
@@ -152,7 +152,7 @@ VALUES = st.recursive(
         optional={"access_token": st.text() | st.builds(jwt, st.just({"exp": 1e400})) | VALUES, "expires_in": VALUES},
     ).map(lambda answer: json.dumps(answer).encode())
 )
-def test_whatever_is_answered_is_a_token_with_a_life_or_none(answer: bytes) -> None:
+def test_any_response_yields_a_token_with_a_lifetime_or_an_error(answer: bytes) -> None:
     try:
         token, life_s = token_in(answer, "https://example.com", 1000)
     except AuthenticationError:
@@ -161,7 +161,7 @@ def test_whatever_is_answered_is_a_token_with_a_life_or_none(answer: bytes) -> N
     assert 0 <= life_s < math.inf
 
 
-def test_an_issuer_that_is_away_may_come_back() -> None:
+def test_an_unreachable_issuer_is_a_retriable_error() -> None:
     async def main() -> None:
         async with Issuer(issued("a")) as issuer:
             pass
@@ -172,7 +172,7 @@ def test_an_issuer_that_is_away_may_come_back() -> None:
     assert refused.value.code is ErrorCode.NETWORK_EXCEPTION
 
 
-def test_a_file_is_read_each_time(tmp_path: Path) -> None:
+def test_a_token_file_is_reread_each_time(tmp_path: Path) -> None:
     file = tmp_path / "a token"
     config = client_config(
         {
@@ -203,11 +203,11 @@ class Provider:
 
 
 @pytest.mark.parametrize("given", ["t0ken", " t0ken\n", lambda: "t0ken", later, lambda: later(), Provider()])
-def test_a_program_gives_a_token_in_its_own_way(given: Any) -> None:
+def test_a_token_can_be_a_string_or_a_sync_or_async_callable(given: Any) -> None:
     assert asyncio.run(GivenToken(given).token()) == "t0ken"
 
 
-def test_a_function_that_waits_holds_nobody_up() -> None:
+def test_a_blocking_token_provider_does_not_block_the_event_loop() -> None:
     async def main() -> None:
         may_end = threading.Event()
 
@@ -238,7 +238,7 @@ def failing(error: Exception) -> Callable[[], str]:
         (lambda: 5, "returned int instead of a string", True),
     ],
 )
-def test_a_function_that_fails_is_told_of(provider: Any, told: str, is_final: bool) -> None:
+def test_a_failing_token_provider_is_reported(provider: Any, told: str, is_final: bool) -> None:
     with pytest.raises(ClientError, match=told) as refused:
         asyncio.run(GivenToken(provider).token())
     assert isinstance(refused.value, AuthenticationError) is is_final
@@ -253,13 +253,13 @@ def test_a_function_that_fails_is_told_of(provider: Any, told: str, is_final: bo
         ({"sasl.oauthbearer.token": "a", "sasl.oauthbearer.extensions": "b"}, "'b' is not name=value"),
     ],
 )
-def test_where_no_token_can_come_from_is_refused(settings: dict[str, str], told: str) -> None:
+def test_an_invalid_token_source_is_rejected(settings: dict[str, str], told: str) -> None:
     config = client_config({"bootstrap.servers": "a:1", "sasl.mechanism": "OAUTHBEARER", **settings})
     with pytest.raises(ConfigError, match=told):
         credentials_of(config, 1000, HandClock())
 
 
-def test_what_java_programs_paste_is_enough() -> None:
+def test_a_java_style_oauth_config_works() -> None:
     async def main() -> None:
         async with Issuer(issued("a")) as issuer:
             config = client_config(
