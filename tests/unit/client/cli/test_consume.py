@@ -100,7 +100,7 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
         ),
     ],
 )
-def test_a_missing_target_is_an_error_and_no_topic_is_auto_created(
+def test_a_missing_topic_partition_or_offset_is_an_error_and_creates_nothing(
     fake: FakeCluster, run: Run, arguments: list[str], code: int, told: str
 ) -> None:
     filled(fake)

@@ -369,7 +369,7 @@ def test_a_dynamic_member_leaves_with_a_reason_and_a_static_member_sends_no_leav
     assert static.it.leave() is None
 
 
-def test_a_rejected_commit_updates_the_membership() -> None:
+def test_a_rejected_commit_triggers_a_rejoin_or_the_lost_callback() -> None:
     member = Member("cooperative-sticky")
     member.join(A0)
     member.hear()

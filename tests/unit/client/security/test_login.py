@@ -203,7 +203,7 @@ def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
     assert len(on_connection(scenario).succeeded) == 2
 
 
-def test_requests_continue_while_reauthentication_is_due() -> None:
+def test_reauthentication_starts_between_80_and_96_percent_of_the_session() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         clock.now += int(LIFETIME_MS * 0.8)
         await connection.call(question("early"))

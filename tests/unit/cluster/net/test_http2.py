@@ -248,7 +248,7 @@ def test_keepalive_closes_a_silent_connection_unless_the_local_process_was_stall
     run(scenario)
 
 
-def test_a_length_prefix_alone_allocates_no_memory() -> None:
+def test_a_length_prefix_alone_causes_no_large_allocation() -> None:
     async def scenario() -> None:
         pair = Pair()
         _, served = pair.talk()
