@@ -14,6 +14,7 @@ import select
 import signal
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 
 log = logging.getLogger(__name__)
 
@@ -84,8 +85,9 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
     except BaseException:
         log.critical("%s failed", name, exc_info=True)
     finally:
-        sys.stdout.flush()
-        sys.stderr.flush()
+        for stream in (sys.stdout, sys.stderr):
+            with suppress(OSError, ValueError):
+                stream.flush()
         # Not sys.exit, which would run cleanup code inherited from the parent.
         os._exit(code)
 
@@ -124,7 +126,10 @@ def reap() -> list[tuple[int, int]]:
 
 def describe_exit(code: int) -> str:
     """Format an exit code, such as `exit code 3` or `killed by SIGKILL`."""
-    return f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
+    if code >= 0:
+        return f"exit code {code}"
+    # Real-time signals have no names.
+    return f"killed by {next((each.name for each in signal.Signals if each == -code), f'signal {-code}')}"
 
 
 def _set_name(name: str) -> None:

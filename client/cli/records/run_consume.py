@@ -136,10 +136,10 @@ async def _print_some(
     """
     records = await consumer.poll(_POLL_MS, max_records=None if remaining is None else min(remaining, _RECORDS_MAX))
     if options.exit_at_end:
-        beyond = [record for record in records if record.offset >= ends[TopicPartition(*record[:2])]]
+        beyond = [record for record in records if record.offset >= ends.get(TopicPartition(*record[:2]), 0)]
         for record in reversed(beyond):
             consumer.seek(TopicPartition(record.topic, record.partition), record.offset)
-        records = [record for record in records if record.offset < ends[TopicPartition(*record[:2])]]
+        records = [record for record in records if record.offset < ends.get(TopicPartition(*record[:2]), 0)]
     if records:
         out = sys.stdout.buffer
         out.write(b"".join(map(render, records)))
