@@ -75,7 +75,7 @@ def check_batches(
     batches = [(0, header)]
     if header.batch_length + batch.LOG_OVERHEAD != size:
         if origin is AppendOrigin.CLIENT:
-            raise KafkaError(ErrorCode.INVALID_RECORD, f"{size - header.size} bytes behind the one batch allowed")
+            raise KafkaError(ErrorCode.INVALID_RECORD, f"{size - header.size} bytes follow the only allowed batch")
         batches = list(batch.iterate_batches(buffer))
     for position, header in batches:
         _check_whole(buffer, position, header, config, origin)

@@ -177,7 +177,7 @@ class LeaderSession:
         refusals.
         """
         if len(self._refusals) > self._limits.refusals:
-            raise FrameError(f"{len(self._refusals)} refusals wait to be taken")
+            raise FrameError(f"the follower has not read {len(self._refusals)} refusals")
         self._echoes |= frame.hello.echoes
         self._reads_short_frames |= frame.hello.reads_short_frames
         for handle in frame.unsubscribe:
@@ -323,7 +323,7 @@ class LeaderSession:
             if subscription is None:
                 continue
             if end_offset > subscription.next_offset:
-                raise FrameError(f"offset {end_offset} is acknowledged, {subscription.next_offset} was not sent yet")
+                raise FrameError(f"offset {end_offset} is acknowledged, but only {subscription.next_offset} was sent")
             self._release(subscription.acknowledged(end_offset))
             subscription.partition.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
 

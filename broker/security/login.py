@@ -112,7 +112,9 @@ class Login:
             return _illegal_state("a mechanism was named in the middle of a login")
         mechanism = self.mechanisms.get(name)
         if mechanism is None:
-            reason = f"it asks for the mechanism {name[:40]!r}, and there are {', '.join(self.mechanisms)}"
+            reason = (
+                f"it asks for the mechanism {name[:40]!r}, but only these are enabled: {', '.join(self.mechanisms)}"
+            )
             return Refused(reason, reason, ErrorCode.UNSUPPORTED_SASL_MECHANISM)
         self._name = name
         self._exchange = mechanism.begin()

@@ -19,7 +19,7 @@ class PlainExchange:
         try:
             parts = token.decode().split("\0")
         except UnicodeDecodeError:
-            return _malformed("the token is no UTF-8")
+            return _malformed("the token is not valid UTF-8")
         if len(parts) != 3:
             return _malformed(f"the token has {len(parts)} parts, not 3")
         acts_as, name, password = parts

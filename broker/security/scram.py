@@ -73,7 +73,7 @@ class ScramExchange:
         try:
             text = token.decode()
         except UnicodeDecodeError:
-            return self._refused("a message is no UTF-8")
+            return self._refused("a message is not valid UTF-8")
         return self._on_first(text) if self._credential is None else self._on_final(text, self._credential)
 
     def _on_first(self, text: str) -> Challenge | Refused:

@@ -149,7 +149,9 @@ def _whole_batches(data: memoryview) -> list[tuple[int, BatchHeader]]:
             break
         header = parse_header(data, position)
         if header.last_offset_delta < 0:
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"a batch ends {-header.last_offset_delta} before its start")
+            raise KafkaError(
+                ErrorCode.CORRUPT_MESSAGE, f"a batch has a last offset delta of {header.last_offset_delta}"
+            )
         batches.append((position, header))
         position += header.size
     return batches

@@ -67,7 +67,7 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
             values[key], variables[key] = value, variable
             warnings += escape_warnings(variable, text)
             if "\n" in value and "\\n" not in text and not key.endswith(_MULTILINE):
-                warnings.append(f"{variable} has several lines, which all count here; Kafka would read only the first")
+                warnings.append(f"{variable} has several lines, which are all used; Kafka would read only the first")
     for variable in _CLUSTER_IDS:
         text = environment.get(variable, "").strip()
         if not text or "blumfeld.cluster.id" in values:

@@ -77,7 +77,7 @@ def broker_link(properties: BrokerProperties, listener: str, listener_protocol: 
         if protocol == "SSL":
             raise _no_stores(f"{PROTOCOL_KEY}=SSL")
         raise ConfigError(
-            f"{PROTOCOL_KEY}={protocol}, but brokers would meet on listener {listener}, which speaks "
+            f"{PROTOCOL_KEY}={protocol}, but the inter-broker listener {listener} uses "
             f"{listener_protocol}: add a {protocol} listener, or name it in {LISTENER_KEY}"
         )
     return _link(properties, listener, protocol, _BROKER_MECHANISM_KEY)
@@ -176,5 +176,5 @@ def _login_by(mechanism: str, settings: MechanismSettings) -> NodeLogin | None:
 def _no_stores(cause: str) -> ConfigError:
     return ConfigError(
         f"{cause} needs ssl.keystore.location, with this node's private key and certificate, and "
-        "ssl.truststore.location, with the authority that signed those of all nodes"
+        "ssl.truststore.location, with the CA that signed the certificates of all nodes"
     )

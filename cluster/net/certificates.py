@@ -80,7 +80,7 @@ class RenewableCertificates:
         try:
             renewed = self._load()
         except ValueError as error:
-            log.error("the certificates were changed and cannot be used, so the earlier ones stay: %s", error)
+            log.error("the changed certificates cannot be used, so the previous ones stay in use: %s", error)
             return
         if renewed != self._current:
             self._current = renewed

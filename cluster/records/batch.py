@@ -153,7 +153,7 @@ def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         raise KafkaError(
             ErrorCode.CORRUPT_MESSAGE,
             f"the batch at byte {position} has length {header.batch_length}, "
-            f"possible is {BATCH_LENGTH_MIN} to {remaining - LOG_OVERHEAD}",
+            f"it must be from {BATCH_LENGTH_MIN} to {remaining - LOG_OVERHEAD}",
         )
     return header
 

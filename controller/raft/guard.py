@@ -129,7 +129,7 @@ def check(library: ModuleType, version: str) -> None:
     known = getattr(getattr(getattr(sync_obj, "__init__", None), "__code__", None), "co_names", ())
     missing += [name for name in ATTRIBUTES if name not in known]
     if missing:
-        raise UnsupportedLibrary(f"pysyncobj {version} lacks {', '.join(missing)}: not the published library")
+        raise UnsupportedLibrary(f"pysyncobj {version} lacks {', '.join(missing)}: reinstall it from PyPI")
 
 
 def _patch() -> None:

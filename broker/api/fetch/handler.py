@@ -401,7 +401,7 @@ def _diverges(partition: Partition, request: FetchPartition, data: PartitionData
     if epoch == UNDEFINED_EPOCH or end_offset == UNDEFINED_OFFSET or request.fetch_offset < data.log_start_offset:
         raise KafkaError(
             ErrorCode.OFFSET_OUT_OF_RANGE,
-            f"offset {request.fetch_offset} after epoch {request.last_fetched_epoch} cannot be placed in this log",
+            f"offset {request.fetch_offset} after epoch {request.last_fetched_epoch} is not in this log's epochs",
         )
     if epoch == request.last_fetched_epoch and end_offset >= request.fetch_offset:
         return False

@@ -157,7 +157,7 @@ class GroupShard:
             self._end_members(group_id)
 
     def _replay_consumer(self, key: GroupKey, value: bytes | None) -> None:
-        assert not isinstance(key, OffsetCommitKey | GroupMetadataKey), "told apart before"
+        assert not isinstance(key, OffsetCommitKey | GroupMetadataKey), "the caller handles these keys"
         group = self._groups.get(key.group_id)
         if not isinstance(group, ConsumerGroup):
             if value is None:
@@ -469,7 +469,7 @@ class GroupShard:
         held = self._offsets.count + self._offsets.open_count
         count = held + sum(self._offsets.get(ref) is None for ref in refs)
         if count > max(offsets_max, held):
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"there is room for {offsets_max} committed offsets")
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"the limit of {offsets_max} committed offsets is reached")
 
     def _check_partition(self, topic: str, partition: int) -> ErrorCode:
         found = self._context.image.topic(topic)
