@@ -26,7 +26,7 @@ settings = TokenSettings(
     clock_skew_ms=0,
 )
 token = jwt.encode({"sub": "alice", "iat": 0, "exp": 60}, KEY, "ES256")
-assert SignedTokens(settings, Keys()).judge(token, 0).name == "alice"
+assert SignedTokens(settings, Keys()).validate(token, 0).name == "alice"
 
 text = b" ".join(b"%d" % (number * number % 4999) for number in range(10_000))
 assert len(compress(CompressionType.LZ4, text, 12)) < len(compress(CompressionType.LZ4, text, 9)), (
