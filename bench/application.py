@@ -17,7 +17,7 @@ class Done(NamedTuple):
     """What was acknowledged, or read."""
 
     records: int
-    #: Of their values.
+    #: The bytes of their values.
     bytes: int
     seconds: float
 

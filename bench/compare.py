@@ -235,7 +235,7 @@ def main() -> None:
 
 
 def end(number: int, frame: object) -> None:
-    """Whoever ends this program ends the clusters, too. Told again, as make does, it must not leave that half done."""
+    """Exit so that the clusters are stopped too. Ignore a second signal, which make sends, during that cleanup."""
     signal.signal(number, signal.SIG_IGN)
     sys.exit(1)
 

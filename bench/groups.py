@@ -123,7 +123,7 @@ _MOVING = (
 
 
 def _code(answer: Any) -> ErrorCode:
-    """Of the whole answer, or of its first part."""
+    """Return the error code of the response, or of its first part."""
     for name in ("groups", "topics"):
         parts = getattr(answer, name, None)
         if parts:

@@ -9,7 +9,7 @@ from load import Records
 _TIMEOUT_S = 120
 _TOOLS = ("java", "-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{tools.KAFKA}/*")
 _SENT = re.compile(r"^(\d+) records sent, ([\d.]+) records/sec", re.MULTILINE)
-#: Of the settings that their users change first; the defaults send far smaller batches.
+#: The settings that users tune first. The defaults send far smaller batches.
 _BATCHED = ("acks=all", "linger.ms=5", "batch.size=1000000", "buffer.memory=100000000")
 
 

@@ -22,7 +22,7 @@ from workloads import ORDINARY, Application
 _RUN_S = 2.5
 _RUNS = 2
 _TIMEOUT_S = 120
-#: Of the whole machine, on the clock of `time.monotonic`. Python has no frame pointers, so stacks are copied.
+#: Profile the whole machine, on the clock of `time.monotonic`. Python has no frame pointers, so stacks are copied.
 _RECORD = ("perf", "record", "-qa", "-e", "cpu-clock", "-F", "999", "-k", "monotonic", "--call-graph", "dwarf,12000")
 _PRINT = ("perf", "script", "--no-inline", "-F", "comm,ip,sym")
 #: Until perf takes samples.

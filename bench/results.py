@@ -34,7 +34,7 @@ Figures = Mapping[str, float]
 
 @dataclass(slots=True)
 class Results:
-    """Of some workloads."""
+    """The results of a set of workloads."""
 
     #: The clusters, ours first.
     clusters: tuple[str, str]

@@ -97,7 +97,7 @@ def clocked(what: str, work: Callable[[], T]) -> T:
 
 
 def open_files(pids: Iterable[int]) -> int:
-    """Of the process that has most of them open."""
+    """Return the highest number of open files among the processes."""
     return max(len(list(Path(f"/proc/{pid}/fd").iterdir())) for pid in pids)
 
 

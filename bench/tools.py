@@ -27,7 +27,7 @@ _GO_MODULE = ROOT / "tests" / "interop" / "go"
 _CARRIER = "node-rdkafka@3.6.1"
 _LIBRDKAFKA = TOOLS / "librdkafka"
 _CONFIGURE = ("./configure", "--disable-ssl", "--disable-gssapi", "--disable-curl", "--disable-zstd")
-#: Of one step; fetching the jars is the longest.
+#: The timeout of one step. Fetching the jars is the longest.
 _TIMEOUT_S = 900
 
 APPLICATION = TOOLS / "application"

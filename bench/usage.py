@@ -59,7 +59,7 @@ def compiling_s(pids: Iterable[int]) -> float:
 
 
 def machine_ticks() -> Ticks:
-    """Of all processors, so far."""
+    """Return the ticks of all processors so far."""
     all_processors = (_PROC / "stat").read_text().partition("\n")[0]
     user, nice, system, _idle, _waiting, interrupts, soft_interrupts, stolen = map(int, all_processors.split()[1:9])
     return Ticks(user + nice + system + interrupts + soft_interrupts + stolen, stolen)
@@ -78,7 +78,7 @@ def memory_mb(pids: Iterable[int]) -> float:
 
 
 def _stat(folder: Path) -> Stat | None:
-    """Of a process or a thread, by its folder in /proc; None when it is gone."""
+    """Read the stat file of a process or thread from its directory in /proc. None if it has exited."""
     try:
         text = (folder / "stat").read_text()
     except OSError:

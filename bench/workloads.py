@@ -34,7 +34,7 @@ from silence import Trickle
 BATCHED: Settings = {"linger.ms": 5, "batch.size": 1_000_000}
 #: Requests of one record, many of them in flight.
 UNBATCHED: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1000}
-#: Whoever wants answers soon does not wait for company. Five requests at once are what idempotent producers allow.
+#: Low-latency settings: no linger, and the five requests in flight that idempotent producers allow.
 PROMPT: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 
 #: The figure that says which share of the nodes' processor time went into Java's compiler.
@@ -42,8 +42,8 @@ COMPILING = "compiling_share"
 
 #: Shorter runs say little: a client that has to try again once loses half a second.
 _TELLING_S = 1.0
-#: Of values that are stored as they are. With three copies of more the system makes writers wait for the disk, and it
-#: would be the disk that is measured.
+#: The limit for uncompressed values. With three copies of more, writers wait for the disk, which would then be what is
+#: measured.
 _STORED_MB_MAX = 400
 #: What is written for each second of a run that reads, and how often it is read.
 _READ_MB_S = 100
@@ -368,7 +368,7 @@ def _memory_of_a_node(cluster: Cluster) -> float:
 
 
 def _leader(cluster: Cluster, topic: str) -> int:
-    """Of partition 0."""
+    """Return the leader of partition 0."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     return int(admin.list_topics(topic, timeout=10).topics[topic].partitions[0].leader)
 

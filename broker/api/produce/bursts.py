@@ -30,7 +30,7 @@ BATCH_SIZE_MAX: Final = 8 * 1024
 #: What a request begins with: its size; one number for API key and version; the correlation id.
 _HEAD: Final = Struct(">iii")
 _HEAD_SIZE: Final = 12
-#: Of a batch's header: length, attributes, producer id, number of records.
+#: Fields of a batch's header: length, attributes, producer id, number of records.
 _BATCH: Final = Struct(">8xi9xh20xq6xi")
 #: The end of a request of a flexible version: partition, topic and request have no tagged fields.
 _NO_TAGS: Final = b"\0\0\0"
