@@ -68,7 +68,7 @@ echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blum
 
 quietly image.log docker run --rm --network none --entrypoint python blumfeld -c '
 import os, shutil, ssl, sys
-from blumfeld.broker import connection
+from blumfeld.broker.network import connection
 assert ssl.create_default_context().cert_store_stats()["x509_ca"], "the image trusts no certificate authority"
 assert os.path.exists("/var/lib/dpkg/status"), "scanners find no list of packages"
 assert not shutil.which("gcc"), "the compiler is in the image"

@@ -9,7 +9,15 @@ from tests.sim.scenario import draw_with_copiers, draw_with_groups
 
 ROOT = Path(__file__).parents[2]
 #: These belong to one request, or count down to zero and stop, so they cannot drift.
-SHORT_LIVED = {"outstanding", "_outstanding", "_missing", "_size", "_room", "_refused_requests", "_quick_passes_left"}
+SHORT_LIVED = {
+    "outstanding",
+    "_outstanding",
+    "_missing",
+    "_size",
+    "_bytes_left",
+    "_refused_requests",
+    "_quick_passes_left",
+}
 
 
 def test_every_counter_that_a_server_lowers_has_a_rule():
