@@ -58,7 +58,7 @@ def test_a_token_without_a_mechanism_is_refused() -> None:
 def test_a_disabled_mechanism_is_rejected_with_the_enabled_mechanisms() -> None:
     found = refusal(login().on_handshake("GSS\nAPI" * 100))
     assert found.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM
-    assert "there are PLAIN, ASKING" in found.reason
+    assert "enabled: PLAIN, ASKING" in found.reason
     assert len(found.reason) < 200
     assert "\n" not in found.reason
 
