@@ -309,9 +309,13 @@ async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: in
         began = time.monotonic()
         for minute in range(minutes + 1):
             pids = [pid for node in cluster.nodes for pid in processes_of([node.pid or 0])]
-            journals = [path for node in cluster.nodes for path in (node.folder / "data/__cluster_metadata").rglob("*")]
+            journals = [
+                path for node in cluster.nodes for path in (node.directory / "data/__cluster_metadata").rglob("*")
+            ]
             journal_mb = sum(path.stat().st_size for path in journals if path.is_file()) / 2**20 / len(cluster.nodes)
-            folders = sum(len(list((node.folder / "data").iterdir())) for node in cluster.nodes) // len(cluster.nodes)
+            folders = sum(len(list((node.directory / "data").iterdir())) for node in cluster.nodes) // len(
+                cluster.nodes
+            )
             tell(
                 f"after {made:6} topics",
                 f"{memory_mb(pids) / len(cluster.nodes):6.1f} MB a node, {open_files(pids):4} files, journal "

@@ -20,8 +20,8 @@ _PREFIX = f"{__package__}."
 
 def find(hook: Any, name: str) -> ModuleSpec | None:
     """Return the spec for an old module name, or None. `hook` is this finder's entry in `sys.meta_path`."""
-    package, _, inner = name.partition(".")
-    if inner:
+    package, _, submodule = name.partition(".")
+    if submodule:
         spec = getattr(sys.modules.get(package), "__spec__", None)
         if spec is None or not isinstance(spec.loader, _AliasLoader):
             return None
@@ -51,6 +51,6 @@ class _AliasLoader(Loader):
     def get_code(self, name: str) -> CodeType | None:
         """Return the real module's code, so that `python -m` works with the old name."""
         real = find_spec(_PREFIX + name)
-        assert real is not None, "it was found before"
+        assert real is not None, "`find` located this module"
         code: CodeType | None = getattr(real.loader, "get_code")(real.name)  # noqa: B009
         return code

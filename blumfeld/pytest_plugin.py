@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 _NODES = 3
 _MARKER = """\
-blumfeld(nodes=3, settings={}, partitions=1): the nodes of blumfeld_cluster, their keys of server.properties, and the \
-partitions of blumfeld_topic"""
+blumfeld(nodes=3, settings={}, partitions=1): the node count and server.properties settings of blumfeld_cluster, and \
+the partition count of blumfeld_topic"""
 #: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of controller decisions shown in a test's failure report.
@@ -25,7 +25,7 @@ _DECISIONS_MAX = 50
 
 _clusters = pytest.StashKey[list["Cluster"]]()
 _specs = pytest.StashKey[dict[str, "_ClusterSpec"]]()
-_began = pytest.StashKey[float]()
+_test_start_time = pytest.StashKey[float]()
 
 
 class _ClusterSpec:
@@ -43,14 +43,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("blumfeld").addoption(
         "--blumfeld-bootstrap",
         metavar="HOST:PORT",
-        help="Tests get this cluster instead of one of their own; those that break or configure nodes are skipped.",
+        help="Use this existing cluster. Tests that inject faults or configure nodes are skipped.",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     external = config.getoption("--blumfeld-bootstrap")
     if external and not all(re.fullmatch(r".+:\d+", address) for address in external.split(",")):
-        raise pytest.UsageError(f"--blumfeld-bootstrap={external}: it takes HOST:PORT, or several with commas between")
+        raise pytest.UsageError(f"--blumfeld-bootstrap={external}: expected a comma-separated list of HOST:PORT")
     config.addinivalue_line("markers", _MARKER)
     config.stash[_clusters] = []
     config.stash[_specs] = {}
@@ -70,15 +70,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 def _marker_options(test: pytest.Item) -> dict[str, Any]:
     """Merge the marker arguments of a test, its class and its module. The closest marker wins."""
-    found: dict[str, Any] = {}
+    options: dict[str, Any] = {}
     for marker in reversed(list(test.iter_markers("blumfeld"))):
         if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions"}:
             raise pytest.UsageError(f"{test.nodeid}: the marker is {_MARKER}")
-        found |= marker.kwargs
-    return found
+        options |= marker.kwargs
+    return options
 
 
-def _running(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
+def _run_cluster(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
     from blumfeld.testing import local_cluster
 
     with local_cluster(spec.nodes, settings=spec.settings) as cluster:
@@ -90,7 +90,7 @@ def _running(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
 @pytest.fixture(scope="session")
 def _blumfeld_default_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
     """The default cluster. It runs for the whole session, even while clusters for marked tests run."""
-    yield from _running(request.config, _ClusterSpec(_NODES, {}))
+    yield from _run_cluster(request.config, _ClusterSpec(_NODES, {}))
 
 
 @pytest.fixture(scope="session")
@@ -99,13 +99,13 @@ def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
     external = request.config.getoption("--blumfeld-bootstrap")
     spec = getattr(request, "param", None)
     if external and spec is not None:
-        pytest.skip(f"it needs {spec}, but --blumfeld-bootstrap={external} cannot be reconfigured")
+        pytest.skip(f"the test needs {spec}, but --blumfeld-bootstrap={external} cannot be reconfigured")
     elif external:
         from blumfeld.testing import Cluster
 
         yield Cluster(external)
     elif spec is not None:
-        yield from _running(request.config, spec)
+        yield from _run_cluster(request.config, spec)
     else:
         yield request.getfixturevalue("_blumfeld_default_cluster")
 
@@ -122,7 +122,7 @@ def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) 
 def blumfeld_chaos(blumfeld_cluster: "Cluster") -> "Cluster":
     """The same cluster, for a test that injects faults. Skips the test if the cluster is external."""
     if not blumfeld_cluster.is_local:
-        pytest.skip(f"the nodes of {blumfeld_cluster.bootstrap_servers} were not started here: they are left alone")
+        pytest.skip(f"the nodes of {blumfeld_cluster.bootstrap_servers} are external: cannot inject faults")
     return blumfeld_cluster
 
 
@@ -132,10 +132,12 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
     """Add the controllers' decisions during a failed test, with their causes, to the test's report."""
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
-        item.stash[_began] = call.start
+        item.stash[_test_start_time] = call.start
     cluster: Cluster | None = getattr(item, "funcargs", {}).get("blumfeld_cluster")
     if report.failed and cluster is not None and cluster.is_local:
-        report.sections.append(("what the controllers decided meanwhile", _decisions(cluster, item.stash[_began])))
+        report.sections.append(
+            ("controller decisions during the test", _decisions(cluster, item.stash[_test_start_time]))
+        )
 
 
 def _decisions(cluster: "Cluster", since: float) -> str:
@@ -145,9 +147,9 @@ def _decisions(cluster: "Cluster", since: float) -> str:
         lines = cluster.decisions(since)
     except ClusterError as error:
         return f"not available: {error}"
-    left_out = len(lines) - _DECISIONS_MAX
-    if left_out > 0:
-        lines[:left_out] = [f"... {left_out} more"]
+    omitted = len(lines) - _DECISIONS_MAX
+    if omitted > 0:
+        lines[:omitted] = [f"... {omitted} more"]
     return "\n".join(lines) or "nothing"
 
 

@@ -25,7 +25,7 @@ def main(arguments: Sequence[str]) -> int:
     alive = brokers_seen_by(host.strip("[]"), int(port))
     if alive and alive.issuperset(map(int, node_ids)):
         return 0
-    print(f"the broker at {address} does not answer or is not in service; it names {sorted(alive)}")
+    print(f"the broker at {address} does not respond or is not in service; live brokers: {sorted(alive)}")
     return 1
 
 

@@ -6,10 +6,10 @@ import click
 
 #: Subcommand -> its one-line summary, in the order shown by --help.
 COMMANDS = {
-    "demo": "Three nodes, a killed leader, nothing lost: ten seconds.",
+    "demo": "Show a leader failover on three nodes in ten seconds.",
     "up": "Start a cluster on this machine.",
     "down": "Stop a local cluster.",
-    "run": "Run a command with a cluster of its own.",
+    "run": "Run a command with a temporary cluster.",
     "node": "Kill, stop, start, pause, resume a node of a local cluster.",
     "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
@@ -20,7 +20,7 @@ COMMANDS = {
     "consume": "Print records.",
     "cat": "Produce, consume and list with the flags of kcat.",
     "group": "List, describe, seek, delete consumer groups.",
-    "transaction": "List, describe, abort transactions; find those that hang.",
+    "transaction": "List, describe, abort transactions; find hanging ones.",
     "user": "Create, list, delete users and their passwords.",
     "acl": "Manage access control lists.",
     "quota": "Set and list client quotas.",
@@ -107,7 +107,7 @@ class LazyGroup(click.Group):
             return super().invoke(ctx)
         except ValueError as error:
             if _is_encoding_error(error):
-                raise click.UsageError("a name or value is not UTF-8: let your terminal write UTF-8") from None
+                raise click.UsageError("a name or value is not UTF-8: set your terminal's encoding to UTF-8") from None
             raise
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -140,7 +140,7 @@ def main() -> None:
 
     \b
       blumfeld up                                    three nodes on this machine
-      blumfeld topic create orders -p 3 -r 3         a topic with three copies of everything
+      blumfeld topic create orders -p 3 -r 3         a topic with 3 partitions and 3 replicas
       echo hello | blumfeld produce orders
       blumfeld consume orders --from beginning -e
     """

@@ -13,13 +13,13 @@ import click
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: others can see it."
+SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
 PATH = click.Path(path_type=Path)
 
 
 @contextmanager
-def _reporting_errors(what: str) -> Iterator[None]:
-    """Convert config, local-cluster and OS errors to a one-line message prefixed with `what`, and exit code 1."""
+def _reporting_errors(prefix: str) -> Iterator[None]:
+    """Convert config, local-cluster and OS errors to a one-line message prefixed with `prefix`, and exit code 1."""
     from cluster.config.values import ConfigError
     from node.local.cluster import ClusterError
     from node.runtime.node_lock import NodeRunning
@@ -30,11 +30,11 @@ def _reporting_errors(what: str) -> Iterator[None]:
         # The reader closed the pipe, which click handles.
         raise
     except (ClusterError, ConfigError, NodeRunning) as error:
-        raise click.ClickException(f"{what}: {error}") from None
+        raise click.ClickException(f"{prefix}: {error}") from None
     except OSError as error:
         from client.cli.failures import describe_os_error
 
-        raise click.ClickException(f"{what}: {describe_os_error(error)}") from None
+        raise click.ClickException(f"{prefix}: {describe_os_error(error)}") from None
 
 
 def _settings_options(command: F) -> F:
@@ -47,25 +47,25 @@ def _settings_options(command: F) -> F:
             help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
         ),
         click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
-        click.option("-c", "--config", "option", type=PATH, metavar="FILE", help="The same as FILE."),
+        click.option("-c", "--config", "config_option", type=PATH, metavar="FILE", help="The same as FILE."),
         click.argument("file", type=PATH, required=False),
     ):
         command = option(command)
     return command
 
 
-def _one_file(file: Path | None, option: Path | None) -> Path | None:
-    if file is not None and option is not None:
-        raise click.UsageError(f"{file} and -c {option} are two files; a node has one")
-    return file or option
+def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
+    if file is not None and config_option is not None:
+        raise click.UsageError(f"both {file} and -c {config_option} were given; pass only one config file")
+    return file or config_option
 
 
 @click.command()
 @_settings_options
-def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
+def serve(file: Path | None, config_option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
     """Run one node in the foreground, until SIGTERM or Ctrl-C.
 
-    FILE is its server.properties. Without one, the node is a cluster of its own on 127.0.0.1:9092, with its data in
+    FILE is its server.properties. Without one, the node runs as a one-node cluster on 127.0.0.1:9092, with its data in
     ./blumfeld-data. Variables such as KAFKA_NODE_ID (or KAFKA_CFG_NODE_ID) set the key node.id.
 
     \b
@@ -75,7 +75,7 @@ def serve(file: Path | None, option: Path | None, assignments: tuple[str, ...], 
     from node.runtime.serving import serve_node
 
     with _reporting_errors("this node cannot start"):
-        sys.exit(serve_node(_one_file(file, option), assignments, {} if no_environment else os.environ))
+        sys.exit(serve_node(_config_file(file, config_option), assignments, {} if no_environment else os.environ))
 
 
 @click.command()
@@ -91,9 +91,9 @@ def completion(ctx: click.Context, shell: str) -> None:
     """
     from click.shell_completion import get_completion_class
 
-    found = get_completion_class(shell)
-    assert found is not None, f"click knows {shell}"
-    click.echo(found(ctx.find_root().command, {}, "blumfeld", "_BLUMFELD_COMPLETE").source())
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None, f"click supports {shell}"
+    click.echo(completion_class(ctx.find_root().command, {}, "blumfeld", "_BLUMFELD_COMPLETE").source())
 
 
 @click.group()
@@ -103,7 +103,7 @@ def config() -> None:
 
 @config.command()
 @_settings_options
-def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
+def check(file: Path | None, config_option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
     """Validate FILE and print the node's roles and ports, without starting the node.
 
     \b
@@ -113,7 +113,7 @@ def check(file: Path | None, option: Path | None, assignments: tuple[str, ...], 
     from node.runtime.serving import read_settings
 
     with _reporting_errors("this node cannot start"):
-        settings = read_settings(_one_file(file, option), assignments, {} if no_environment else os.environ)
+        settings = read_settings(_config_file(file, config_option), assignments, {} if no_environment else os.environ)
         errors, lines = check_settings(settings)
     for line in (*errors, *lines):
         click.echo(line, err=bool(errors))
@@ -132,10 +132,12 @@ def keys(words: tuple[str, ...]) -> None:
 
 
 @click.command()
-@click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Nodes of a new cluster.  [default: 3]")
-@click.option("--dir", "folder", type=PATH, help="The cluster's directory; by default a temporary one.")
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Number of nodes in a new cluster.  [default: 3]")
+@click.option("--dir", "directory", type=PATH, help="The cluster's directory; by default a temporary one.")
 @click.option(
-    "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
+    "--port",
+    type=click.IntRange(1, 65000),
+    help="Port of the first node; the others use the next ports.  [default: 19092]",
 )
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
 @click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
@@ -147,7 +149,7 @@ def keys(words: tuple[str, ...]) -> None:
 @click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
 def up(
     nodes: int | None,
-    folder: Path | None,
+    directory: Path | None,
     port: int | None,
     assignments: tuple[str, ...],
     tls: bool,
@@ -161,24 +163,24 @@ def up(
 
     \b
       blumfeld up                        three nodes on 127.0.0.1:19092-19094, deleted on exit
-      blumfeld up --dir lab --detach     three nodes that stay, until: blumfeld down --dir lab
+      blumfeld up --dir lab --detach     keep running until: blumfeld down --dir lab
       blumfeld up -n 1 --set num.partitions=6
       blumfeld up --secure               a cluster with TLS, users and ACLs
     """
     from node.local.up import bring_up
 
     with _reporting_errors("the cluster cannot start"):
-        sys.exit(bring_up(nodes, folder, port, assignments, tls=tls, detach=detach, logins=secure))
+        sys.exit(bring_up(nodes, directory, port, assignments, tls=tls, detach=detach, with_sasl=secure))
 
 
-class _NoCluster(click.ClickException):
-    """A cluster startup failure. As in `timeout` and `docker run`, exit code 125 sets it apart from the command's."""
+class _ClusterStartFailed(click.ClickException):
+    """A cluster startup failure. As in `docker run`, exit code 125 distinguishes it from a failure of the command."""
 
     exit_code = 125
 
 
 @click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Nodes of the cluster.")
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Number of nodes.")
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> None:
@@ -201,12 +203,14 @@ def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> N
         with _reporting_errors("the cluster cannot start"):
             sys.exit(run_with_cluster(command, nodes, parse_assignments(assignments)))
     except click.ClickException as error:
-        raise _NoCluster(error.message) from None
+        raise _ClusterStartFailed(error.message) from None
 
 
 @click.command()
 @click.option(
-    "--port", type=click.IntRange(1, 65000), help="Port of the first node; the others follow.  [default: 19092]"
+    "--port",
+    type=click.IntRange(1, 65000),
+    help="Port of the first node; the others use the next ports.  [default: 19092]",
 )
 def demo(port: int | None) -> None:
     """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""
@@ -220,13 +224,13 @@ def demo(port: int | None) -> None:
 
 
 @click.command()
-@click.option("--dir", "folder", type=PATH, required=True, help="The cluster's directory.")
-def down(folder: Path) -> None:
+@click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
+def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from node.local.cluster import load, stop_all
 
     with _reporting_errors("the cluster cannot be stopped"):
-        cluster = load(folder)
+        cluster = load(directory)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)
         cluster.save()
@@ -238,68 +242,68 @@ def down(folder: Path) -> None:
 
 @click.group()
 def node() -> None:
-    """Kill, stop, start, pause and resume nodes of a local cluster, and watch what the others do."""
+    """Kill, stop, start, pause and resume nodes of a local cluster, to test failures."""
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
-_DIR = click.option("--dir", "folder", type=PATH, required=True, help="The cluster's directory.")
+_DIR = click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
 
 
 @node.command()
 @_NODE_ID
 @_DIR
-def kill(node_id: int, folder: Path) -> None:
+def kill(node_id: int, directory: Path) -> None:
     """Kill all processes of node N with SIGKILL, to simulate a crash."""
-    _signal(node_id, folder, signal.SIGKILL, "killed", wait=True)
+    _signal(node_id, directory, signal.SIGKILL, "killed", wait=True)
 
 
 @node.command()
 @_NODE_ID
 @_DIR
-def stop(node_id: int, folder: Path) -> None:
+def stop(node_id: int, directory: Path) -> None:
     """Stop node N gracefully, moving its partition leaderships first."""
-    _signal(node_id, folder, signal.SIGTERM, "stopped", wait=True)
+    _signal(node_id, directory, signal.SIGTERM, "stopped", wait=True)
 
 
 @node.command()
 @_NODE_ID
 @_DIR
-def pause(node_id: int, folder: Path) -> None:
+def pause(node_id: int, directory: Path) -> None:
     """Freeze node N with SIGSTOP: its connections stay open, but it does not respond."""
-    _signal(node_id, folder, signal.SIGSTOP, "paused", wait=False)
+    _signal(node_id, directory, signal.SIGSTOP, "paused", wait=False)
 
 
 @node.command()
 @_NODE_ID
 @_DIR
-def resume(node_id: int, folder: Path) -> None:
+def resume(node_id: int, directory: Path) -> None:
     """Resume the paused node N."""
-    _signal(node_id, folder, signal.SIGCONT, "resumed", wait=False)
+    _signal(node_id, directory, signal.SIGCONT, "resumed", wait=False)
 
 
 @node.command()
 @_NODE_ID
 @_DIR
-def start(node_id: int, folder: Path) -> None:
+def start(node_id: int, directory: Path) -> None:
     """Restart node N with its existing data."""
     from node.local.cluster import load
     from node.local.up import start_nodes
 
     with _reporting_errors(f"node {node_id} cannot start"):
-        cluster = load(folder)
+        cluster = load(directory)
         seconds = start_nodes(cluster, [cluster.node(node_id)])
         cluster.save()
     click.echo(f"node {node_id} started in {seconds:.2f} s")
 
 
-def _signal(node_id: int, folder: Path, number: signal.Signals, done: str, *, wait: bool) -> None:
+def _signal(node_id: int, directory: Path, signal_number: signal.Signals, past_tense: str, *, wait: bool) -> None:
     from node.local.cluster import ClusterError, load, signal_node, wait_until_down
 
-    with _reporting_errors(f"node {node_id} was not {done}"):
-        cluster = load(folder)
-        found = cluster.node(node_id)
-        signal_node(found, number, whole_group=number is not signal.SIGTERM)
-        if wait and not wait_until_down(found, 30.0):
-            raise ClusterError(f"its processes still run after 30 s; see {found.log_file}")
+    with _reporting_errors(f"node {node_id} was not {past_tense}"):
+        cluster = load(directory)
+        local_node = cluster.node(node_id)
+        signal_node(local_node, signal_number, whole_group=signal_number is not signal.SIGTERM)
+        if wait and not wait_until_down(local_node, 30.0):
+            raise ClusterError(f"its processes are still running after 30 s; see {local_node.log_file}")
         cluster.save()
-    click.echo(f"node {node_id} {done}")
+    click.echo(f"node {node_id} {past_tense}")

@@ -39,12 +39,12 @@ def _check_certificates(config: NodeConfig) -> None:
             from cluster.net.node_tls import NodeTls
 
             NodeTls(link, config.node_id)
-    secured = [listener for listener in config.listeners if listener.tls is not None]
-    if secured:
+    tls_listeners = [listener for listener in config.listeners if listener.tls is not None]
+    if tls_listeners:
         from cluster.net.tls_port import TlsPorts
 
         ports = TlsPorts()
-        for listener in secured:
+        for listener in tls_listeners:
             ports(listener)
 
 

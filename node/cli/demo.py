@@ -39,20 +39,20 @@ class DemoFailed(Exception):
 
 def run_demo(port: int | None) -> int:
     """Run the demo and return 0 if no record was lost, duplicated or reordered. Raises DemoFailed and OSError."""
-    began = time.monotonic()
-    with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as folder:
-        _print_step(began, "starting three nodes, each a controller and a broker")
+    started_at = time.monotonic()
+    with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as directory:
+        _print_step(started_at, "starting three nodes, each a controller and a broker")
         blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
-        up = [*blumfeld, "up", "-n", str(NODES), "--dir", folder, "--port", str(port or _free_ports()), "--detach"]
+        up = [*blumfeld, "up", "-n", str(NODES), "--dir", directory, "--port", str(port or _free_ports()), "--detach"]
         started = subprocess.run(up, capture_output=True, text=True, check=False)
         if started.returncode:
             raise DemoFailed(started.stderr.strip() or started.stdout.strip())
         try:
-            cluster = load(Path(folder))
-            _print_step(began, f"they are up: {cluster.bootstrap_servers}")
-            return asyncio.run(_Demo(cluster, began).run())
+            cluster = load(Path(directory))
+            _print_step(started_at, f"the nodes are up: {cluster.bootstrap_servers}")
+            return asyncio.run(_Demo(cluster, started_at).run())
         finally:
-            subprocess.run([*blumfeld, "down", "--dir", folder], capture_output=True, check=False)
+            subprocess.run([*blumfeld, "down", "--dir", directory], capture_output=True, check=False)
 
 
 def _free_ports() -> int:
@@ -68,17 +68,17 @@ def _free_ports() -> int:
     raise DemoFailed("no ports are free on this machine")
 
 
-def _print_step(began: float, text: str) -> None:
-    click.echo(f"{time.monotonic() - began:6.2f} s  {text}")
+def _print_step(started_at: float, text: str) -> None:
+    click.echo(f"{time.monotonic() - started_at:6.2f} s  {text}")
 
 
 @dataclass
 class _Demo:
     cluster: LocalCluster
-    began: float
+    started_at: float
     #: Acknowledged offset -> the record's value.
     acknowledged: dict[int, bytes] = field(default_factory=dict)
-    times: list[float] = field(default_factory=list)
+    ack_times: list[float] = field(default_factory=list)
     failed: int = 0
     pending: set[asyncio.Task[None]] = field(default_factory=set)
     progress: asyncio.Condition = field(default_factory=asyncio.Condition)
@@ -95,9 +95,9 @@ class _Demo:
             self.report(f"topic {TOPIC}: 1 partition, 3 replicas, leader node {leader}, in sync {isr}")
             load = asyncio.create_task(self._produce(producer))
             await self._wait_for_acks(1)
-            self.report("the first record is acknowledged by the whole in-sync set (acks=all, min.insync.replicas=2)")
+            self.report("the first record is acknowledged by all in-sync replicas (acks=all, min.insync.replicas=2)")
             await asyncio.sleep(LOAD_S)
-            self.report(f"{len(self.times)} records acknowledged, {RECORDS_PER_SECOND} a second")
+            self.report(f"{len(self.ack_times)} records acknowledged, {RECORDS_PER_SECOND} a second")
             await self._kill(admin, leader)
             await asyncio.sleep(LOAD_S)
             await self._restart(admin, leader)
@@ -108,7 +108,7 @@ class _Demo:
         return await self._verify_records()
 
     def report(self, text: str) -> None:
-        _print_step(self.began, text)
+        _print_step(self.started_at, text)
 
     async def _leader(self, admin: Admin) -> tuple[int, list[int]]:
         partition = (await admin.wait_for_topic(TOPIC)).partitions[0]
@@ -130,15 +130,15 @@ class _Demo:
             self.failed += 1
             return
         self.acknowledged[written.offset] = b"order %d" % number
-        self.times.append(time.monotonic())
+        self.ack_times.append(time.monotonic())
         async with self.progress:
             self.progress.notify_all()
 
     async def _wait_for_acks(self, more: int) -> None:
         """Wait for `more` additional acknowledgements."""
-        total = len(self.times) + more
+        total = len(self.ack_times) + more
         async with asyncio.timeout(RECOVERY_S), self.progress:
-            await self.progress.wait_for(lambda: len(self.times) >= total)
+            await self.progress.wait_for(lambda: len(self.ack_times) >= total)
 
     async def _kill(self, admin: Admin, leader: int) -> None:
         self.report(f"kill -9 node {leader}, its broker and its controller")
@@ -146,8 +146,8 @@ class _Demo:
         await asyncio.to_thread(signal_node, self.cluster.node(leader), signal.SIGKILL, whole_group=True)
         await self._wait_for_acks(RECORDS_PER_SECOND // 2)
         new_leader, isr = await self._leader(admin)
-        longest_gap = max(b - a for a, b in itertools.pairwise(t for t in self.times if t > killed - 1.0))
-        self.report(f"writes go on: leader node {new_leader}, in sync {isr}")
+        longest_gap = max(b - a for a, b in itertools.pairwise(t for t in self.ack_times if t > killed - 1.0))
+        self.report(f"writes continue: leader node {new_leader}, in sync {isr}")
         self.report(f"the longest time without an acknowledgement was {longest_gap:.2f} s")
 
     async def _restart(self, admin: Admin, node_id: int) -> None:
@@ -158,7 +158,7 @@ class _Demo:
             while len(isr) < len(self.cluster.nodes):
                 _, isr = await self._leader(admin)
                 await self._wait_for_acks(1)
-        self.report(f"it has caught up: in sync {isr}")
+        self.report(f"the node has caught up: in sync {isr}")
 
     async def _verify_records(self) -> int:
         self.report("reading everything back")
@@ -171,8 +171,8 @@ class _Demo:
                     stored.update({r.offset: r.value or b"" for r in await consumer.poll(1000)})
         lost = sum(stored.get(offset) != value for offset, value in self.acknowledged.items())
         values = list(stored.values())
-        twice = len(values) - len(set(values))
-        misplaced = sum(int(b.split()[1]) < int(a.split()[1]) for a, b in itertools.pairwise(values))
-        self.report(f"{len(self.acknowledged)} records were acknowledged, {len(stored)} are there")
-        click.echo(f"\n          lost {lost}   twice {twice}   out of order {misplaced}   refused {self.failed}")
-        return 0 if not (lost or twice or misplaced) else 11
+        duplicated = len(values) - len(set(values))
+        reordered = sum(int(b.split()[1]) < int(a.split()[1]) for a, b in itertools.pairwise(values))
+        self.report(f"{len(self.acknowledged)} records were acknowledged, {len(stored)} were read back")
+        click.echo(f"\n          lost {lost}   twice {duplicated}   out of order {reordered}   refused {self.failed}")
+        return 0 if not (lost or duplicated or reordered) else 11

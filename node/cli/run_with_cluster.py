@@ -13,11 +13,11 @@ from node.testing.cluster_handle import helper_cluster
 ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS")
 
 #: Shells report a command killed by a signal as this plus the signal number.
-_SIGNALLED: Final = 128
+_SIGNAL_EXIT_BASE: Final = 128
 
 #: A terminal sends these to the whole foreground process group, so they need no forwarding.
-_FROM_TERMINAL: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
-_WATCHED: Final = (*_FROM_TERMINAL, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
+_TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
+_HANDLED_SIGNALS: Final = (*_TERMINAL_SIGNALS, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
 def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, str]) -> int:
@@ -28,15 +28,15 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
     try:
         with helper_cluster(nodes, settings) as cluster:
             address = cluster.local.bootstrap_servers
-            signals.hold()
+            signals.defer()
             process = subprocess.Popen(command, env={**os.environ, **dict.fromkeys(ADDRESS_VARIABLES, address)})
             signals.forward_to(process)
             code = process.wait()
             # The command has exited. Keep signals from interrupting the cluster's cleanup.
-            signals.hold()
+            signals.defer()
     except _Interrupted as interrupted:
-        return _SIGNALLED + interrupted.number
-    return _SIGNALLED - code if code < 0 else code
+        return _SIGNAL_EXIT_BASE + interrupted.number
+    return _SIGNAL_EXIT_BASE - code if code < 0 else code
 
 
 class _Interrupted(BaseException):
@@ -53,27 +53,27 @@ class _Signals:
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
         #: The deferred signals, or None while a signal should abort the startup.
-        self._held: list[int] | None = None
-        for number in _WATCHED:
+        self._deferred: list[int] | None = None
+        for number in _HANDLED_SIGNALS:
             # A signal ignored by nohup or the shell stays ignored, also for the command.
             if signal.getsignal(number) is not signal.SIG_IGN:
                 signal.signal(number, self._on_signal)
 
-    def hold(self) -> None:
+    def defer(self) -> None:
         """Defer signals until `forward_to` is called."""
-        self._process, self._held = None, []
+        self._process, self._deferred = None, []
 
     def forward_to(self, process: "subprocess.Popen[bytes]") -> None:
         self._process = process
-        for number in self._held or ():
+        for number in self._deferred or ():
             process.send_signal(number)
 
     def _on_signal(self, number: int, _frame: FrameType | None) -> None:
         if self._process is not None:
-            if number not in _FROM_TERMINAL or not _is_in_foreground():
+            if number not in _TERMINAL_SIGNALS or not _is_in_foreground():
                 self._process.send_signal(number)
-        elif self._held is not None:
-            self._held.append(number)
+        elif self._deferred is not None:
+            self._deferred.append(number)
         else:
             raise _Interrupted(number)
 

@@ -42,18 +42,18 @@ def run_node() -> int:
     try:
         settings = read_container(os.environ)
         config = node_config(BrokerProperties.of(settings.node.values))
-        open_endpoint = open_listener(config)
-        if settings.topics and config.is_broker and open_endpoint is None:
+        plaintext_endpoint = open_listener(config)
+        if settings.topics and config.is_broker and plaintext_endpoint is None:
             raise ConfigError(
-                "KAFKA_CREATE_TOPICS is carried out by a client that cannot log in: give this node a listener for it, "
+                "KAFKA_CREATE_TOPICS needs a listener without authentication: add one to this node, "
                 "such as LOCAL://127.0.0.1:29092 with LOCAL:PLAINTEXT in listener.security.protocol.map"
             )
         bind = config.listeners[0].bind if config.listeners else config.controller_bind
         assert bind is not None, "a node without a broker has a controller"
-        endpoint = open_endpoint or local_address(bind)
+        endpoint = plaintext_endpoint or local_address(bind)
         readiness_file = settings.node.values.get(_READINESS_KEY) or f"{HEALTH_FILE}-readiness"
         # If every listener requires a login, the health check only tests that it can connect.
-        checked_id = "" if open_endpoint is None else config.node_id
+        checked_id = "" if plaintext_endpoint is None else config.node_id
         with open(HEALTH_FILE, "w") as file:
             file.write(
                 f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"

@@ -28,7 +28,7 @@ from cluster.ids import Endpoint
 from cluster.value_class import value_class
 from node.runtime.settings import Settings, read_settings
 
-_ANY: Final = ("", "0.0.0.0", "::")
+_WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
 
 
 @value_class(frozen=True, slots=True)
@@ -43,8 +43,8 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     """Read the settings from the environment and the file system under `root`. Raises ConfigError."""
     topics = wanted_topics(environment.get(CREATE_TOPICS, ""))
     environment = {name: value for name, value in environment.items() if name != CREATE_TOPICS}
-    name = config_file([name for name in (*MOUNTED_FILES, OWN_FILE) if _at(root, name).is_file()])
-    file = None if name is None else _at(root, name)
+    name = config_file([name for name in (*MOUNTED_FILES, OWN_FILE) if _under_root(root, name).is_file()])
+    file = None if name is None else _under_root(root, name)
     if name == OWN_FILE and file is not None and parse_properties(file.read_bytes(), name) == SHIPPED:
         file = None
     settings = read_settings(file, (), {name: environment[name] for name in environment if not is_taken(name)})
@@ -52,12 +52,16 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         environment,
         settings.values,
         hostname=socket.gethostname(),
-        volumes=[name for name in VOLUMES if os.path.ismount(_at(root, name))],
-        files={name: _at(root, name).read_bytes() for name in wanted_files(environment) if _at(root, name).is_file()},
+        volumes=[name for name in VOLUMES if os.path.ismount(_under_root(root, name))],
+        files={
+            name: _under_root(root, name).read_bytes()
+            for name in wanted_files(environment)
+            if _under_root(root, name).is_file()
+        },
     )
-    origins = [f"of this container: {key}={value}" for key, value in added.values.items()]
+    origins = [f"derived for this container: {key}={value}" for key, value in added.values.items()]
     if added.secrets:
-        origins.append(f"of the users and certificates of this container: {', '.join(added.secrets)}")
+        origins.append(f"derived from this container's users and certificates: {', '.join(added.secrets)}")
     node = replace(
         settings,
         values={**settings.values, **added.values, **added.secrets},
@@ -67,7 +71,7 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     return ContainerSettings(node, topics)
 
 
-def _at(root: Path, name: str) -> Path:
+def _under_root(root: Path, name: str) -> Path:
     return root / name.removeprefix("/")
 
 
@@ -81,4 +85,4 @@ def open_listener(config: NodeConfig) -> Endpoint | None:
 
 def local_address(bind: Endpoint) -> Endpoint:
     """Return the address at which a listener is reachable from inside the container."""
-    return Endpoint("127.0.0.1", bind.port) if bind.host in _ANY else bind
+    return Endpoint("127.0.0.1", bind.port) if bind.host in _WILDCARD_HOSTS else bind

@@ -20,7 +20,7 @@ from node.runtime.logs import set_up_logging
 
 log = logging.getLogger(f"{__package__}.topics")
 
-_PAUSE_S = 0.5
+_RETRY_BACKOFF_S = 0.5
 #: The attempt after which a warning with the reason for waiting is logged.
 _WARN_AFTER_ATTEMPTS = 20
 #: Errors that go away once more brokers have started. Other non-retriable errors are final.
@@ -29,28 +29,28 @@ _TEMPORARY_ERRORS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.BROKER_NOT_
 
 async def make_topics(bootstrap: str, topics: Sequence[TopicToCreate]) -> int:
     """Create the topics, retrying temporary errors. Return the number that failed permanently."""
-    left = {topic.name: topic for topic in topics}
-    refused = attempts = 0
-    while left:
+    pending = {topic.name: topic for topic in topics}
+    failed = attempts = 0
+    while pending:
         attempts += 1
         reason = ""
-        for name, error in (await _attempt(bootstrap, list(left.values()))).items():
+        for name, error in (await _attempt(bootstrap, list(pending.values()))).items():
             if error is None:
-                log.info("topic %s is made", name)
+                log.info("created topic %s", name)
             elif error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
-                log.info("topic %s was there already and stays as it is", name)
+                log.info("topic %s already exists and is left unchanged", name)
             elif error.code in _TEMPORARY_ERRORS or error.code.retriable:
                 reason = str(error)
                 continue
             else:
-                log.error("topic %s cannot be made: %s", name, error)
-                refused += 1
-            del left[name]
-        if left:
+                log.error("cannot create topic %s: %s", name, error)
+                failed += 1
+            del pending[name]
+        if pending:
             if attempts == _WARN_AFTER_ATTEMPTS:
-                log.warning("%s: not made yet, still trying: %s", ", ".join(left), reason)
-            await asyncio.sleep(_PAUSE_S)
-    return refused
+                log.warning("%s: not created yet, retrying: %s", ", ".join(pending), reason)
+            await asyncio.sleep(_RETRY_BACKOFF_S)
+    return failed
 
 
 async def _attempt(bootstrap: str, topics: Sequence[TopicToCreate]) -> dict[str, KafkaError | None]:
@@ -74,7 +74,7 @@ def main() -> int:
     set_up_logging(f"topics-{config.node_id}")
     endpoint = open_listener(config)
     if endpoint is None:
-        log.warning("KAFKA_CREATE_TOPICS is for a broker, and this node has no open broker listener")
+        log.warning("KAFKA_CREATE_TOPICS is ignored: this node has no PLAINTEXT broker listener")
         return 0
     return 1 if asyncio.run(make_topics(str(endpoint), settings.topics)) else 0
 

@@ -1,1 +1,1 @@
-"""A cluster on this machine, as `blumfeld up` makes it."""
+"""A cluster on this machine, as created by `blumfeld up`."""

@@ -27,18 +27,18 @@ def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: s
 
     The CA certificate, which all nodes trust, is written to `trust_store`.
     """
-    authority_key = ec.generate_private_key(ec.SECP256R1())
-    name = _name("throw-away authority of a local cluster")
-    authority = (
-        _certificate(name, name, authority_key.public_key())
+    ca_key = ec.generate_private_key(ec.SECP256R1())
+    name = _name("throwaway CA of a local cluster")
+    ca_certificate = (
+        _certificate(name, name, ca_key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(key_usage(signs_certificates=True), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(authority_key.public_key()), critical=False)
-        .sign(authority_key, hashes.SHA256())
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key()), critical=False)
+        .sign(ca_key, hashes.SHA256())
     )
     for node_id, file in key_stores.items():
         key = ec.generate_private_key(ec.SECP256R1())
-        alternatives = x509.SubjectAlternativeName(
+        alternative_names = x509.SubjectAlternativeName(
             [x509.DNSName(node_name(node_id)), x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address(host))]
         )
         certificate = (
@@ -49,18 +49,16 @@ def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: s
                 x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]),
                 critical=False,
             )
-            .add_extension(alternatives, critical=False)
+            .add_extension(alternative_names, critical=False)
             # Python 3.13 rejects certificates without an authority key identifier.
-            .add_extension(
-                x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key.public_key()), critical=False
-            )
-            .sign(authority_key, hashes.SHA256())
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
+            .sign(ca_key, hashes.SHA256())
         )
         private = key.private_bytes(
             serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
         _write_private(file, private + certificate.public_bytes(serialization.Encoding.PEM))
-    trust_store.write_bytes(authority.public_bytes(serialization.Encoding.PEM))
+    trust_store.write_bytes(ca_certificate.public_bytes(serialization.Encoding.PEM))
 
 
 def _name(text: str) -> x509.Name:

@@ -32,7 +32,7 @@ DEFAULT_PORT = 19092
 CONTROLLER_PORT_OFFSET = 100
 NODES_MAX = 99
 #: Timeout for a killed process to exit.
-_KILL_S = 30.0
+_KILL_TIMEOUT_S = 30.0
 
 
 class ClusterError(Exception):
@@ -45,25 +45,25 @@ class LocalNode:
 
     node_id: int
     port: int
-    folder: Path
+    directory: Path
 
     @property
     def properties_file(self) -> Path:
-        return self.folder / "server.properties"
+        return self.directory / "server.properties"
 
     @property
     def log_file(self) -> Path:
-        return self.folder / "node.log"
+        return self.directory / "node.log"
 
     @property
     def cut_file(self) -> Path:
         """While this file exists, a node started for a test is partitioned from the other nodes."""
-        return self.folder / "cut-off"
+        return self.directory / "cut-off"
 
     @property
     def pid(self) -> int | None:
         """The node's pid, which is also its process group id, or None if it is not running."""
-        return node_lock.owner(self.folder / "data")
+        return node_lock.owner(self.directory / "data")
 
     def config(self) -> NodeConfig:
         return node_config(BrokerProperties.of(self.settings()))
@@ -76,7 +76,7 @@ class LocalNode:
 
 @value_class(frozen=True, slots=True)
 class LocalCluster:
-    folder: Path
+    directory: Path
     cluster_id: str
     nodes: tuple[LocalNode, ...]
 
@@ -88,7 +88,7 @@ class LocalCluster:
         for node in self.nodes:
             if node.node_id == node_id:
                 return node
-        raise ClusterError(f"there is no node {node_id} in {self.folder}; it has nodes 1 to {len(self.nodes)}")
+        raise ClusterError(f"there is no node {node_id} in {self.directory}; it has nodes 1 to {len(self.nodes)}")
 
     def save(self) -> None:
         """Write cluster.json with the current pids."""
@@ -101,27 +101,27 @@ class LocalCluster:
                     "pid": node.pid,
                     "host": HOST,
                     "port": node.port,
-                    "dir": node.folder.name,
+                    "dir": node.directory.name,
                 }
                 for node in self.nodes
             ],
         }
-        temporary = self.folder / f".{CLUSTER_FILE}.{os.getpid()}"
+        temporary = self.directory / f".{CLUSTER_FILE}.{os.getpid()}"
         temporary.write_text(json.dumps(content, indent=2) + "\n")
-        temporary.replace(self.folder / CLUSTER_FILE)
+        temporary.replace(self.directory / CLUSTER_FILE)
 
 
-def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mapping[str, str]) -> LocalCluster:
+def create(directory: Path, nodes: int, port: int, cluster_id: str, settings: Mapping[str, str]) -> LocalCluster:
     """Create the files of a new cluster. Raises ClusterError for an invalid node count or port."""
     if not 1 <= nodes <= NODES_MAX or port + CONTROLLER_PORT_OFFSET + nodes > 65535:
         raise ClusterError(f"a cluster has 1 to {NODES_MAX} nodes, on ports up to 65535")
     cluster = LocalCluster(
-        folder,
+        directory,
         cluster_id,
-        tuple(LocalNode(i, port + i - 1, folder / f"node-{i}") for i in range(1, nodes + 1)),
+        tuple(LocalNode(i, port + i - 1, directory / f"node-{i}") for i in range(1, nodes + 1)),
     )
     for node in cluster.nodes:
-        (node.folder / "data").mkdir(parents=True, exist_ok=True)
+        (node.directory / "data").mkdir(parents=True, exist_ok=True)
         values = _base_properties(cluster, node)
         if "listeners" in settings:
             # The default advertised.listeners only fits the default listeners.
@@ -131,20 +131,22 @@ def create(folder: Path, nodes: int, port: int, cluster_id: str, settings: Mappi
     return cluster
 
 
-def load(folder: Path) -> LocalCluster:
-    """Load the cluster in `folder`. Raises ClusterError if there is none."""
-    path = folder / CLUSTER_FILE
+def load(directory: Path) -> LocalCluster:
+    """Load the cluster in `directory`. Raises ClusterError if there is none."""
+    path = directory / CLUSTER_FILE
     try:
         content = json.loads(decode_text(path.read_bytes(), str(path)))
-        folder = folder.absolute()
-        nodes = tuple(LocalNode(node["id"], node["port"], folder / f"node-{node['id']}") for node in content["nodes"])
+        directory = directory.absolute()
+        nodes = tuple(
+            LocalNode(node["id"], node["port"], directory / f"node-{node['id']}") for node in content["nodes"]
+        )
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
-        return LocalCluster(folder, content["cluster_id"], nodes)
+        return LocalCluster(directory, content["cluster_id"], nodes)
     except FileNotFoundError:
-        raise ClusterError(f"{folder} holds no cluster; make one with: blumfeld up --dir {folder}") from None
+        raise ClusterError(f"{directory} holds no cluster; create one with: blumfeld up --dir {directory}") from None
     except (ValueError, KeyError, TypeError) as error:
-        raise ClusterError(f"{path} is not what `blumfeld up` writes: {error!r}") from None
+        raise ClusterError(f"{path} is not a valid cluster file: {error!r}") from None
 
 
 def reconfigure(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
@@ -160,8 +162,8 @@ def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
 
 def secure(cluster: LocalCluster) -> None:
     """Enable mutual TLS between the nodes, generating certificates unless they already exist."""
-    key_stores = {node.node_id: node.folder / "node.pem" for node in cluster.nodes}
-    trust_store = cluster.folder / "ca.pem"
+    key_stores = {node.node_id: node.directory / "node.pem" for node in cluster.nodes}
+    trust_store = cluster.directory / "ca.pem"
     if not (trust_store.exists() and all(file.exists() for file in key_stores.values())):
         # Imported late because only certificate generation needs this library.
         from node.local.certificate_authority import make_certificates
@@ -186,7 +188,7 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
         "listeners": f"PLAINTEXT://{HOST}:{node.port},CONTROLLER://{HOST}:{node.port + CONTROLLER_PORT_OFFSET}",
         "advertised.listeners": f"PLAINTEXT://{HOST}:{node.port}",
         "controller.quorum.voters": voters,
-        "log.dir": str(node.folder / "data"),
+        "log.dir": str(node.directory / "data"),
         "default.replication.factor": str(replicas),
         "min.insync.replicas": "2" if replicas == 3 else "1",
     }
@@ -196,21 +198,21 @@ def _write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
     """Validate and write server.properties. Raises ConfigError for an invalid value."""
     node_config(BrokerProperties.of(values))
     # Write relative paths, so that the cluster's directory can be moved or copied.
-    portable = relative(values, node.properties_file, node.folder.parent)
+    portable = relative(values, node.properties_file, node.directory.parent)
     node.properties_file.write_text(render_properties(portable))
 
 
-def _migrate_absolute_paths(node: LocalNode, folder: Path) -> None:
-    """Convert the absolute paths that earlier releases wrote. `folder` is the node's directory as recorded then."""
-    if not folder.is_absolute():
+def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:
+    """Convert the absolute paths that earlier releases wrote. `directory` is the node's directory as recorded then."""
+    if not directory.is_absolute():
         return
     values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))
-    moved = {
-        key: str(node.folder.parent / Path(values[key]).relative_to(folder.parent))
+    migrated = {
+        key: str(node.directory.parent / Path(values[key]).relative_to(directory.parent))
         for key in PATH_KEYS
-        if Path(values.get(key, "")).is_relative_to(folder.parent)
+        if Path(values.get(key, "")).is_relative_to(directory.parent)
     }
-    _write_properties(node, values | moved)
+    _write_properties(node, values | migrated)
 
 
 # Starting and stopping nodes.
@@ -222,7 +224,7 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
     Raises ClusterError if it is already running.
     """
     if node.pid is not None:
-        raise ClusterError(f"node {node.node_id} runs already (pid {node.pid})")
+        raise ClusterError(f"node {node.node_id} is already running (pid {node.pid})")
     blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
     with node.log_file.open("ab") as output:
         return subprocess.Popen(
@@ -234,15 +236,15 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
         )
 
 
-def signal_node(node: LocalNode, number: signal.Signals, *, whole_group: bool) -> None:
+def signal_node(node: LocalNode, signal_number: signal.Signals, *, whole_group: bool) -> None:
     """Send a signal to a node's parent process or its whole process group. Raises ClusterError if it is not running."""
     pid = node.pid
     if pid is None:
-        raise ClusterError(f"node {node.node_id} does not run; start it with: blumfeld node start {node.node_id}")
+        raise ClusterError(f"node {node.node_id} is not running; start it with: blumfeld node start {node.node_id}")
     if whole_group:
-        os.killpg(pid, number)
+        os.killpg(pid, signal_number)
     else:
-        os.kill(pid, number)
+        os.kill(pid, signal_number)
 
 
 def wait_until_down(node: LocalNode, timeout_s: float) -> bool:
@@ -265,11 +267,11 @@ def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
             signal_node(node, signal.SIGTERM, whole_group=False)
     deadline = time.monotonic() + timeout_s
     slow = [node for node in running if not wait_until_down(node, max(0.1, deadline - time.monotonic()))]
-    _kill(slow, _KILL_S)
+    _kill(slow, _KILL_TIMEOUT_S)
     return [node.node_id for node in slow]
 
 
-def kill_all(cluster: LocalCluster, timeout_s: float = _KILL_S) -> None:
+def kill_all(cluster: LocalCluster, timeout_s: float = _KILL_TIMEOUT_S) -> None:
     """Kill all running nodes with SIGKILL and wait for them to exit."""
     _kill(cluster.nodes, timeout_s)
 

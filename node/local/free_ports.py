@@ -7,10 +7,10 @@ from functools import cache
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError
 
 #: The port range to use. It lies below the OS's ephemeral ports.
-_FIRST = 20_000
-_END = 32_000
+_FIRST_PORT = 20_000
+_END_PORT = 32_000
 #: Each process claims its own block of ports.
-_BLOCK = 2 * CONTROLLER_PORT_OFFSET
+_BLOCK_SIZE = 2 * CONTROLLER_PORT_OFFSET
 #: The sockets that hold the claims. They stay open until the process exits.
 _CLAIMS: list[socket.socket] = []
 #: Offsets of broker ports within the block, in the order in which they are tried.
@@ -30,22 +30,22 @@ def free_ports(nodes: int) -> int:
         if all(_is_free(port) and _is_free(port + CONTROLLER_PORT_OFFSET) for port in ports):
             _OFFSETS.rotate(-(skipped + nodes))
             return ports.start
-    raise ClusterError(f"no {nodes} ports in a row are free from {block} on; end clusters that are not needed any more")
+    raise ClusterError(f"no {nodes} consecutive ports are free from {block} up; stop unused clusters")
 
 
 @cache
 def _own_block() -> int:
     """Claim a block for this process by binding its last port, and return its first port."""
-    for first in range(_FIRST, _END, _BLOCK):
+    for first in range(_FIRST_PORT, _END_PORT, _BLOCK_SIZE):
         claim = socket.socket()
         try:
-            claim.bind((HOST, first + _BLOCK - 1))
+            claim.bind((HOST, first + _BLOCK_SIZE - 1))
         except OSError:
             claim.close()
         else:
             _CLAIMS.append(claim)
             return first
-    raise ClusterError(f"other processes have taken all ports from {_FIRST} to {_END}")
+    raise ClusterError(f"other processes have taken all ports from {_FIRST_PORT} to {_END_PORT}")
 
 
 def _is_free(port: int) -> bool:

@@ -42,10 +42,10 @@ def brokers_seen_with_login(
     from cluster.errors import KafkaError
 
     timeout_ms = round(_TIMEOUT_S * 1000)
-    own = {"bootstrap.servers": f"{host}:{port}", "socket.connection.setup.timeout.ms": str(timeout_ms)}
+    overrides = {"bootstrap.servers": f"{host}:{port}", "socket.connection.setup.timeout.ms": str(timeout_ms)}
 
     async def describe_cluster() -> DescribeClusterResponse | None:
-        cluster = Cluster(client_config({**settings, **own}))
+        cluster = Cluster(client_config({**settings, **overrides}))
         try:
             connection = await cluster.any_connection()
             return await connection.call(DescribeClusterRequest(), timeout_ms=timeout_ms, version_max=0)
@@ -90,9 +90,9 @@ def latest_problem_in_log(log_file: Path, since_s: float) -> str | None:
     except OSError:
         return None
     start = datetime.now() - timedelta(seconds=since_s)
-    found = [match for line in lines if (match := _WARNING_LINE.fullmatch(line)) and _is_since(match[1], start)]
-    messages = [match[2] for match in found]
-    outages = [text[text.index(words) :] for text in messages for words in (NO_MAJORITY, NO_LEADER) if words in text]
+    matches = [match for line in lines if (match := _WARNING_LINE.fullmatch(line)) and _is_since(match[1], start)]
+    messages = [match[2] for match in matches]
+    outages = [text[text.index(mark) :] for text in messages for mark in (NO_MAJORITY, NO_LEADER) if mark in text]
     return next(reversed(outages or messages), None)
 
 
@@ -107,8 +107,8 @@ def _read(connection: socket.socket, size: int) -> bytes:
     """Read exactly `size` bytes. Raises ConnectionError if the connection closes first."""
     data = bytearray()
     while len(data) < size:
-        piece = connection.recv(size - len(data))
-        if not piece:
+        chunk = connection.recv(size - len(data))
+        if not chunk:
             raise ConnectionError("the broker closed the connection")
-        data += piece
+        data += chunk
     return bytes(data)

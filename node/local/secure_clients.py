@@ -29,26 +29,26 @@ _FIRST_USERS: Final = "blumfeld.first.users"
 _RESERVED_KEYS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map", _FIRST_USERS)
 
 
-def has_secure_clients(folder: Path) -> bool:
-    return (folder / CLIENT_FILE).exists()
+def has_secure_clients(directory: Path) -> bool:
+    return (directory / CLIENT_FILE).exists()
 
 
-def client_settings(folder: Path) -> dict[str, str] | None:
-    """Return the client settings for the cluster in `folder`, or None if it needs none."""
+def client_settings(directory: Path) -> dict[str, str] | None:
+    """Return the client settings for the cluster in `directory`, or None if it needs none."""
     try:
-        content = (folder / CLIENT_FILE).read_bytes()
+        content = (directory / CLIENT_FILE).read_bytes()
     except FileNotFoundError:
         return None
-    return parse_properties(content, str(folder / CLIENT_FILE))
+    return parse_properties(content, str(directory / CLIENT_FILE))
 
 
-def check_possible(folder: Path, settings: Mapping[str, str]) -> None:
-    """Raise ClusterError if --secure conflicts with the user's `settings` or with an existing cluster in `folder`."""
-    taken = [key for key in _RESERVED_KEYS if key in settings]
-    if taken:
-        raise ClusterError(f"--secure decides about {', '.join(taken)}; leave that out, or --secure")
-    if (folder / CLUSTER_FILE).exists() and not has_secure_clients(folder):
-        raise ClusterError(f"{folder} holds a cluster without users, and --secure is for a new one")
+def check_possible(directory: Path, settings: Mapping[str, str]) -> None:
+    """Raise ClusterError if --secure conflicts with the user's `settings` or with a cluster in `directory`."""
+    conflicts = [key for key in _RESERVED_KEYS if key in settings]
+    if conflicts:
+        raise ClusterError(f"--secure sets {', '.join(conflicts)} itself; omit that setting or omit --secure")
+    if (directory / CLUSTER_FILE).exists() and not has_secure_clients(directory):
+        raise ClusterError(f"{directory} holds a cluster without users; --secure can only create a new cluster")
 
 
 def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
@@ -58,7 +58,7 @@ def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
     for node in cluster.nodes:
         # The file contains the password until the cluster is bootstrapped.
         node.properties_file.chmod(0o600)
-        own = {
+        generated = {
             "listeners": f"SASL_SSL://{HOST}:{node.port},CONTROLLER://{HOST}:{node.port + CONTROLLER_PORT_OFFSET}",
             "advertised.listeners": f"SASL_SSL://{HOST}:{node.port}",
             "sasl.enabled.mechanisms": "SCRAM-SHA-512,SCRAM-SHA-256",
@@ -66,7 +66,7 @@ def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
             "super.users": f"User:{USER}",
             _FIRST_USERS: f"{_MECHANISM}=[name={USER},password={password}]",
         }
-        reconfigure_node(node, {**own, **settings})
+        reconfigure_node(node, {**generated, **settings})
     _write_client_files(cluster, password)
 
 
@@ -79,14 +79,14 @@ def on_bootstrapped(cluster: LocalCluster) -> None:
 
 def renew_client_files(cluster: LocalCluster) -> dict[str, str]:
     """Rewrite the client files for the cluster's current location. Return the settings of `LIBRDKAFKA_FILE`."""
-    known = json.loads((cluster.folder / JSON_FILE).read_bytes())
-    return _write_client_files(cluster, known["sasl.password"])
+    saved = json.loads((cluster.directory / JSON_FILE).read_bytes())
+    return _write_client_files(cluster, saved["sasl.password"])
 
 
 def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
-    ca_file = cluster.folder / "ca.pem"
+    ca_file = cluster.directory / "ca.pem"
     login = {"sasl.username": USER, "sasl.password": password}
-    plain = {
+    librdkafka_settings = {
         "bootstrap.servers": cluster.bootstrap_servers,
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": str(ca_file),
@@ -94,7 +94,7 @@ def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
         **login,
     }
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
-    java = {
+    java_settings = {
         "bootstrap.servers": cluster.bootstrap_servers,
         "security.protocol": "SASL_SSL",
         "ssl.truststore.type": "PEM",
@@ -102,10 +102,12 @@ def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
         "sasl.mechanism": _MECHANISM,
         "sasl.jaas.config": f'{module} required username="{USER}" password="{password}";',
     }
-    _write(cluster.folder / CLIENT_FILE, render_properties(java))
-    _write(cluster.folder / LIBRDKAFKA_FILE, "".join(f"{key}={value}\n" for key, value in plain.items()))
-    _write(cluster.folder / JSON_FILE, json.dumps(plain, indent=2) + "\n")
-    return plain
+    _write(cluster.directory / CLIENT_FILE, render_properties(java_settings))
+    _write(
+        cluster.directory / LIBRDKAFKA_FILE, "".join(f"{key}={value}\n" for key, value in librdkafka_settings.items())
+    )
+    _write(cluster.directory / JSON_FILE, json.dumps(librdkafka_settings, indent=2) + "\n")
+    return librdkafka_settings
 
 
 def _write(file: Path, content: str) -> None:

@@ -50,44 +50,44 @@ from node.runtime.serving import check_ports, load_roles, run_node
 
 DEFAULT_NODES = 3
 #: Timeout for the cluster to become ready for clients.
-READY_S = 30.0
+READY_TIMEOUT_S = 30.0
 #: The number of lines at the end of a node's log that are searched for the reason it exited.
 LOG_LINES_MAX = 50
 
 
 def bring_up(
     nodes: int | None,
-    folder: Path | None,
+    directory: Path | None,
     port: int | None,
     assignments: Sequence[str],
     *,
     tls: bool,
     detach: bool,
-    logins: bool = False,
+    with_sasl: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
-    began = time.monotonic()
-    if detach and folder is None:
-        raise ClusterError("a cluster that is left running needs a directory to be found again: add --dir DIR")
+    started_at = time.monotonic()
+    if detach and directory is None:
+        raise ClusterError("--detach needs a directory, so that the cluster can be stopped later: add --dir DIR")
     with ExitStack() as stack:
-        if folder is None:
-            folder = Path(tempfile.mkdtemp(prefix="blumfeld-"))
-            stack.callback(shutil.rmtree, folder, ignore_errors=True)
-        settings, is_new = parse_assignments(assignments), not (folder / CLUSTER_FILE).exists()
-        if logins:
-            check_possible(folder, settings)
-        cluster = _find_or_create(folder.absolute(), nodes, port, settings)
+        if directory is None:
+            directory = Path(tempfile.mkdtemp(prefix="blumfeld-"))
+            stack.callback(shutil.rmtree, directory, ignore_errors=True)
+        settings, is_new = parse_assignments(assignments), not (directory / CLUSTER_FILE).exists()
+        if with_sasl:
+            check_possible(directory, settings)
+        cluster = _find_or_create(directory.absolute(), nodes, port, settings)
         try:
             for node in cluster.nodes:
                 check_ports(node.config())
         except OSError:
             if is_new:
                 # Remove the cluster file, so that the cluster can be created again on other ports.
-                (folder / CLUSTER_FILE).unlink()
+                (directory / CLUSTER_FILE).unlink()
             raise
         if tls:
             secure(cluster)
-        if logins and is_new:
+        if with_sasl and is_new:
             secure_clients(cluster, settings)
         signals = SignalQueue()
         pids = _fork_nodes(cluster, detach=detach)
@@ -98,45 +98,45 @@ def bring_up(
             raise
         cluster.save()
         count = len(cluster.nodes)
-        click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - began:.2f} s")
+        click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
         click.echo(describe_build())
-        if has_secure_clients(folder):
+        if has_secure_clients(directory):
             on_bootstrapped(cluster)
-            _print_client_settings(folder, renew_client_files(cluster))
+            _print_client_settings(directory, renew_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
         if detach:
-            click.echo(f"stop them with: blumfeld down --dir {folder}")
+            click.echo(f"stop them with: blumfeld down --dir {directory}")
             return 0
         click.echo("Ctrl-C stops them")
-        _watch(cluster, pids, signals)
+        _monitor(cluster, pids, signals)
         return 0
 
 
 def wait_until_served(
-    cluster: LocalCluster, nodes: Sequence[LocalNode], has_ended: Callable[[LocalNode], bool]
+    cluster: LocalCluster, nodes: Sequence[LocalNode], has_exited: Callable[[LocalNode], bool]
 ) -> float:
     """Wait until each of `nodes` lists all of them as in service. Return the elapsed seconds.
 
-    `has_ended` returns whether a node's process has exited. Raises ClusterError if one has, or on timeout.
+    `has_exited` returns whether a node's process has exited. Raises ClusterError if one has, or on timeout.
     """
-    began = time.monotonic()
+    started_at = time.monotonic()
     waiting = list(nodes)
     expected = frozenset(node.node_id for node in nodes)
-    settings = client_settings(cluster.folder)
-    seen_by = brokers_seen_by if settings is None else partial(brokers_seen_with_login, settings)
-    while waiting := [n for n in waiting if not expected <= seen_by(HOST, n.port, cluster.cluster_id)]:
+    settings = client_settings(cluster.directory)
+    live_brokers = brokers_seen_by if settings is None else partial(brokers_seen_with_login, settings)
+    while waiting := [n for n in waiting if not expected <= live_brokers(HOST, n.port, cluster.cluster_id)]:
         for node in waiting:
-            if has_ended(node):
-                raise ClusterError(f"node {node.node_id} ended at once; {node.log_file} says\n{_tail(node)}")
-        if time.monotonic() - began > READY_S:
+            if has_exited(node):
+                raise ClusterError(f"node {node.node_id} exited during startup; {node.log_file} says\n{_tail(node)}")
+        if time.monotonic() - started_at > READY_TIMEOUT_S:
             ids = ", ".join(str(node.node_id) for node in waiting)
-            problem = latest_problem_in_log(waiting[0].log_file, READY_S)
+            problem = latest_problem_in_log(waiting[0].log_file, READY_TIMEOUT_S)
             reason = f": {problem}" if problem else ""
             see = f"see {waiting[0].log_file}"
-            raise ClusterError(f"node {ids} is not in service after {READY_S:.0f} s{reason}; {see}")
+            raise ClusterError(f"node {ids} is not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
         time.sleep(0.01)
-    return time.monotonic() - began
+    return time.monotonic() - started_at
 
 
 def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
@@ -145,12 +145,12 @@ def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
     return wait_until_served(cluster, nodes, lambda node: processes[node].poll() is not None)
 
 
-def fork_node(node: LocalNode, *, parent_death_signal: int | None, through: Callable[[Net], Net] | None = None) -> int:
+def fork_node(node: LocalNode, *, parent_death_signal: int | None, wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Fork a node as a child of this process and return its pid. Call `prepare_to_fork` first.
 
     See `fork` and `run_node` for the parameters.
     """
-    main = partial(_node_main, node, through)
+    main = partial(_node_main, node, wrap_net)
     return fork(f"node-{node.node_id}", main, parent_death_signal=parent_death_signal, new_group=True)
 
 
@@ -159,39 +159,41 @@ def _tail(node: LocalNode) -> str:
     try:
         lines = node.log_file.read_text(errors="replace").splitlines()[-LOG_LINES_MAX:]
     except OSError:
-        return "  (there is none)"
+        return "  (no log file)"
     reasons = [line for line in lines if " CRITICAL " in line or "cannot start" in line]
     return "\n".join("  " + line for line in (reasons[-2:] or lines[-5:]))
 
 
-def _find_or_create(folder: Path, nodes: int | None, port: int | None, settings: dict[str, str]) -> LocalCluster:
-    if not (folder / CLUSTER_FILE).exists():
+def _find_or_create(directory: Path, nodes: int | None, port: int | None, settings: dict[str, str]) -> LocalCluster:
+    if not (directory / CLUSTER_FILE).exists():
         cluster_id = format_uuid(SystemRng().uuid())
-        return create(folder, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
-    cluster = load(folder)
+        return create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
+    cluster = load(directory)
     if nodes not in (None, len(cluster.nodes)):
-        raise ClusterError(f"{folder} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; leave -n out")
+        raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; omit -n")
     if port not in (None, cluster.nodes[0].port):
-        raise ClusterError(f"{folder} holds a cluster on port {cluster.nodes[0].port}, not {port}; leave --port out")
+        raise ClusterError(f"{directory} holds a cluster on port {cluster.nodes[0].port}, not {port}; omit --port")
     running = [str(node.node_id) for node in cluster.nodes if node.pid is not None]
     if running:
-        raise ClusterError(f"node {', '.join(running)} runs already; stop it with: blumfeld down --dir {folder}")
+        raise ClusterError(
+            f"node {', '.join(running)} is already running; stop it with: blumfeld down --dir {directory}"
+        )
     if settings:
         reconfigure(cluster, settings)
-    click.echo(f"starting the cluster that {folder} holds")
+    click.echo(f"starting the existing cluster in {directory}")
     return cluster
 
 
-def _print_client_settings(folder: Path, settings: Mapping[str, str]) -> None:
+def _print_client_settings(directory: Path, settings: Mapping[str, str]) -> None:
     """Print the client settings of a secured cluster. The password was generated for this cluster only."""
     click.echo("clients log in over TLS:\n")
     for key, value in settings.items():
         click.echo(f"  {key}={value}")
     click.echo(f"""
-  blumfeld        blumfeld topic list --dir {folder}
-  Java, kafka-*   --command-config {folder / CLIENT_FILE}
-  librdkafka      kcat -F {folder / LIBRDKAFKA_FILE} -L
-  Python          Producer(json.load(open("{folder / JSON_FILE}")))
+  blumfeld        blumfeld topic list --dir {directory}
+  Java, kafka-*   --command-config {directory / CLIENT_FILE}
+  librdkafka      kcat -F {directory / LIBRDKAFKA_FILE} -L
+  Python          Producer(json.load(open("{directory / JSON_FILE}")))
 """)
 
 
@@ -203,23 +205,23 @@ def _fork_nodes(cluster: LocalCluster, *, detach: bool) -> dict[LocalNode, int]:
     return {node: fork_node(node, parent_death_signal=death_signal) for node in cluster.nodes}
 
 
-def _node_main(node: LocalNode, through: Callable[[Net], Net] | None) -> int:
+def _node_main(node: LocalNode, wrap_net: Callable[[Net], Net] | None) -> int:
     """The main function of a forked node: redirect output to its log file and run the node."""
     output = os.open(node.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    for source, target in ((nothing, 0), (output, 1), (output, 2)):
+    devnull = os.open(os.devnull, os.O_RDONLY)
+    for source, target in ((devnull, 0), (output, 1), (output, 2)):
         os.dup2(source, target)
     os.close(output)
-    os.close(nothing)
+    os.close(devnull)
     set_up_logging(f"node-{node.node_id}")
     try:
-        return run_node(node.config(), through)
+        return run_node(node.config(), wrap_net)
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1
 
 
-def _watch(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQueue) -> None:
+def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQueue) -> None:
     """Report nodes that exit, and stop the cluster when a termination signal arrives."""
     nodes = {pid: node for node, pid in pids.items()}
     while True:
@@ -228,8 +230,8 @@ def _watch(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQue
             node = nodes.pop(pid, None)
             if node is not None and node.pid is None:
                 click.echo(
-                    f"node {node.node_id} ended ({describe_exit(code)}); "
-                    f"start it again with: blumfeld node start {node.node_id} --dir {cluster.folder}"
+                    f"node {node.node_id} exited ({describe_exit(code)}); "
+                    f"start it again with: blumfeld node start {node.node_id} --dir {cluster.directory}"
                 )
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             click.echo("stopping")

@@ -5,7 +5,7 @@ from cluster.records import batch, survey
 
 def describe_build() -> str:
     if not survey.HAS_C_WALK:
-        return "plain Python build, slow for batches: install again with a C compiler and Python's headers"
+        return "plain Python build, slow for batches: reinstall with a C compiler and Python's headers"
     if batch.__file__.endswith(".py"):
         return "tuned build: records are checked in C"
     return "tuned build, fully compiled: records are checked in C, and the write path is compiled with mypyc"

@@ -31,5 +31,5 @@ def set_up_logging(name: str, level: int = logging.INFO) -> None:
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level)
-    # pysyncobj logs on every tick of an election. Our overlay logs the relevant events instead.
+    # pysyncobj logs on every tick of an election. Blumfeld's Raft layer logs the relevant events instead.
     logging.getLogger("pysyncobj").setLevel(logging.CRITICAL)

@@ -2,9 +2,10 @@
 
 The link's protocol determines what a caller must present:
 
-    SSL               a certificate. If this node's certificate is named node-N, the caller's must name the caller.
-    SASL_*            a login
-    PLAINTEXT         nothing to a controller; the broker's key to a broker that restricts its clients
+    SSL               a certificate. If this node's certificate names a node (node-N), the caller's certificate
+                      must name the calling node.
+    SASL_*            a SASL login
+    PLAINTEXT         nothing when calling a controller; the broker's key when calling a broker that restricts clients
 
 As in Kafka, a principal from a login or from a certificate without node names must be authorized: it must be this
 node's own principal or have ClusterAction, unless there is no authorizer.
@@ -84,7 +85,7 @@ class NodeAuth:
         self._to_controllers = _Link(config.controller_link, config)
         to_brokers = config.broker_link if self._is_broker else probe_link(config.properties)
         self._to_brokers = self._to_controllers if to_brokers == config.controller_link else _Link(to_brokers, config)
-        self._served = self._to_brokers if self._is_broker else self._to_controllers
+        self._inbound_link = self._to_brokers if self._is_broker else self._to_controllers
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield (name, coroutine) for each background task that must run while the role does."""
@@ -100,15 +101,15 @@ class NodeAuth:
         return self._to_brokers.credentials(None if broker is None else node_key(broker))
 
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
-        return _Caller(self, self._served, host, tls)
+        return _Caller(self, self._inbound_link, host, tls)
 
     async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
-        accept = NoSecurity().accept_tls if self._served.tls is None else self._served.tls.accept
+        accept = NoSecurity().accept_tls if self._inbound_link.tls is None else self._inbound_link.tls.accept
         return await accept(connection, connect, complain)
 
     def port(self, nodes: NodeServer) -> Port:
         name = "blumfeld.node.port" if self._is_broker else "the controller's listener"
-        return Port(name, nodes) if self._served.tls is None else self._served.tls.port(name, nodes)
+        return Port(name, nodes) if self._inbound_link.tls is None else self._inbound_link.tls.port(name, nodes)
 
     # Checks used by `_Caller`.
 
@@ -121,7 +122,7 @@ class NodeAuth:
         own = self.image().brokers.get(self._config.node_id) if self._is_broker else None
         return own is not None and key is not None and hmac.compare_digest(key.encode(), node_key(own).encode())
 
-    def is_entitled(self, principal: str, host: str) -> bool:
+    def has_cluster_action(self, principal: str, host: str) -> bool:
         """Return whether Kafka would let `principal` send inter-broker requests."""
         if self._rules is None:
             return True
@@ -164,7 +165,7 @@ class _Caller:
             if link.tls.names_nodes:
                 self._node_names = names
             elif principal is None:
-                self._rejection = "no rule of ssl.principal.mapping.rules fits the name in its certificate"
+                self._rejection = "no rule of ssl.principal.mapping.rules matches the name in its certificate"
             else:
                 self._on_authenticated(principal, link.tls.principal)
 
@@ -175,12 +176,12 @@ class _Caller:
         if self._node_names is not None:
             if proves(self._node_names, name):
                 return None
-            return f"the certificate of {', '.join(self._node_names) or 'nobody'} is not {name}'s"
+            return f"the certificate of {', '.join(self._node_names) or 'no node'} does not belong to {name}"
         if self._link.protocol != "PLAINTEXT":
             return self._rejection
         if auth.is_own_key(key) or auth.needs_no_key(name, method):
             return None
-        return "it does not show this broker's key, which the nodes of the cluster get from the controllers"
+        return "the caller did not present this broker's key, which nodes get from the controllers"
 
     async def serve_login(self, stream: Stream) -> None:
         sasl = self._link.sasl
@@ -195,7 +196,7 @@ class _Caller:
         )
 
     def _on_authenticated(self, principal: str, own_principal: str | None) -> None:
-        if principal == own_principal or self._auth.is_entitled(principal, self._host):
+        if principal == own_principal or self._auth.has_cluster_action(principal, self._host):
             self._rejection = None
         else:
             self._rejection = f"{principal} may not act as a node: add it to super.users, or allow it ClusterAction"

@@ -9,37 +9,37 @@ LOCK_FILE = "node.lock"
 
 #: Locking is retried, because a call of `owner` holds the lock briefly.
 _ATTEMPTS = 20
-_PAUSE_S = 0.01
+_RETRY_BACKOFF_S = 0.01
 
 
 class NodeRunning(Exception):
     """Another process is running a node in this directory."""
 
 
-def take(folder: Path) -> int:
-    """Lock `folder` until this process and all its children exit. Return the descriptor, which must stay open.
+def take(directory: Path) -> int:
+    """Lock `directory` until this process and all its children exit. Return the descriptor, which must stay open.
 
     Raises NodeRunning.
     """
-    descriptor = os.open(folder / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o644)
+    descriptor = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o644)
     for _ in range(_ATTEMPTS):
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             break
         except BlockingIOError:
-            time.sleep(_PAUSE_S)
+            time.sleep(_RETRY_BACKOFF_S)
     else:
         os.close(descriptor)
-        raise NodeRunning(f"a node runs on {folder} already (pid {owner(folder)})")
+        raise NodeRunning(f"a node is already running in {directory} (pid {owner(directory)})")
     os.ftruncate(descriptor, 0)
     os.pwrite(descriptor, b"%d\n" % os.getpid(), 0)
     return descriptor
 
 
-def owner(folder: Path) -> int | None:
-    """Return the pid (also the process group id) of the node running in `folder`, or None if there is none."""
+def owner(directory: Path) -> int | None:
+    """Return the pid (also the process group id) of the node running in `directory`, or None if there is none."""
     try:
-        descriptor = os.open(folder / LOCK_FILE, os.O_RDWR)
+        descriptor = os.open(directory / LOCK_FILE, os.O_RDWR)
     except FileNotFoundError:
         return None
     try:

@@ -33,8 +33,8 @@ class NodeSasl:
         self.principal = user(login.username)
         self._login = login
         self._clock = SystemClock()
-        self._failure_ms = properties.integer("connection.failed.authentication.delay.ms")
-        self._backoff = LoginBackoff(self._failure_ms)
+        self._failure_delay_ms = properties.integer("connection.failed.authentication.delay.ms")
+        self._backoff = LoginBackoff(self._failure_delay_ms)
         self._scram = None if login.mechanism == PLAIN else _Scram(login, properties)
 
     async def log_in(self, stream: Stream) -> None:
@@ -57,11 +57,11 @@ class NodeSasl:
         stream: Stream,
         host: str,
         image: MetadataImage,
-        on_proven: Callable[[str], None],
+        on_authenticated: Callable[[str], None],
         *,
         prefers_own: bool = False,
     ) -> None:
-        """Authenticate a caller at `host`. `on_proven` receives its principal before the final response is sent.
+        """Authenticate a caller at `host`. `on_authenticated` receives its principal before the final response is sent.
 
         With `prefers_own`, this node's own SCRAM user is checked against its configuration rather than `image`.
 
@@ -80,13 +80,13 @@ class NodeSasl:
             step = exchange.on_token(token, self._clock.wall_ms())
             if isinstance(step, Refused):
                 self._backoff.on_failure(host, self._clock.now_ms())
-                await asyncio.sleep(self._failure_ms / 1000)
+                await asyncio.sleep(self._failure_delay_ms / 1000)
                 raise LoginFailed(step.told) from LoginFailed(step.reason)
             if isinstance(step, Proven):
-                on_proven(user(step.name))
+                on_authenticated(user(step.name))
                 await stream.send(step.data)
                 return
-            assert isinstance(step, Challenge), "only tokens can leave a login undecided"
+            assert isinstance(step, Challenge), "only OAUTHBEARER returns other steps"
             await stream.send(step.data)
 
 
@@ -98,12 +98,14 @@ class _Scram:
         self._mechanism = mechanism = next(each for each in ScramMechanism if each.sasl_name == login.mechanism)
         self._passwords = mechanisms.SaltedPasswords(mechanism, login.password)
         self._decoy_key = secrets.token_bytes(_SALT_SIZE)
-        first = first_users(properties.string("blumfeld.first.users") or "", lambda: secrets.token_bytes(_SALT_SIZE))
+        initial_users = first_users(
+            properties.string("blumfeld.first.users") or "", lambda: secrets.token_bytes(_SALT_SIZE)
+        )
         salt = secrets.token_bytes(_SALT_SIZE)
         salted = salted_password(mechanism, login.password, salt, ITERATIONS_MIN)
         #: The users in this node's config, who can log in before there is any metadata.
         self._configured = {
-            **{each.name: each.credential for each in first if each.mechanism is mechanism},
+            **{each.name: each.credential for each in initial_users if each.mechanism is mechanism},
             login.username: credential(mechanism, salted, salt, ITERATIONS_MIN),
         }
 

@@ -27,7 +27,7 @@ EXIT_REFUSED = 3
 EXIT_DISK_FULL = 4
 
 #: Signals that a parent handles. A child resets them to the default action.
-_WATCHED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+_HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 
 
 def prepare_to_fork() -> None:
@@ -35,10 +35,10 @@ def prepare_to_fork() -> None:
     forking.
     """
     gc.freeze()
-    _allow_open_files()
+    _raise_open_file_limit()
 
 
-def _allow_open_files() -> None:
+def _raise_open_file_limit() -> None:
     """Raise the open-file limit to the maximum. The usual 1,024 exists only for programs that use `select`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     # macOS reports an unlimited hard limit but rejects values above 10,240.
@@ -74,8 +74,8 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
         elif new_group:
             os.setpgid(0, 0)
         signal.set_wakeup_fd(-1)
-        for watched in _WATCHED:
-            signal.signal(watched, signal.SIG_DFL)
+        for signal_number in _HANDLED_SIGNALS:
+            signal.signal(signal_number, signal.SIG_DFL)
         _set_name(name)
         if parent_death_signal is not None:
             _prctl(_PR_SET_PDEATHSIG, parent_death_signal)
@@ -100,8 +100,8 @@ class SignalQueue:
         os.set_blocking(self._read, False)
         os.set_blocking(self._write, False)
         signal.set_wakeup_fd(self._write, warn_on_full_buffer=False)
-        for watched in _WATCHED:
-            signal.signal(watched, lambda number, frame: None)
+        for signal_number in _HANDLED_SIGNALS:
+            signal.signal(signal_number, lambda number, frame: None)
 
     def wait(self, timeout_s: float) -> int | None:
         """Return the next signal number, or None after `timeout_s`."""
@@ -113,15 +113,15 @@ def reap() -> list[tuple[int, int]]:
     """Reap the exited children and return their (pid, exit code). A negative code is the signal that killed the
     child.
     """
-    ended: list[tuple[int, int]] = []
+    exited: list[tuple[int, int]] = []
     while True:
         try:
             pid, status = os.waitpid(-1, os.WNOHANG)
         except ChildProcessError:
-            return ended
+            return exited
         if pid == 0:
-            return ended
-        ended.append((pid, os.waitstatus_to_exitcode(status)))
+            return exited
+        exited.append((pid, os.waitstatus_to_exitcode(status)))
 
 
 def describe_exit(code: int) -> str:

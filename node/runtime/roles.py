@@ -52,10 +52,10 @@ CONTROLLER_DIRECTORY = "__cluster_metadata"
 GC_THRESHOLDS = (20_000, 20, 20)
 #: Maximum number of malloc arenas. By default each gRPC thread can get its own, which retains the pages of its largest
 #: messages. Fewer arenas use less memory and are reused more.
-HEAPS_MAX = 2
+MALLOC_ARENAS_MAX = 2
 #: The process keeps up to this much freed memory. By default the buffers for validating a large batch go back to the OS
 #: immediately, and the next batch must map and zero those pages again.
-KEPT_BYTES_MAX = 8 * 2**20
+MALLOC_RETAINED_BYTES_MAX = 8 * 2**20
 #: The parameter numbers of these settings in glibc's `mallopt`.
 _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 
@@ -76,17 +76,17 @@ class Server(Protocol):
     async def stop(self) -> None: ...
 
 
-def run_controller(config: NodeConfig, through: NetWrapper | None = None) -> int:
+def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
     def build() -> Server:
         # The broker writes its cluster id to the directory only after the cluster has been bootstrapped.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
-        net, auth = _net("controller", config, spawner)
+        net, auth = _build_net("controller", config, spawner)
         server = ControllerServer(
             config=config,
-            net=net if through is None else through(net),
+            net=net if wrap_net is None else wrap_net(net),
             disk=HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY)),
             clock=SystemClock(),
             rng=SystemRng(),
@@ -99,15 +99,15 @@ def run_controller(config: NodeConfig, through: NetWrapper | None = None) -> int
     return _run(f"controller-{config.node_id}", build)
 
 
-def run_broker(config: NodeConfig, through: NetWrapper | None = None) -> int:
+def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None) -> int:
     """Run this node's broker until SIGTERM and return the exit code."""
 
     def build() -> Server:
         spawner = TaskSpawner(_fail_stop)
-        net, auth = _net("broker", config, spawner)
+        net, auth = _build_net("broker", config, spawner)
         server = BrokerServer(
             config=config,
-            net=net if through is None else through(net),
+            net=net if wrap_net is None else wrap_net(net),
             disk=HostDisk(config.log_dir),
             clock=SystemClock(),
             rng=SystemRng(),
@@ -115,7 +115,7 @@ def run_broker(config: NodeConfig, through: NetWrapper | None = None) -> int:
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
             await_room=lambda reason: _exit_now("broker", reason, EXIT_DISK_FULL),
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
-            secure_port=_ports(config, net),
+            secure_port=_port_factory(config, net),
             fetch=web.fetch,
             read_stores=_read_stores,
         )
@@ -127,7 +127,7 @@ def run_broker(config: NodeConfig, through: NetWrapper | None = None) -> int:
     return _run(f"broker-{config.node_id}", build)
 
 
-def _ports(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
+def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
     """Return a factory for the listeners' ports. The inter-broker one also serves `net`, unless `net` has its own."""
     tls_ports = None
     if any(listener.tls for listener in config.listeners):
@@ -152,7 +152,7 @@ def _read_stores(stores: CertificateStores) -> None:
     read_stores(stores)
 
 
-def _net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[LoopNet, NodeAuth]:
+def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[LoopNet, NodeAuth]:
     name, auth = f"{role}-{config.node_id}", NodeAuth(config, role)
     for task_name, task in auth.tasks():
         spawner.spawn(task, task_name)
@@ -172,9 +172,9 @@ def _set_up_memory() -> None:
     gc.set_threshold(*GC_THRESHOLDS)
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:  # only glibc has it
-        mallopt(_M_ARENA_MAX, HEAPS_MAX)
-        mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES_MAX)
-        mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES_MAX // 2)
+        mallopt(_M_ARENA_MAX, MALLOC_ARENAS_MAX)
+        mallopt(_M_TRIM_THRESHOLD, MALLOC_RETAINED_BYTES_MAX)
+        mallopt(_M_MMAP_THRESHOLD, MALLOC_RETAINED_BYTES_MAX // 2)
 
 
 async def _serve(name: str, build: Callable[[], Server]) -> int:
@@ -187,7 +187,7 @@ async def _serve(name: str, build: Callable[[], Server]) -> int:
         server = build()
         started = await _start_unless_stopped(stop, server.start())
     except (StartRefused, StorageCorrupt, StorageFailed, OSError, ValueError) as error:
-        log.critical("%s does not start: %s", name, error)
+        log.critical("%s cannot start: %s", name, error)
         return EXIT_DISK_FULL if _is_full_disk(error) else EXIT_REFUSED
     if started:
         log.info("%s is up", name)
@@ -196,7 +196,7 @@ async def _serve(name: str, build: Callable[[], Server]) -> int:
         await server.stop()
     except (StorageFailed, OSError) as error:
         # The disk is in the same state as after a crash, so the next start recovers it.
-        log.error("%s stopped and could not write everything out: %s", name, error)
+        log.error("%s stopped but could not flush all data: %s", name, error)
         return EXIT_FAIL_STOP
     log.info("%s stopped", name)
     return 0
@@ -224,12 +224,12 @@ def _fail_stop(task: str, error: BaseException) -> None:
 
 
 def _exit_now(task: str, reason: str, code: int) -> None:
-    log.critical("%s failed, the process ends: %s", task, reason)
+    log.critical("%s failed, exiting: %s", task, reason)
     logging.shutdown()
     os._exit(code)
 
 
 def _is_full_disk(error: BaseException) -> bool:
     """Return whether the error or its direct cause is a disk-full error."""
-    found = error if isinstance(error, OSError) else error.__cause__
-    return isinstance(found, OSError) and found.errno in FULL
+    os_error = error if isinstance(error, OSError) else error.__cause__
+    return isinstance(os_error, OSError) and os_error.errno in FULL

@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 
 #: Advice by errno for a port that cannot be bound. Any other errno means that the address is wrong.
 _PORT_ADVICE: Final = {
-    errno.EADDRINUSE: "stop what listens there, or choose another port",
+    errno.EADDRINUSE: "stop the process that listens there, or choose another port",
     errno.EACCES: "choose a port above 1023",
 }
 
@@ -66,10 +66,10 @@ def load_roles() -> None:
     importlib.import_module("encodings.idna")
 
 
-def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) -> int:
+def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
-    `through` is a test hook that wraps the network between nodes.
+    `wrap_net` is a test hook that wraps the network between nodes.
     """
     from node.runtime.roles import run_broker, run_controller
     from node.runtime.supervisor import Supervisor
@@ -82,7 +82,7 @@ def run_node(config: NodeConfig, through: Callable[[Net], Net] | None = None) ->
     lock = _lock_log_dir(config)
     try:
         check_ports(config)
-        controller, broker = partial(run_controller, through=through), partial(run_broker, through=through)
+        controller, broker = partial(run_controller, wrap_net=wrap_net), partial(run_broker, wrap_net=wrap_net)
         return Supervisor(config, controller, broker).run()
     finally:
         os.close(lock)
@@ -130,6 +130,8 @@ def check_port(name: str, endpoint: Endpoint) -> None:
             probe.bind((endpoint.host, endpoint.port))
         except OSError as error:
             advice = _PORT_ADVICE.get(
-                error.errno or 0, "choose an address of this machine; without one it is all of them"
+                error.errno or 0, "choose an address of this machine, or omit the host to bind to all"
             )
-            raise OSError(error.errno, f"listener {name} cannot have {endpoint}: {error.strerror}; {advice}") from None
+            raise OSError(
+                error.errno, f"listener {name} cannot bind to {endpoint}: {error.strerror}; {advice}"
+            ) from None

@@ -29,7 +29,7 @@ class Settings:
 def read_settings(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> Settings:
     """Merge the settings: --set overrides the environment, which overrides the file. Raises ConfigError."""
     from_env = read_environment(environment)
-    given = parse_assignments(assignments)
+    from_flags = parse_assignments(assignments)
     values: dict[str, str] = {}
     wrong_file = None
     if file is not None:
@@ -42,13 +42,16 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
     origins = [
         f"from {source}: {', '.join(keys)}"
         for source, keys in (
-            (str(file), [key for key in values if key not in from_env.values and key not in given]),
-            ("the environment", [f"{key} ({from_env.variables[key]})" for key in from_env.values if key not in given]),
-            ("--set", list(given)),
+            (str(file), [key for key in values if key not in from_env.values and key not in from_flags]),
+            (
+                "the environment",
+                [f"{key} ({from_env.variables[key]})" for key in from_env.values if key not in from_flags],
+            ),
+            ("--set", list(from_flags)),
         )
         if keys
     ]
-    merged = {**values, **from_env.values, **given}
+    merged = {**values, **from_env.values, **from_flags}
     warnings = (*from_env.warnings, *value_warnings(merged), *([wrong_file] if wrong_file else []))
     # An empty file is fine if variables or flags provide the configuration.
     return Settings(merged, tuple(origins), warnings, wrong_file if values or not merged else None)

@@ -21,10 +21,10 @@ log = logging.getLogger(__name__)
 #: If the controller crashes more often than this within a minute, the node stops.
 CONTROLLER_RESTARTS_PER_MINUTE = 5
 #: Delay before the controller is restarted.
-CONTROLLER_RESTART_S = 0.1
+CONTROLLER_RESTART_DELAY_S = 0.1
 #: Time allowed for each role to shut down before it is killed.
-BROKER_STOP_S = 20.0
-CONTROLLER_STOP_S = 5.0
+BROKER_STOP_TIMEOUT_S = 20.0
+CONTROLLER_STOP_TIMEOUT_S = 5.0
 
 RoleMain = Callable[[NodeConfig], int]
 
@@ -38,9 +38,9 @@ class Supervisor:
         self._broker_main = broker_main
         self._controller: int | None = None
         self._broker: int | None = None
-        self._restarts: list[float] = []
+        self._restart_times: list[float] = []
         #: The start functions of the roles that are waiting for disk space.
-        self._waiting: list[Callable[[], None]] = []
+        self._waiting_for_space: list[Callable[[], None]] = []
         self._signals = SignalQueue()
 
     def run(self) -> int:
@@ -52,18 +52,18 @@ class Supervisor:
         while True:
             received = self._signals.wait(1.0)
             if received in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-                log.info("node %d stops: %s", self._config.node_id, signal.Signals(received).name)
+                log.info("node %d is stopping: %s", self._config.node_id, signal.Signals(received).name)
                 self._stop()
                 return 0
             # Handle all exited children first, so that `_stop` does not signal a reaped pid.
             failures = [failure for pid, code in reap() if (failure := self._on_exit(pid, code)) is not None]
             if failures:
-                log.critical("node %d stops: %s", self._config.node_id, failures[0])
+                log.critical("node %d is stopping: %s", self._config.node_id, failures[0])
                 self._stop()
                 return 1
-            if self._waiting and HostDisk(self._config.log_dir).has_room(ROOM_BYTES):
-                log.info("node %d: there is room on its disk again", self._config.node_id)
-                starts, self._waiting = self._waiting, []
+            if self._waiting_for_space and HostDisk(self._config.log_dir).has_room(ROOM_BYTES):
+                log.info("node %d: the disk has free space again", self._config.node_id)
+                starts, self._waiting_for_space = self._waiting_for_space, []
                 for start in starts:
                     start()
 
@@ -86,8 +86,8 @@ class Supervisor:
                 self._wait_for_space(self._start_broker, "broker")
                 return None
             if code == EXIT_REFUSED:
-                return "its broker must not run, for the reason that it gave above"
-            return f"its broker ended with {describe_exit(code)}"
+                return "its broker refused to run; see the error above"
+            return f"its broker exited ({describe_exit(code)})"
         if pid != self._controller:
             return None
         self._controller = None
@@ -95,33 +95,31 @@ class Supervisor:
             self._wait_for_space(self._start_controller, "controller")
             return None
         if code == EXIT_REFUSED:
-            return "its controller must not run, for the reason that it gave above"
+            return "its controller refused to run; see the error above"
         now = monotonic()
-        self._restarts = [at for at in self._restarts if at > now - 60.0]
-        if len(self._restarts) >= CONTROLLER_RESTARTS_PER_MINUTE:
-            return (
-                f"its controller ended with {describe_exit(code)}, for the {len(self._restarts) + 1}th time in a minute"
-            )
-        self._restarts.append(now)
-        log.error("controller %d ended with %s and is started again", self._config.node_id, describe_exit(code))
-        sleep(CONTROLLER_RESTART_S)
+        self._restart_times = [at for at in self._restart_times if at > now - 60.0]
+        if len(self._restart_times) >= CONTROLLER_RESTARTS_PER_MINUTE:
+            return f"its controller exited ({describe_exit(code)}), {len(self._restart_times) + 1} times in a minute"
+        self._restart_times.append(now)
+        log.error("controller %d exited (%s) and is being restarted", self._config.node_id, describe_exit(code))
+        sleep(CONTROLLER_RESTART_DELAY_S)
         self._start_controller()
         return None
 
     def _wait_for_space(self, start: Callable[[], None], role: str) -> None:
         required_mib = ROOM_BYTES >> 20
         log.error(
-            "the %s of node %d waits until its disk takes %d MiB: free space, quotas and inodes count",
+            "the %s of node %d is waiting until %d MiB can be written to its disk; check free space, quotas and inodes",
             role,
             self._config.node_id,
             required_mib,
         )
-        self._waiting.append(start)
+        self._waiting_for_space.append(start)
 
     def _stop(self) -> None:
         """Stop the broker first, because it needs the controllers to move its partition leaderships."""
-        self._terminate(self._broker, BROKER_STOP_S, "broker")
-        self._terminate(self._controller, CONTROLLER_STOP_S, "controller")
+        self._terminate(self._broker, BROKER_STOP_TIMEOUT_S, "broker")
+        self._terminate(self._controller, CONTROLLER_STOP_TIMEOUT_S, "controller")
         self._broker = self._controller = None
 
     def _terminate(self, pid: int | None, timeout_s: float, role: str) -> None:
@@ -130,12 +128,12 @@ class Supervisor:
         os.kill(pid, signal.SIGTERM)
         deadline = monotonic() + timeout_s
         while monotonic() < deadline:
-            ended = [found for found, _ in reap()]
-            if self._controller in ended:
+            exited = [exited_pid for exited_pid, _ in reap()]
+            if self._controller in exited:
                 self._controller = None
-            if pid in ended:
+            if pid in exited:
                 return
             self._signals.wait(min(0.5, deadline - monotonic()))
-        log.error("the %s did not stop in %.0f s and is killed", role, timeout_s)
+        log.error("the %s did not stop in %.0f s and is being killed", role, timeout_s)
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)

@@ -12,7 +12,7 @@ DIRECTORY = click.Path(path_type=Path, exists=True, file_okay=False)
 
 
 @contextmanager
-def _salvaging() -> Iterator[None]:
+def _reporting_errors() -> Iterator[None]:
     """Convert salvage and disk errors to a one-line message."""
     from broker.log.log_dir import WrongDirectory
     from client.cli.failures import describe_os_error
@@ -60,7 +60,7 @@ def show(data: Path) -> None:
     from cluster.host.disk import HostDisk
     from node.salvage.recovery import describe
 
-    with _salvaging():
+    with _reporting_errors():
         for line in describe(HostDisk(str(data))):
             click.echo(line)
 
@@ -70,14 +70,14 @@ def show(data: Path) -> None:
 @click.argument("target", type=click.Path(path_type=Path, file_okay=False), metavar="TO")
 @click.option("--node", "node_id", type=int, required=True, help="The node.id of the node that owns TO.")
 def metadata(source: Path, target: Path, node_id: int) -> None:
-    """Give node N, which lost its metadata, a copy of another node's."""
+    """Copy the metadata in the data directory FROM to the data directory TO of a node that lost its own."""
     from node.salvage.recovery import copy_metadata, stopped_node
 
-    with _salvaging():
+    with _reporting_errors():
         target.mkdir(parents=True, exist_ok=True)
         with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
             copy_metadata(source_disk, target_disk, node_id)
-    click.echo(f"node {node_id} remembers what {source} does; start both, and any other node")
+    click.echo(f"node {node_id} now has the metadata of {source}; start both nodes and any others")
 
 
 @salvage.command()
@@ -86,10 +86,10 @@ def aside(data: Path) -> None:
     """Reset a node so that it starts as new. Its logs and metadata are renamed and kept."""
     from node.salvage.recovery import reset_node, stopped_node
 
-    with _salvaging(), stopped_node(data) as disk:
+    with _reporting_errors(), stopped_node(data) as disk:
         for name in reset_node(disk):
             click.echo(f"set aside  {name}")
-    click.echo("this node starts as a new one now")
+    click.echo("this node will now start as a new node")
 
 
 @salvage.command()
@@ -106,5 +106,5 @@ def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
     from cluster.host.disk import HostDisk
     from node.salvage.records import write_back
 
-    with _salvaging():
+    with _reporting_errors():
         run(write_back(target, HostDisk(str(data)), topics))

@@ -17,25 +17,25 @@ async def write_back(target: Target, disk: Disk, topics: Collection[str]) -> Non
     """Write back each stray log, or only those of `topics` if given. Raises CommandFailed."""
     logs = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
     if not logs:
-        raise CommandFailed("no logs were set aside here" + (" of these topics" if topics else ""))
+        raise CommandFailed("no logs were set aside here" + (" for these topics" if topics else ""))
     async with Admin(target.config()) as admin, Producer(target.config()) as producer:
         for log in logs:
             if log.partition.topic.startswith("__"):
-                say(f"{log.partition}: left out, it belongs to the cluster itself")
+                say(f"{log.partition}: skipped, internal topic")
             elif await _is_empty(admin, log, logs):
-                await _write_one(producer, disk, log)
+                await _restore_log(producer, disk, log)
             else:
-                say(f"{log.partition}: left out, it has records already")
+                say(f"{log.partition}: skipped, the partition already has records")
 
 
 async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool:
     """Return whether the partition has never been written to. Raises CommandFailed if it does not exist."""
     topic = log.partition.topic
-    found = (await admin.describe_topics([topic]))[topic]
-    if isinstance(found, KafkaError) or log.partition.partition >= len(found.partitions):
+    metadata = (await admin.describe_topics([topic]))[topic]
+    if isinstance(metadata, KafkaError) or log.partition.partition >= len(metadata.partitions):
         needed = 1 + max(other.partition.partition for other in logs if other.partition.topic == topic)
         raise CommandFailed(
-            f"{log.partition} has nowhere to go: the cluster has no topic {topic} with {needed} partitions -> make it: "
+            f"{log.partition} cannot be restored: there is no topic {topic} with {needed} partitions -> create it: "
             f"blumfeld topic create {topic} -p {needed}"
         )
     for end in (EARLIEST, LATEST):
@@ -47,7 +47,7 @@ async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool
     return True
 
 
-async def _write_one(producer: Producer, disk: Disk, log: StoredLog) -> None:
+async def _restore_log(producer: Producer, disk: Disk, log: StoredLog) -> None:
     topic, number = log.partition
     count, damage = 0, ""
     try:
@@ -71,4 +71,4 @@ async def _write_one(producer: Producer, disk: Disk, log: StoredLog) -> None:
     failure = producer.counters.first_error
     if failure is not None:
         raise CommandFailed(f"{log.partition}: {describe(failure)}", exit_code_of(failure))
-    say(f"{log.partition}: {count:,} records are back; {log.folder} can be removed{damage}")
+    say(f"{log.partition}: {count:,} records restored; {log.directory} can be removed{damage}")

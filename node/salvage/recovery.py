@@ -43,7 +43,7 @@ class StoredLog:
     """The log of one partition in a data directory."""
 
     partition: TopicPartition
-    folder: str
+    directory: str
     size_bytes: int
     #: True if the log was set aside (renamed to `-stray`) because it is not in the metadata.
     is_stray: bool
@@ -66,23 +66,25 @@ def stored_logs(disk: Disk) -> list[StoredLog]:
         partition, stray = names.parse_partition_folder(name), names.parse_stray_folder(name)
         if (partition is not None or stray is not None) and disk.is_dir(name):
             size_bytes = sum(disk.file_size(f"{name}/{file}") for file in _segments(disk, name))
-            found = stray[0] if partition is None and stray is not None else partition
-            assert found is not None
-            logs.append(StoredLog(partition=found, folder=name, size_bytes=size_bytes, is_stray=partition is None))
-    return sorted(logs, key=lambda log: (log.is_stray, log.partition, log.folder))
+            topic_partition = stray[0] if partition is None and stray is not None else partition
+            assert topic_partition is not None
+            logs.append(
+                StoredLog(partition=topic_partition, directory=name, size_bytes=size_bytes, is_stray=partition is None)
+            )
+    return sorted(logs, key=lambda log: (log.is_stray, log.partition, log.directory))
 
 
 def describe(disk: Disk) -> Iterator[str]:
     """Yield lines that describe the directory's node, cluster, metadata and logs."""
     owner = read_file(disk, names.META_PROPERTIES, 4096)
     yield from () if owner is None else owner.decode(errors="replace").splitlines()
-    voter = voter_on(_metadata(disk))
+    voter = voter_on(_metadata_disk(disk))
     yield "metadata   " + (
         "none" if voter is None else f"of controller {voter.node_id}, one of {', '.join(map(str, voter.voters))}"
     )
     for log in stored_logs(disk):
         kind = "set aside" if log.is_stray else "log"
-        yield f"{kind:10} {log.partition}  {log.size_bytes:,} bytes  {log.folder}"
+        yield f"{kind:10} {log.partition}  {log.size_bytes:,} bytes  {log.directory}"
 
 
 def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
@@ -90,15 +92,15 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
 
     The target's old metadata is set aside, and so are its logs if they belong to a separately bootstrapped cluster.
     """
-    if voter_on(_metadata(source)) is None:
+    if voter_on(_metadata_disk(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
     owner = check_owner(target, cluster_id=None, node_id=node_id)
-    if owner is not None and (owner.founding_id or ZERO_UUID) != founding_on(_metadata(source)):
+    if owner is not None and (owner.founding_id or ZERO_UUID) != founding_on(_metadata_disk(source)):
         reset_node(target)
     _set_metadata_aside(target)
     target.mkdir(CONTROLLER_DIRECTORY)
     try:
-        copy_voter(_metadata(source), _metadata(target), node_id)
+        copy_voter(_metadata_disk(source), _metadata_disk(target), node_id)
     except StorageCorrupt as error:
         raise SalvageError(str(error)) from None
 
@@ -108,10 +110,10 @@ def reset_node(disk: Disk) -> list[str]:
     renamed = _set_metadata_aside(disk)
     for log in stored_logs(disk):
         if not log.is_stray:
-            target = names.stray_folder(log.partition, load_topic_id(disk, log.folder))
+            target = names.stray_folder(log.partition, load_topic_id(disk, log.directory))
             if disk.exists(target):
                 raise SalvageError(f"{target} exists already: move it out of this directory")
-            disk.rename(log.folder, target)
+            disk.rename(log.directory, target)
             renamed.append(target)
     for name in (*_CHECKPOINTS, names.META_PROPERTIES):
         if disk.exists(name):
@@ -123,8 +125,8 @@ def reset_node(disk: Disk) -> list[str]:
 def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
     """Yield a log's records, one batch at a time. Raises SalvageError at the first damaged batch."""
     end_offset = 0
-    for name in _segments(disk, log.folder):
-        file = disk.open(f"{log.folder}/{name}")
+    for name in _segments(disk, log.directory):
+        file = disk.open(f"{log.directory}/{name}")
         try:
             for position, header in scan_batches(
                 file, 0, file.size(), expected_offset=end_offset, dense=False, verify=True
@@ -133,16 +135,16 @@ def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
                     yield read_records(log.partition, file.pread(header.size, position), header, 0)
                 end_offset = header.next_offset
         except (LogCorrupt, KafkaError) as error:
-            raise SalvageError(f"{log.folder}/{name} is damaged behind offset {end_offset - 1}: {error}") from None
+            raise SalvageError(f"{log.directory}/{name} is damaged after offset {end_offset - 1}: {error}") from None
         finally:
             file.close()
 
 
-def _segments(disk: Disk, folder: str) -> list[str]:
-    return sorted(name for name in disk.listdir(folder) if name.endswith(names.LOG_SUFFIX))
+def _segments(disk: Disk, directory: str) -> list[str]:
+    return sorted(name for name in disk.listdir(directory) if name.endswith(names.LOG_SUFFIX))
 
 
-def _metadata(disk: Disk) -> HostDisk:
+def _metadata_disk(disk: Disk) -> HostDisk:
     assert isinstance(disk, HostDisk)
     return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY))
 

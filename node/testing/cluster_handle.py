@@ -22,10 +22,10 @@ _EXIT_TIMEOUT_S = 40.0
 class ClusterHandle:
     """A handle on a cluster in a helper process. The helper starts nodes; callers signal them through `local`."""
 
-    def __init__(self, local: LocalCluster, keeper: "subprocess.Popen[str]", errors: IO[str]) -> None:
+    def __init__(self, local: LocalCluster, helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> None:
         self.local = local
-        self._keeper = keeper
-        self._errors = errors
+        self._helper = helper
+        self._stderr_file = stderr_file
         self._lock = threading.Lock()
 
     def start(self, node_id: int) -> float:
@@ -37,14 +37,14 @@ class ClusterHandle:
         return list(self._call({"decisions_since_ms": since_ms})["decisions"])
 
     def _call(self, command: Mapping[str, Any]) -> dict[str, Any]:
-        assert self._keeper.stdin is not None, "it was started with a pipe"
+        assert self._helper.stdin is not None, "the helper was started with pipes"
         with self._lock:
             try:
-                self._keeper.stdin.write(json.dumps(command) + "\n")
-                self._keeper.stdin.flush()
+                self._helper.stdin.write(json.dumps(command) + "\n")
+                self._helper.stdin.flush()
             except (OSError, ValueError):
-                raise ClusterError("this cluster has ended") from None
-            return _read_response(self._keeper, self._errors)
+                raise ClusterError("this cluster has been shut down") from None
+            return _read_response(self._helper, self._stderr_file)
 
 
 @contextmanager
@@ -54,45 +54,45 @@ def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterH
     Raises ClusterError.
     """
     with (
-        tempfile.TemporaryDirectory(prefix="blumfeld-test-", ignore_cleanup_errors=True) as folder,
-        tempfile.TemporaryFile("w+") as errors,
+        tempfile.TemporaryDirectory(prefix="blumfeld-test-", ignore_cleanup_errors=True) as directory,
+        tempfile.TemporaryFile("w+") as stderr_file,
     ):
         assignments = [f"{key}={value}" for key, value in settings.items()]
-        keeper = subprocess.Popen(
-            [sys.executable, "-P", "-m", f"{__package__}.cluster_process", folder, str(nodes), *assignments],
+        helper = subprocess.Popen(
+            [sys.executable, "-P", "-m", f"{__package__}.cluster_process", directory, str(nodes), *assignments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=errors,
+            stderr=stderr_file,
             text=True,
             # Keep Ctrl-C from reaching the cluster, which the program may need during cleanup.
             start_new_session=True,
         )
         try:
-            _read_response(keeper, errors)
-            yield ClusterHandle(load(Path(folder)), keeper, errors)
+            _read_response(helper, stderr_file)
+            yield ClusterHandle(load(Path(directory)), helper, stderr_file)
         finally:
-            _end(keeper)
+            _stop_helper(helper)
 
 
-def _read_response(keeper: "subprocess.Popen[str]", errors: IO[str]) -> dict[str, Any]:
-    assert keeper.stdout is not None, "it was started with a pipe"
-    line = keeper.stdout.readline()
+def _read_response(helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> dict[str, Any]:
+    assert helper.stdout is not None, "the helper was started with pipes"
+    line = helper.stdout.readline()
     if not line:
-        errors.seek(0)
-        raise ClusterError(f"the process that keeps the cluster has ended:\n{errors.read().strip()}")
+        stderr_file.seek(0)
+        raise ClusterError(f"the cluster's helper process has exited:\n{stderr_file.read().strip()}")
     response: dict[str, Any] = json.loads(line)
     if "error" in response:
         raise ClusterError(response["error"])
     return response
 
 
-def _end(keeper: "subprocess.Popen[str]") -> None:
-    assert keeper.stdin is not None, "it was started with a pipe"
-    with keeper:
+def _stop_helper(helper: "subprocess.Popen[str]") -> None:
+    assert helper.stdin is not None, "the helper was started with pipes"
+    with helper:
         try:
-            keeper.stdin.close()
-            keeper.wait(_EXIT_TIMEOUT_S)
+            helper.stdin.close()
+            helper.wait(_EXIT_TIMEOUT_S)
         except BrokenPipeError:
             pass  # The helper has already exited.
         except subprocess.TimeoutExpired:
-            keeper.kill()
+            helper.kill()

@@ -1,6 +1,6 @@
 """A helper process that runs a cluster for its parent, such as a test, and ends it when the parent exits.
 
-    python -P -m blumfeld.node.testing.cluster_process FOLDER NODES [KEY=VALUE ...]
+    python -P -m blumfeld.node.testing.cluster_process DIRECTORY NODES [KEY=VALUE ...]
 
 It forks the nodes, including restarted ones, so that they start quickly. It writes a line of JSON when the cluster is
 up, and one in response to each JSON command on standard input. When standard input closes, which happens however the
@@ -39,34 +39,34 @@ _COMMAND_BYTES_MAX = 4096
 
 def main(arguments: Sequence[str]) -> int:
     """Return the exit code: 0 if the cluster started and ran until the parent was done."""
-    folder, nodes, *assignments = arguments
+    directory, nodes, *assignments = arguments
     # Reserve the original standard output for responses, and redirect all other output to standard error.
     response_fd = os.dup(1)
     os.dup2(2, 1)
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     try:
-        return _run_cluster(Path(folder), int(nodes), assignments, response_fd)
+        return _run_cluster(Path(directory), int(nodes), assignments, response_fd)
     finally:
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def _run_cluster(folder: Path, nodes: int, assignments: Sequence[str], response_fd: int) -> int:
+def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], response_fd: int) -> int:
     parent = os.getppid()
     load_roles()
     # Imported before the fork, together with the roles.
     from node.testing import decisions  # noqa: F401
 
     prepare_to_fork()
-    began = time.monotonic()
+    started_at = time.monotonic()
     try:
         cluster_id = format_uuid(SystemRng().uuid())
-        cluster = create(folder, nodes, free_ports(nodes), cluster_id, parse_assignments(assignments))
+        cluster = create(directory, nodes, free_ports(nodes), cluster_id, parse_assignments(assignments))
     except (ClusterError, ConfigError, OSError) as error:
         _write_response(response_fd, {"error": str(error)})
         return 1
     handler = _CommandHandler(cluster, response_fd)
     try:
-        if not handler.respond(lambda: handler.start(cluster.nodes, began)):
+        if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
             return 1
         while command := _next_command(parent):
             handler.run(command)
@@ -101,19 +101,19 @@ class _CommandHandler:
             _write_response(self._response_fd, result)
         return True
 
-    def start(self, nodes: Sequence[LocalNode], began: float) -> dict[str, Any]:
+    def start(self, nodes: Sequence[LocalNode], started_at: float) -> dict[str, Any]:
         """Start stopped nodes and wait until clients can use them. Raises ClusterError."""
         reap()
         for node in nodes:
             if node.pid is not None:
-                raise ClusterError(f"node {node.node_id} runs already (pid {node.pid})")
+                raise ClusterError(f"node {node.node_id} is already running (pid {node.pid})")
         # The nodes are killed when this process exits, however it exits.
         pids = {
-            node: fork_node(node, parent_death_signal=signal.SIGKILL, through=partial(make_partitionable, node))
+            node: fork_node(node, parent_death_signal=signal.SIGKILL, wrap_net=partial(make_partitionable, node))
             for node in nodes
         }
         wait_until_served(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
-        return {"seconds": round(time.monotonic() - began, 3)}
+        return {"seconds": round(time.monotonic() - started_at, 3)}
 
     def _report_decisions(self, since_ms: int) -> None:
         """Query the controllers from a child process, because a process that has used gRPC cannot fork safely."""

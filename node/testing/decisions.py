@@ -87,6 +87,6 @@ def _leader(broker_id: int) -> str:
 
 
 def _reason(cause: Cause) -> str:
-    passed_over = "; ".join(f"not {each.broker_id}, {each.reason}" for each in cause.rejected)
-    details = "; ".join(filter(None, (cause.rule, passed_over)))
+    rejected = "; ".join(f"not {each.broker_id}, {each.reason}" for each in cause.rejected)
+    details = "; ".join(filter(None, (cause.rule, rejected)))
     return f"{cause.event} ({details})" if details else cause.event

@@ -22,11 +22,13 @@ def make_partitionable(node: LocalNode, net: Net) -> Net:
 
 
 class PartitionableNet:
-    """Drops traffic with other nodes while `is_cut` returns true. `controller` and `roles` identify this node."""
+    """Drops traffic with other nodes while `is_partitioned()` is true. `controller` and `roles` identify this node."""
 
-    def __init__(self, net: Net, is_cut: Callable[[], bool], controller: Endpoint, roles: frozenset[str]) -> None:
+    def __init__(
+        self, net: Net, is_partitioned: Callable[[], bool], controller: Endpoint, roles: frozenset[str]
+    ) -> None:
         self._net = net
-        self._is_cut = is_cut
+        self._is_partitioned = is_partitioned
         self._controller = controller
         self._roles = roles
         self.max_message_bytes = net.max_message_bytes
@@ -34,20 +36,20 @@ class PartitionableNet:
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
         if peer == self._controller:
             return await self._net.call(peer, method, request, timeout_ms)
-        await self._fail_if_cut(peer, timeout_ms)
+        await self._fail_if_partitioned(peer, timeout_ms)
         response = await self._net.call(peer, method, request, timeout_ms)
-        await self._fail_if_cut(peer, 0)
+        await self._fail_if_partitioned(peer, 0)
         return response
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
         if peer == self._controller:
             return await self._net.open(peer, method, timeout_ms)
-        await self._fail_if_cut(peer, timeout_ms)
-        return _CutStream(await self._net.open(peer, method, timeout_ms), self._is_cut)
+        await self._fail_if_partitioned(peer, timeout_ms)
+        return _PartitionableStream(await self._net.open(peer, method, timeout_ms), self._is_partitioned)
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
         async def handle(peer: str, request: bytes) -> bytes:
-            if peer not in self._roles and self._is_cut():
+            if peer not in self._roles and self._is_partitioned():
                 # Longer than any caller's timeout.
                 await asyncio.sleep(60.0)
                 raise Unavailable("this node was cut off")
@@ -59,10 +61,10 @@ class PartitionableNet:
         async def handle(peer: str, stream: Stream) -> None:
             if peer in self._roles:
                 await handler(peer, stream)
-            elif self._is_cut():
+            elif self._is_partitioned():
                 await asyncio.sleep(_STREAM_STALL_S)
             else:
-                await handler(peer, _CutStream(stream, self._is_cut))
+                await handler(peer, _PartitionableStream(stream, self._is_partitioned))
 
         self._net.serve_stream(method, handle)
 
@@ -72,17 +74,17 @@ class PartitionableNet:
     async def stop(self) -> None:
         await self._net.stop()
 
-    async def _fail_if_cut(self, peer: Endpoint, timeout_ms: int) -> None:
+    async def _fail_if_partitioned(self, peer: Endpoint, timeout_ms: int) -> None:
         """If the node is cut off, wait for `timeout_ms` and raise Unavailable."""
-        if self._is_cut():
+        if self._is_partitioned():
             await asyncio.sleep(timeout_ms / 1000)
             raise Unavailable(f"{peer}: this node is cut off")
 
 
-class _CutStream(Stream):
-    def __init__(self, stream: Stream, is_cut: Callable[[], bool]) -> None:
+class _PartitionableStream(Stream):
+    def __init__(self, stream: Stream, is_partitioned: Callable[[], bool]) -> None:
         self._stream = stream
-        self._is_cut = is_cut
+        self._is_partitioned = is_partitioned
 
     async def send(self, message: bytes) -> None:
         self._check()
@@ -97,6 +99,6 @@ class _CutStream(Stream):
         self._stream.abort()
 
     def _check(self) -> None:
-        if self._is_cut():
+        if self._is_partitioned():
             self._stream.abort()
             raise StreamBroken("this node is cut off")

@@ -30,7 +30,7 @@ def view_of(host: str, port: int) -> View | None:
 
 def leader_in(views: Iterable[View | None], topic: str, partition: int) -> int | None:
     """Return the leader according to the view with the highest leader epoch, or None if there is no known leader."""
-    states = [view[found] for view in views if view is not None and (found := TopicPartition(topic, partition)) in view]
+    states = [view[key] for view in views if view is not None and (key := TopicPartition(topic, partition)) in view]
     latest = max(states, key=lambda each: each.leader_epoch, default=None)
     return None if latest is None or latest.leader_id < 0 else latest.leader_id
 
@@ -40,11 +40,11 @@ def out_of_sync(views: Iterable[View | None]) -> list[str]:
     reasons: dict[str, None] = {}
     for view in views:
         if view is None:
-            reasons["a node does not answer"] = None
+            reasons["a node does not respond"] = None
             continue
         for (topic, partition), state in view.items():
             if missing := sorted(set(state.replica_nodes) - set(state.isr_nodes)):
-                reasons[f"{topic}/{partition} lacks {' '.join(map(str, missing))}"] = None
+                reasons[f"{topic}/{partition} has out-of-sync replicas {' '.join(map(str, missing))}"] = None
             elif state.leader_id < 0:
                 reasons[f"{topic}/{partition} has no leader"] = None
     return list(reasons)

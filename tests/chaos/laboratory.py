@@ -223,18 +223,18 @@ class Lab(Cluster):
     def _build(self, undo: ExitStack) -> None:
         """Everything but the nodes. Raises CommandFailed."""
         sweep()
-        self.local.folder.mkdir(parents=True)
+        self.local.directory.mkdir(parents=True)
         undo.enter_context(self.network)
         for node in self.local.nodes:
             disk = self.disks[node.node_id]
-            node.folder.mkdir()
+            node.directory.mkdir()
             undo.callback(disk.unmount)
             disk.make()
             node.properties_file.write_text(render_properties(_properties(node) | self._settings))
         if self._intercepted:
-            library = compile_library(self.local.folder)
+            library = compile_library(self.local.directory)
             for node in self.local.nodes:
-                self.intercepts[node.node_id] = Intercept(library, node.folder / "control")
+                self.intercepts[node.node_id] = Intercept(library, node.directory / "control")
 
     def heal(self) -> None:
         """Take back what was done to networks, clocks and disks, wake whom sleeps, and start whom is down."""
@@ -281,7 +281,7 @@ class Lab(Cluster):
                 stdout=output,
                 stderr=output,
                 start_new_session=True,
-                cwd=os.path.dirname(node.folder),
+                cwd=os.path.dirname(node.directory),
             )
 
 
@@ -302,7 +302,7 @@ def _errors(said: str) -> Iterator[str]:
 
 
 def _disk_of(node: LocalNode, size_mib: int) -> Disk:
-    return Disk(node.folder / "disk.img", node.folder / "data", size_mib)
+    return Disk(node.directory / "disk.img", node.directory / "data", size_mib)
 
 
 def _properties(node: LocalNode) -> dict[str, str]:
@@ -314,7 +314,7 @@ def _properties(node: LocalNode) -> dict[str, str]:
         "listeners": f"PLAINTEXT://{here}:{CLIENT_PORT},CONTROLLER://{here}:{CONTROLLER_PORT}",
         "blumfeld.node.port": str(NODE_PORT),
         "controller.quorum.voters": ",".join(f"{other}@{address(other)}:{CONTROLLER_PORT}" for other in NODES),
-        "log.dir": str(node.folder / "data"),
+        "log.dir": str(node.directory / "data"),
         "default.replication.factor": "3",
         "min.insync.replicas": "2",
         "offsets.topic.replication.factor": "3",

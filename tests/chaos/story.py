@@ -70,7 +70,7 @@ def story(
     """
     lab.make_topic(TOPIC, partitions, configs or {})
     lab.wait_full_isr(TOPIC)
-    log_file = lab.local.folder / "producers.log"
+    log_file = lab.local.directory / "producers.log"
     with Load(lab.bootstrap, TOPIC, partitions, log_file=log_file, per_second=per_second) as load:
         told = Story(lab, load, time.monotonic())
         try:
@@ -78,7 +78,7 @@ def story(
             recovery_s = _recover(lab, load, loses=loses)
             load.finish()
         finally:
-            load.history.save(lab.local.folder / "history.jsonl")
+            load.history.save(lab.local.directory / "history.jsonl")
         told.anomalies = analyse(load.history.operations())
         ROWS.append(_row(title, told, recovery_s))
         if not loses:

@@ -23,7 +23,7 @@ def test_a_leader_whose_disk_is_full_hands_over_and_comes_back_when_there_is_roo
         leader = lab.leader(TOPIC)
         lab.disks[leader].fill()
         told.load.wait_for_progress()
-        wait_for(lambda: "waits until its disk takes" in lab.said(leader) or None, "a word about the disk")
+        wait_for(lambda: "can be written to its disk" in lab.said(leader) or None, "a word about the disk")
         assert lab.is_running(leader)
         lab.disks[leader].make_room()
         lab.wait_full_isr(TOPIC)

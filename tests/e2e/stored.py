@@ -26,4 +26,4 @@ def stored_cluster(name, scratch):
 
 def say(cluster, *words):
     """The output of a command."""
-    return blumfeld(*words, "--dir", str(cluster.local.folder)).stdout
+    return blumfeld(*words, "--dir", str(cluster.local.directory)).stdout

@@ -55,7 +55,7 @@ def test_a_cluster_that_runs_already_is_not_broken(tmp_path):
     with local_cluster(1) as cluster:
         told = pytest_on(tmp_path, BROKEN, f"--blumfeld-bootstrap={cluster.bootstrap_servers}")
     assert "1 passed, 3 skipped" in told, told
-    assert "were not started here" in told
+    assert "cannot inject faults" in told
 
 
 def test_workers_have_clusters_of_their_own(tmp_path):

@@ -59,7 +59,10 @@ def test_a_cluster_whose_port_is_taken_is_made_on_another_one(tmp_path: Path) ->
         other.bind(("127.0.0.1", port))
         other.listen()
         refused = blumfeld(*up, str(port), check=False)
-    assert f"127.0.0.1:{port}: Address already in use; stop what listens there, or choose another" in refused.stderr
+    assert (
+        f"127.0.0.1:{port}: Address already in use; stop the process that listens there, or choose another"
+        in refused.stderr
+    )
     try:
         assert f"127.0.0.1:{port + 1}" in blumfeld(*up, str(port + 1)).stdout
     finally:

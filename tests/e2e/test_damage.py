@@ -66,7 +66,7 @@ def folder(cluster: Cluster, node_id: int, topic: str) -> Path:
 
 
 def data(cluster: Cluster, node_id: int) -> Path:
-    return cluster.node(node_id).folder / "data"
+    return cluster.node(node_id).directory / "data"
 
 
 def logs(cluster: Cluster, node_id: int, topic: str) -> list[Path]:
@@ -336,7 +336,7 @@ def test_a_damaged_journal_keeps_its_node_out_until_it_is_taken_away(cluster: Cl
         flip(journal(cluster), position)
         said = refusal(cluster)
         assert "raft journal" in said
-        assert "its controller must not run" in said
+        assert "its controller refused to run" in said
         journal(cluster).write_bytes(whole)
     journal(cluster).unlink()
     said_before = len(log_text(cluster, VICTIM))
@@ -415,7 +415,7 @@ def test_a_full_disk_takes_one_broker_out_until_there_is_room_and_nothing_is_los
             wait_for(lambda: cluster.leader("full") != VICTIM or None, "another leader")
             before = len(load.times)
             wait_for(lambda: len(load.times) > before + load.per_second or None, "progress")
-            wait_for(lambda: "waits until its disk takes" in log_text(cluster, VICTIM) or None, "a word about the disk")
+            wait_for(lambda: "can be written to its disk" in log_text(cluster, VICTIM) or None, "a word about the disk")
             assert cluster.node(VICTIM).pid is not None, "the node itself is there"
             (own / "ballast").unlink()
             cluster.wait_full_isr("full")

@@ -161,7 +161,7 @@ def _wait_for_equal_logs(cluster: Cluster, folder: str) -> None:
 
     def equal() -> bool | None:
         logs = [
-            b"".join(path.read_bytes() for path in sorted((node.folder / "data" / folder).glob("*.log")))
+            b"".join(path.read_bytes() for path in sorted((node.directory / "data" / folder).glob("*.log")))
             for node in cluster.local.nodes
         ]
         return logs[0] == logs[1] == logs[2] or None

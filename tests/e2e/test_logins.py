@@ -236,7 +236,7 @@ def test_no_secret_is_told_by_logs_configurations_errors_or_processes(secured: S
             found += Path(f"/proc/{pid}/cmdline").read_text()
         checked = blumfeld("config", "check", str(node.properties_file), check=False)
         found += checked.stdout + checked.stderr
-        spoiled = node.folder / "spoiled.properties"
+        spoiled = node.directory / "spoiled.properties"
         for key in ("ssl.key.password=x", "listener.name.secure.plain.sasl.jaas.config=x", "ssl.client.auth=required"):
             spoiled.write_text(f"{node.properties_file.read_text()}\n{key} {PLANTED}\n")
             refused = blumfeld("config", "check", str(spoiled), check=False)

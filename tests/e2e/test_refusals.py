@@ -437,8 +437,8 @@ def test_a_taken_port_is_named_with_its_listener(cluster: Cluster, tmp_path: Pat
 
 
 def test_a_directory_serves_one_node_at_a_time(cluster: Cluster) -> None:
-    data = cluster.node(1).folder / "data"
-    refused(serve(own_listeners(), f"log.dir={data}"), str(data), f"already (pid {cluster.node(1).pid})")
+    data = cluster.node(1).directory / "data"
+    refused(serve(own_listeners(), f"log.dir={data}"), str(data), "already running", f"(pid {cluster.node(1).pid})")
 
 
 def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(tmp_path: Path) -> None:
@@ -454,12 +454,12 @@ def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(
 
 
 def test_up_on_a_folder_with_another_cluster_is_refused(cluster: Cluster, tmp_path: Path) -> None:
-    folder = str(cluster.local.folder)
+    folder = str(cluster.local.directory)
     refused(blumfeld("up", "-n", "5", "--dir", folder, "--detach", check=False), "3 nodes, not 5")
-    refused(blumfeld("up", "--dir", folder, "--detach", check=False), "node 1, 2, 3 runs already")
+    refused(blumfeld("up", "--dir", folder, "--detach", check=False), "node 1, 2, 3 is already running")
     refused(blumfeld("down", "--dir", str(tmp_path), check=False), "holds no cluster")
     refused(blumfeld("node", "start", "7", "--dir", folder, check=False), "there is no node 7")
-    refused(blumfeld("node", "start", "1", "--dir", folder, check=False), "node 1 runs already")
+    refused(blumfeld("node", "start", "1", "--dir", folder, check=False), "node 1 is already running")
 
 
 # Processes.
@@ -486,14 +486,14 @@ def _kill_controller(cluster: Cluster, node_id: int) -> None:
     os.kill(victim, signal.SIGKILL)
     wait_for(lambda: roles(pid).get(name, victim) != victim or None, "a new controller")
     assert cluster.node(node_id).pid == pid
-    in_log(cluster, node_id, f"controller {node_id} ended with killed by SIGKILL and is started again")
+    in_log(cluster, node_id, f"controller {node_id} exited (killed by SIGKILL) and is being restarted")
 
 
 def test_a_broker_that_dies_takes_its_node_down_which_says_why(cluster: Cluster) -> None:
     children = roles(node_pid(cluster, 2))
     os.kill(children["broker-2"], signal.SIGKILL)
     wait_for(lambda: cluster.node(2).pid is None or None, "the end of node 2")
-    in_log(cluster, 2, "node 2 stops: its broker ended with killed by SIGKILL")
+    in_log(cluster, 2, "node 2 is stopping: its broker exited (killed by SIGKILL)")
     assert not any(map(is_running, children.values()))
     cluster.start(2)
 
@@ -512,7 +512,7 @@ def test_a_node_that_stops_orderly_moves_its_leaderships_first(cluster: Cluster)
     """No error reaches an idempotent producer, and the node's own log shows nothing but the move."""
     cluster.create_topic("orderly", partitions=6)
     cluster.wait_full_isr("orderly")
-    folder = str(cluster.local.folder)
+    folder = str(cluster.local.directory)
     with Load(cluster.bootstrap, "orderly", 6) as load:
         first = cluster.active_controller()
         for node_id in (first, first % 3 + 1):
@@ -539,11 +539,11 @@ def test_a_whole_cluster_stops_within_five_seconds(tmp_path: Path) -> None:
         with Load(cluster.bootstrap, "t", 6):
             pass
         began = time.monotonic()
-        done = blumfeld("down", "--dir", str(cluster.local.folder))
+        done = blumfeld("down", "--dir", str(cluster.local.directory))
         assert time.monotonic() - began < 5
         assert done.stdout == "".join(f"node {node_id} stopped\n" for node_id in (1, 2, 3))
         for node in cluster.local.nodes:
-            assert (node.folder / "data" / ".kafka_cleanshutdown").exists()
+            assert (node.directory / "data" / ".kafka_cleanshutdown").exists()
 
 
 def test_ctrl_c_in_a_terminal_stops_a_node_in_order(tmp_path: Path) -> None:
@@ -564,7 +564,7 @@ def test_ctrl_c_in_a_terminal_stops_a_node_in_order(tmp_path: Path) -> None:
 
 def test_no_node_met_what_nobody_foresaw(cluster: Cluster) -> None:
     """Runs last: whatever the clients above sent, no log holds a traceback."""
-    for node in load(cluster.local.folder).nodes:
+    for node in load(cluster.local.directory).nodes:
         found = re.search(
             r"^.*\n?.*(Traceback|failed unexpectedly)(.*\n){1,60}",
             node.log_file.read_text(errors="replace"),

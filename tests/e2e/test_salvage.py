@@ -20,8 +20,8 @@ def survivor(tmp_path):
         del producer  # it would have the new cluster make the topic
         blumfeld("down", "--dir", str(tmp_path / "lab"))
         for node_id in (2, 3):
-            shutil.rmtree(cluster.node(node_id).folder / "data")
-            (cluster.node(node_id).folder / "data").mkdir()
+            shutil.rmtree(cluster.node(node_id).directory / "data")
+            (cluster.node(node_id).directory / "data").mkdir()
         cluster.start(2, 3)
         yield cluster
 
@@ -33,22 +33,22 @@ def values(cluster):
 
 
 def data(cluster, node_id):
-    return str(cluster.node(node_id).folder / "data")
+    return str(cluster.node(node_id).directory / "data")
 
 
 def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everything(survivor):
-    refused = blumfeld("node", "start", "1", "--dir", str(survivor.local.folder), check=False)
+    refused = blumfeld("node", "start", "1", "--dir", str(survivor.local.directory), check=False)
     assert refused.returncode != 0
     assert "founded anew" in refused.stderr or "remembers the old one" in refused.stderr
     assert "blumfeld salvage" in refused.stderr
     assert "Traceback" not in survivor.local.node(1).log_file.read_text()
 
     # The way back: the others remember what it does.
-    blumfeld("down", "--dir", str(survivor.local.folder))
+    blumfeld("down", "--dir", str(survivor.local.directory))
     for node_id in (2, 3):
         blumfeld("salvage", "metadata", data(survivor, 1), data(survivor, node_id), "--node", str(node_id))
     survivor.start(1, 2, 3)
-    blumfeld("topic", "elect", "orders", "--unclean", "--dir", str(survivor.local.folder))
+    blumfeld("topic", "elect", "orders", "--unclean", "--dir", str(survivor.local.directory))
     survivor.wait_full_isr("orders")
     assert values(survivor) == [b"%d" % number for number in range(500)]
 
@@ -56,7 +56,7 @@ def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everythi
 def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_come_back(survivor):
     blumfeld("salvage", "aside", data(survivor, 1))
     survivor.start(1)
-    folder = str(survivor.local.folder)
+    folder = str(survivor.local.directory)
     health = blumfeld("cluster", "status", "--dir", folder, check=False)
     assert health.returncode == 10
     assert "broker 1 keeps 2 logs that the metadata does not know" in health.stdout
@@ -67,4 +67,4 @@ def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_
     assert "orders-0: " in back
     assert values(survivor) == [b"%d" % number for number in range(500)]
     again = blumfeld("salvage", "records", data(survivor, 1), "--dir", folder).stdout
-    assert again.count("has records already") == 2
+    assert again.count("already has records") == 2

@@ -26,15 +26,15 @@ def test_a_cluster_with_certificates_fails_over_and_keeps_strangers_out(tmp_path
 
         # The node comes back with a certificate of the same name, signed by somebody else.
         with running_cluster(tmp_path / "theirs", tls=True) as strangers:
-            foreign = strangers.node(leader).folder / "node.pem"
-            own = cluster.node(leader).folder / "node.pem"
+            foreign = strangers.node(leader).directory / "node.pem"
+            own = cluster.node(leader).directory / "node.pem"
             kept = own.read_bytes()
             shutil.copyfile(foreign, own)
         start_node(cluster.node(leader))
         time.sleep(OUTSIDE_S)
         other = next(node for node in cluster.local.nodes if node.node_id != leader)
         assert leader not in brokers_seen_by(HOST, other.port, cluster.local.cluster_id)
-        blumfeld("node", "kill", str(leader), "--dir", str(cluster.local.folder))
+        blumfeld("node", "kill", str(leader), "--dir", str(cluster.local.directory))
         own.write_bytes(kept)
         cluster.start(leader)
         cluster.wait_full_isr("orders")
@@ -43,7 +43,7 @@ def test_a_cluster_with_certificates_fails_over_and_keeps_strangers_out(tmp_path
 def test_a_certificate_of_another_node_is_refused_in_words(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=2, tls=True) as cluster:
         cluster.kill(1)
-        shutil.copyfile(cluster.node(2).folder / "node.pem", cluster.node(1).folder / "node.pem")
+        shutil.copyfile(cluster.node(2).directory / "node.pem", cluster.node(1).directory / "node.pem")
         refused = blumfeld("node", "start", "1", "--dir", str(tmp_path), check=False)
         assert refused.returncode == 1
         assert "node 1 needs one with the alternative name DNS:node-1" in refused.stdout + refused.stderr

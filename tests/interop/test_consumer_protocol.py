@@ -141,7 +141,9 @@ def test_kafkas_own_tool_reads_what_the_coordinator_wrote(cluster: Cluster, sour
         members = [group.start(kind=KINDS["confluent-kafka"]), group.start()]
         share(*members)
         node = cluster.node(int(described(source, group).coordinator.id))
-        logs = [str(path) for path in sorted(node.folder.glob("**/__consumer_offsets-*/*.log")) if path.stat().st_size]
+        logs = [
+            str(path) for path in sorted(node.directory.glob("**/__consumer_offsets-*/*.log")) if path.stat().st_size
+        ]
         dumped = run_main(DUMP, "--offsets-decoder", "--files", ",".join(logs)).decode()
     assert "xception" not in dumped
     found: dict[str, list[dict[str, Any]]] = {}

@@ -40,7 +40,7 @@ def test_without_an_id_any_responding_broker_is_healthy(broker: str) -> None:
 
 def test_a_broker_missing_from_the_broker_list_is_unhealthy(broker: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([broker, "2"]) == 1
-    assert "it names [1, 3]" in capsys.readouterr().out
+    assert "live brokers: [1, 3]" in capsys.readouterr().out
 
 
 def test_a_broker_that_does_not_respond_is_unhealthy() -> None:

@@ -69,7 +69,7 @@ def test_a_copy_of_a_cluster_from_an_earlier_release_uses_its_own_data(tmp_path)
 
 def test_a_node_that_ignores_sigterm_is_killed(tmp_path):
     cluster = create(tmp_path / "lab", 2, 19092, CLUSTER_ID, {})
-    program = [sys.executable, "-c", STUBBORN, str(cluster.node(2).folder / "data")]
+    program = [sys.executable, "-c", STUBBORN, str(cluster.node(2).directory / "data")]
     with subprocess.Popen(program, stdout=subprocess.PIPE, start_new_session=True) as stubborn:
         assert stubborn.stdout.readline() == b"up\n"
         assert stop_all(cluster, timeout_s=0.1) == [2]

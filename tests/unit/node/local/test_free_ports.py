@@ -25,5 +25,5 @@ def test_ports_are_reused_later_unless_they_are_bound(offset):
 
 
 def test_more_nodes_than_fit_in_the_port_range_are_rejected():
-    with pytest.raises(ClusterError, match="ports in a row"):
+    with pytest.raises(ClusterError, match="consecutive ports"):
         free_ports(CONTROLLER_PORT_OFFSET)

@@ -76,7 +76,7 @@ def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
 
 
 def test_a_cluster_that_cannot_be_secured_is_left_unchanged(tmp_path):
-    with pytest.raises(ClusterError, match="--secure decides about listeners"):
+    with pytest.raises(ClusterError, match="--secure sets listeners"):
         check_possible(tmp_path / "new", {"listeners": "PLAINTEXT://:1"})
     create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {})
     with pytest.raises(ClusterError, match="a cluster without users"):

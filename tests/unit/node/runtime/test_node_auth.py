@@ -242,7 +242,9 @@ def test_a_certificate_named_after_a_node_must_match_the_caller():
     async def scenario():
         async with serving(of("node-1")) as cluster:
             assert await cluster.refusal(cluster.node("broker-2", of("node-2"))) is None
-            assert "of alice is not broker-2's" in await cluster.refusal(cluster.node("broker-2", of("alice")))
+            assert "of alice does not belong to broker-2" in await cluster.refusal(
+                cluster.node("broker-2", of("alice"))
+            )
             assert "UNKNOWN_CA" in await cluster.refusal(cluster.node("broker-2", of("node-2", FOREIGN)))
 
     run(scenario)

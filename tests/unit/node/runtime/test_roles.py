@@ -42,7 +42,7 @@ def test_a_disk_failure_during_shutdown_is_logged_in_one_line(
 ) -> None:
     caplog.set_level(logging.INFO)
     assert asyncio.run(_serve("broker-1", lambda: Stopping(error))) == EXIT_FAIL_STOP
-    assert f"broker-1 stopped and could not write everything out: {error}" in caplog.messages
+    assert f"broker-1 stopped but could not flush all data: {error}" in caplog.messages
     assert all(record.exc_info is None for record in caplog.records)
 
 

@@ -44,4 +44,4 @@ def test_two_roles_exiting_at_once_stop_the_node_and_log_the_reason(
     caplog.set_level(logging.CRITICAL)
     assert Supervisor(config, lambda _: 0, lambda _: 0).run() == 1
     first = "controller" if order[0] == CONTROLLER else "broker"
-    assert caplog.messages == [f"node 1 stops: its {first} must not run, for the reason that it gave above"]
+    assert caplog.messages == [f"node 1 is stopping: its {first} refused to run; see the error above"]

@@ -21,5 +21,8 @@ def test_there_is_no_leader_if_the_latest_epoch_has_none_or_the_partition_is_unk
 
 def test_a_cluster_is_in_sync_only_if_every_broker_reports_it():
     assert out_of_sync([view(1, 4), view(1, 4)]) == []
-    assert out_of_sync([view(1, 4), view(1, 4, isr=(1,)), None]) == ["orders/0 lacks 2 3", "a node does not answer"]
+    assert out_of_sync([view(1, 4), view(1, 4, isr=(1,)), None]) == [
+        "orders/0 has out-of-sync replicas 2 3",
+        "a node does not respond",
+    ]
     assert out_of_sync([view(-1, 4)]) == ["orders/0 has no leader"]
