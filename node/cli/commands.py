@@ -167,10 +167,10 @@ def up(
       blumfeld up -n 1 --set num.partitions=6
       blumfeld up --secure               a cluster with TLS, users and ACLs
     """
-    from node.local.up import bring_up
+    from node.local.up import run_up
 
     with _reporting_errors("the cluster cannot start"):
-        sys.exit(bring_up(nodes, directory, port, assignments, tls=tls, detach=detach, with_sasl=secure))
+        sys.exit(run_up(nodes, directory, port, assignments, tls=tls, detach=detach, with_sasl=secure))
 
 
 class _ClusterStartFailed(click.ClickException):

@@ -12,7 +12,7 @@ from node.runtime.serving import Settings
 
 def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
     """Return (errors, other output lines). Every invalid value is reported, not only the first."""
-    errors = [f"error: {settings.wrong_file}"] if settings.wrong_file else []
+    errors = [f"error: {settings.file_error}"] if settings.file_error else []
     for name, text in settings.values.items():
         try:
             if name in BROKER_KEYS:

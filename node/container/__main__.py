@@ -36,13 +36,13 @@ def run_node() -> int:
     from cluster.config.node import node_config
     from cluster.config.properties import BrokerProperties
     from cluster.config.values import ConfigError
-    from node.container.settings import local_address, open_listener, read_container
+    from node.container.settings import local_address, plaintext_listener, read_container
     from node.runtime.serving import serve_settings
 
     try:
         settings = read_container(os.environ)
         config = node_config(BrokerProperties.of(settings.node.values))
-        plaintext_endpoint = open_listener(config)
+        plaintext_endpoint = plaintext_listener(config)
         if settings.topics and config.is_broker and plaintext_endpoint is None:
             raise ConfigError(
                 "KAFKA_CREATE_TOPICS needs a listener without authentication: add one to this node, "

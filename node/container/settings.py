@@ -75,7 +75,7 @@ def _under_root(root: Path, name: str) -> Path:
     return root / name.removeprefix("/")
 
 
-def open_listener(config: NodeConfig) -> Endpoint | None:
+def plaintext_listener(config: NodeConfig) -> Endpoint | None:
     """Return the local address of a PLAINTEXT listener, or None if every listener requires TLS or a login."""
     for listener in config.listeners:
         if listener.advertised.security_protocol == "PLAINTEXT":

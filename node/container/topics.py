@@ -15,7 +15,7 @@ from cluster.config.container import TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
-from node.container.settings import open_listener, read_container
+from node.container.settings import plaintext_listener, read_container
 from node.runtime.logs import set_up_logging
 
 log = logging.getLogger(f"{__package__}.topics")
@@ -27,7 +27,7 @@ _WARN_AFTER_ATTEMPTS = 20
 _TEMPORARY_ERRORS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.BROKER_NOT_AVAILABLE, ErrorCode.NOT_CONTROLLER)
 
 
-async def make_topics(bootstrap: str, topics: Sequence[TopicToCreate]) -> int:
+async def create_topics(bootstrap: str, topics: Sequence[TopicToCreate]) -> int:
     """Create the topics, retrying temporary errors. Return the number that failed permanently."""
     pending = {topic.name: topic for topic in topics}
     failed = attempts = 0
@@ -72,11 +72,11 @@ def main() -> int:
     settings = read_container(os.environ)
     config = node_config(BrokerProperties.of(settings.node.values))
     set_up_logging(f"topics-{config.node_id}")
-    endpoint = open_listener(config)
+    endpoint = plaintext_listener(config)
     if endpoint is None:
         log.warning("KAFKA_CREATE_TOPICS is ignored: this node has no PLAINTEXT broker listener")
         return 0
-    return 1 if asyncio.run(make_topics(str(endpoint), settings.topics)) else 0
+    return 1 if asyncio.run(create_topics(str(endpoint), settings.topics)) else 0
 
 
 if __name__ == "__main__":

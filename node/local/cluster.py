@@ -56,7 +56,7 @@ class LocalNode:
         return self.directory / "node.log"
 
     @property
-    def cut_file(self) -> Path:
+    def partition_marker_file(self) -> Path:
         """While this file exists, a node started for a test is partitioned from the other nodes."""
         return self.directory / "cut-off"
 

@@ -42,7 +42,7 @@ def client_settings(directory: Path) -> dict[str, str] | None:
     return parse_properties(content, str(directory / CLIENT_FILE))
 
 
-def check_possible(directory: Path, settings: Mapping[str, str]) -> None:
+def check_secure_allowed(directory: Path, settings: Mapping[str, str]) -> None:
     """Raise ClusterError if --secure conflicts with the user's `settings` or with a cluster in `directory`."""
     conflicts = [key for key in _RESERVED_KEYS if key in settings]
     if conflicts:
@@ -77,7 +77,7 @@ def on_bootstrapped(cluster: LocalCluster) -> None:
             reconfigure_node(node, {_FIRST_USERS: ""})
 
 
-def renew_client_files(cluster: LocalCluster) -> dict[str, str]:
+def rewrite_client_files(cluster: LocalCluster) -> dict[str, str]:
     """Rewrite the client files for the cluster's current location. Return the settings of `LIBRDKAFKA_FILE`."""
     saved = json.loads((cluster.directory / JSON_FILE).read_bytes())
     return _write_client_files(cluster, saved["sasl.password"])

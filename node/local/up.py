@@ -36,11 +36,11 @@ from node.local.readiness import brokers_seen_by, brokers_seen_with_login, lates
 from node.local.secure_clients import (
     JSON_FILE,
     LIBRDKAFKA_FILE,
-    check_possible,
+    check_secure_allowed,
     client_settings,
     has_secure_clients,
     on_bootstrapped,
-    renew_client_files,
+    rewrite_client_files,
     secure_clients,
 )
 from node.runtime.build import describe_build
@@ -55,7 +55,7 @@ READY_TIMEOUT_S = 30.0
 LOG_LINES_MAX = 50
 
 
-def bring_up(
+def run_up(
     nodes: int | None,
     directory: Path | None,
     port: int | None,
@@ -75,7 +75,7 @@ def bring_up(
             stack.callback(shutil.rmtree, directory, ignore_errors=True)
         settings, is_new = parse_assignments(assignments), not (directory / CLUSTER_FILE).exists()
         if with_sasl:
-            check_possible(directory, settings)
+            check_secure_allowed(directory, settings)
         cluster = _find_or_create(directory.absolute(), nodes, port, settings)
         try:
             for node in cluster.nodes:
@@ -92,7 +92,7 @@ def bring_up(
         signals = SignalQueue()
         pids = _fork_nodes(cluster, detach=detach)
         try:
-            wait_until_served(cluster, cluster.nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
+            wait_until_in_service(cluster, cluster.nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
         except ClusterError:
             stop_all(cluster, 5.0)
             raise
@@ -102,7 +102,7 @@ def bring_up(
         click.echo(describe_build())
         if has_secure_clients(directory):
             on_bootstrapped(cluster)
-            _print_client_settings(directory, renew_client_files(cluster))
+            _print_client_settings(directory, rewrite_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
         if detach:
@@ -113,7 +113,7 @@ def bring_up(
         return 0
 
 
-def wait_until_served(
+def wait_until_in_service(
     cluster: LocalCluster, nodes: Sequence[LocalNode], has_exited: Callable[[LocalNode], bool]
 ) -> float:
     """Wait until each of `nodes` lists all of them as in service. Return the elapsed seconds.
@@ -142,7 +142,7 @@ def wait_until_served(
 def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
     """Start stopped nodes, wait until they are in service and return the elapsed seconds. Raises ClusterError."""
     processes = {node: start_node(node) for node in nodes}
-    return wait_until_served(cluster, nodes, lambda node: processes[node].poll() is not None)
+    return wait_until_in_service(cluster, nodes, lambda node: processes[node].poll() is not None)
 
 
 def fork_node(node: LocalNode, *, parent_death_signal: int | None, wrap_net: Callable[[Net], Net] | None = None) -> int:

@@ -114,7 +114,7 @@ class NodeAuth:
     # Checks used by `_Caller`.
 
     @property
-    def prefers_own_login(self) -> bool:
+    def prefers_own_password(self) -> bool:
         """Whether this node's configured password overrides the metadata, which on a controller may be stale."""
         return not self._is_broker
 
@@ -192,7 +192,7 @@ class _Caller:
             self._host,
             self._auth.image(),
             lambda principal: self._on_authenticated(principal, sasl.principal),
-            prefers_own=self._auth.prefers_own_login,
+            prefers_own_password=self._auth.prefers_own_password,
         )
 
     def _on_authenticated(self, principal: str, own_principal: str | None) -> None:

@@ -59,11 +59,11 @@ class NodeSasl:
         image: MetadataImage,
         on_authenticated: Callable[[str], None],
         *,
-        prefers_own: bool = False,
+        prefers_own_password: bool = False,
     ) -> None:
         """Authenticate a caller at `host`. `on_authenticated` receives its principal before the final response is sent.
 
-        With `prefers_own`, this node's own SCRAM user is checked against its configuration rather than `image`.
+        With `prefers_own_password`, this node's own SCRAM user is checked against its configuration rather than `image`.
 
         Raises StreamBroken, or LoginFailed with a message for the caller and, as its cause, a message for the log.
         """
@@ -72,7 +72,7 @@ class NodeSasl:
             raise LoginFailed(f"this node expects the mechanism {login.mechanism} from other nodes")
         users = {**login.users, login.username: login.password}
         exchange: Exchange = (
-            plain.PlainExchange(users) if self._scram is None else self._scram.server(image, prefers_own)
+            plain.PlainExchange(users) if self._scram is None else self._scram.server(image, prefers_own_password)
         )
         while True:
             token = await stream.recv()
@@ -112,9 +112,9 @@ class _Scram:
     def client(self) -> mechanisms.ScramExchange:
         return mechanisms.ScramExchange(self._mechanism, self._login.username, self._passwords, _nonce())
 
-    def server(self, image: MetadataImage, prefers_own: bool) -> scram.ScramExchange:
+    def server(self, image: MetadataImage, prefers_own_password: bool) -> scram.ScramExchange:
         users = self._configured if not image.cluster_id else self._own_user()
-        known = _KnownUsers(image, users, self._decoy_key, self._login.username if prefers_own else None)
+        known = _KnownUsers(image, users, self._decoy_key, self._login.username if prefers_own_password else None)
         return scram.ScramExchange(self._mechanism, known, _nonce)
 
     def _own_user(self) -> dict[str, ScramCredential]:

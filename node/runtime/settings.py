@@ -23,7 +23,7 @@ class Settings:
     #: Warnings, such as about entries that look like settings but are not.
     warnings: tuple[str, ...]
     #: Why the file is not a valid node config, if so. The node still starts, so this is also in `warnings`.
-    wrong_file: str | None = None
+    file_error: str | None = None
 
 
 def read_settings(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> Settings:
@@ -31,14 +31,14 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
     from_env = read_environment(environment)
     from_flags = parse_assignments(assignments)
     values: dict[str, str] = {}
-    wrong_file = None
+    file_error = None
     if file is not None:
         try:
             text = decode_text(file.read_bytes(), str(file))
         except OSError as error:
             raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
         values = absolute(parse_properties(text, str(file)), file)
-        wrong_file = why_wrong(str(file), text, values)
+        file_error = why_wrong(str(file), text, values)
     origins = [
         f"from {source}: {', '.join(keys)}"
         for source, keys in (
@@ -52,6 +52,6 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
         if keys
     ]
     merged = {**values, **from_env.values, **from_flags}
-    warnings = (*from_env.warnings, *value_warnings(merged), *([wrong_file] if wrong_file else []))
+    warnings = (*from_env.warnings, *value_warnings(merged), *([file_error] if file_error else []))
     # An empty file is fine if variables or flags provide the configuration.
-    return Settings(merged, tuple(origins), warnings, wrong_file if values or not merged else None)
+    return Settings(merged, tuple(origins), warnings, file_error if values or not merged else None)

@@ -104,7 +104,7 @@ def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
     """
     from client.cli.failures import run
     from cluster.host.disk import HostDisk
-    from node.salvage.records import write_back
+    from node.salvage.records import restore_records
 
     with _reporting_errors():
-        run(write_back(target, HostDisk(str(data)), topics))
+        run(restore_records(target, HostDisk(str(data)), topics))

@@ -13,7 +13,7 @@ from cluster.seams import Disk
 from node.salvage.recovery import SalvageError, StoredLog, records_of, stored_logs
 
 
-async def write_back(target: Target, disk: Disk, topics: Collection[str]) -> None:
+async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -> None:
     """Write back each stray log, or only those of `topics` if given. Raises CommandFailed."""
     logs = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
     if not logs:

@@ -28,7 +28,7 @@ from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
 from node.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all
 from node.local.free_ports import free_ports
-from node.local.up import fork_node, wait_until_served
+from node.local.up import fork_node, wait_until_in_service
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
 from node.testing.network_faults import make_partitionable
@@ -112,7 +112,7 @@ class _CommandHandler:
             node: fork_node(node, parent_death_signal=signal.SIGKILL, wrap_net=partial(make_partitionable, node))
             for node in nodes
         }
-        wait_until_served(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
+        wait_until_in_service(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
         return {"seconds": round(time.monotonic() - started_at, 3)}
 
     def _report_decisions(self, since_ms: int) -> None:

@@ -16,9 +16,11 @@ _STREAM_STALL_S = 2.0
 
 
 def make_partitionable(node: LocalNode, net: Net) -> Net:
-    """Wrap a role's network so that it is partitioned while the file `node.cut_file` exists."""
+    """Wrap a role's network so that it is partitioned while the file `node.partition_marker_file` exists."""
     roles = frozenset(f"{role}-{node.node_id}" for role in ("controller", "broker"))
-    return PartitionableNet(net, node.cut_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles)
+    return PartitionableNet(
+        net, node.partition_marker_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles
+    )
 
 
 class PartitionableNet:

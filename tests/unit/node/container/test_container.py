@@ -16,7 +16,7 @@ from cluster.wire.headers import encode_request, encode_response
 from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from deploy import health
 from node.container.__main__ import HEALTH_FILE
-from node.container.settings import open_listener, read_container
+from node.container.settings import plaintext_listener, read_container
 from node.runtime import readiness_file
 
 
@@ -63,7 +63,7 @@ def test_topics_to_create_are_not_a_node_config(tmp_path: Path) -> None:
 )
 def test_the_container_picks_a_listener_without_authentication(listeners: str, place: Endpoint | None) -> None:
     settings = {"listeners": f"{listeners},CONTROLLER://127.0.0.1:9093", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
-    assert open_listener(node_config(BrokerProperties.of(settings))) == place
+    assert plaintext_listener(node_config(BrokerProperties.of(settings))) == place
 
 
 def test_users_are_configured_without_logging_their_passwords(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock
 from cluster.security.initial_users import first_users
 from node.local.cluster import ClusterError, create, load
-from node.local.secure_clients import check_possible, on_bootstrapped, renew_client_files, secure_clients
+from node.local.secure_clients import check_secure_allowed, on_bootstrapped, rewrite_client_files, secure_clients
 from node.runtime import node_lock
 
 CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"
@@ -65,7 +65,7 @@ def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
     password = password_of(lab)
     moved = lab.folder.rename(lab.folder.with_name("moved"))
     java = client_config(read_client_file(moved / "client.properties"))
-    told = renew_client_files(load(moved))
+    told = rewrite_client_files(load(moved))
     lines = dict(line.split("=", 1) for line in (moved / "librdkafka.conf").read_text().splitlines())
     assert lines == json.loads((moved / "client.json").read_text()) == told
     assert told["ssl.ca.location"] == str(moved / "ca.pem")
@@ -77,10 +77,10 @@ def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
 
 def test_a_cluster_that_cannot_be_secured_is_left_unchanged(tmp_path):
     with pytest.raises(ClusterError, match="--secure sets listeners"):
-        check_possible(tmp_path / "new", {"listeners": "PLAINTEXT://:1"})
+        check_secure_allowed(tmp_path / "new", {"listeners": "PLAINTEXT://:1"})
     create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {})
     with pytest.raises(ClusterError, match="a cluster without users"):
-        check_possible(tmp_path / "lab", {})
+        check_secure_allowed(tmp_path / "lab", {})
     assert not (tmp_path / "new").exists()
 
 
