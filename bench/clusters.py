@@ -81,7 +81,7 @@ class Blumfeld:
 
     def __init__(self, local: LocalCluster) -> None:
         self.bootstrap = local.bootstrap
-        self.folder = Path(local.directory)
+        self.folder = Path(local.folder)
 
     def groups(self) -> dict[int, int]:
         nodes = json.loads((self.folder / "cluster.json").read_text())["nodes"]

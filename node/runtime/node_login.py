@@ -63,7 +63,7 @@ class NodeSasl:
     ) -> None:
         """Authenticate a caller at `host`. `on_authenticated` receives its principal before the final response is sent.
 
-        With `prefers_own_password`, this node's own SCRAM user is checked against its configuration rather than `image`.
+        With `prefers_own_password`, this node's own SCRAM user is checked against its config rather than `image`.
 
         Raises StreamBroken, or LoginFailed with a message for the caller and, as its cause, a message for the log.
         """

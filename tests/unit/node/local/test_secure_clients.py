@@ -31,11 +31,11 @@ def lab(tmp_path):
 
 
 def password_of(lab):
-    return json.loads((lab.folder / "client.json").read_text())["sasl.password"]
+    return json.loads((lab.directory / "client.json").read_text())["sasl.password"]
 
 
 def files_with(lab, text):
-    return {path.name for path in lab.folder.rglob("*") if path.is_file() and text in path.read_text()}
+    return {path.name for path in lab.directory.rglob("*") if path.is_file() and text in path.read_text()}
 
 
 def test_the_only_client_listener_uses_sasl_over_tls(lab):
@@ -53,17 +53,17 @@ def test_the_password_is_owner_only_and_removed_from_node_configs_after_bootstra
     password = password_of(lab)
     own = {"client.properties", "librdkafka.conf", "client.json"}
     assert files_with(lab, password) == {*own, "server.properties"}
-    for path in lab.folder.rglob("*"):
+    for path in lab.directory.rglob("*"):
         if path.is_file() and password in path.read_text():
             assert stat.S_IMODE(path.stat().st_mode) == 0o600, path
     on_bootstrapped(lab)
     assert files_with(lab, password) == own
-    assert load(lab.folder).node(1).config().listeners
+    assert load(lab.directory).node(1).config().listeners
 
 
 def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
     password = password_of(lab)
-    moved = lab.folder.rename(lab.folder.with_name("moved"))
+    moved = lab.directory.rename(lab.directory.with_name("moved"))
     java = client_config(read_client_file(moved / "client.properties"))
     told = rewrite_client_files(load(moved))
     lines = dict(line.split("=", 1) for line in (moved / "librdkafka.conf").read_text().splitlines())
@@ -90,16 +90,16 @@ def refusal(*arguments):
 
 
 def test_commands_read_the_client_config_from_the_cluster_directory(lab):
-    file = lab.folder / "client.properties"
+    file = lab.directory / "client.properties"
     file.write_text("security.protocol=SSL\nssl.truststore.location=/no/such\n")
-    assert "/no/such cannot be read" in refusal("--dir", str(lab.folder))
-    other = lab.folder / "other.properties"
+    assert "/no/such cannot be read" in refusal("--dir", str(lab.directory))
+    other = lab.directory / "other.properties"
     other.write_text("security.protocol=SSL\nssl.truststore.location=/nor/this\n")
-    assert "/nor/this cannot be read" in refusal("--dir", str(lab.folder), "-F", str(other))
+    assert "/nor/this cannot be read" in refusal("--dir", str(lab.directory), "-F", str(other))
 
 
 def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path, request):
-    folder = lab.folder.rename(tmp_path / "blumfeld-abc")
+    folder = lab.directory.rename(tmp_path / "blumfeld-abc")
     assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
     lock = node_lock.take(folder / "node-1/data")
     request.addfinalizer(lambda: os.close(lock))
