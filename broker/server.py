@@ -67,9 +67,9 @@ class StartRefused(Exception):
 class BrokerServer:
     """One broker process. Construct it inside the running event loop, then call `start` once and `stop` once.
 
-    `fail_stop` ends the process at once, with a message. So does `await_room`, but the node restarts the broker when
-    its disk has free space. `files_max` is the process's limit of open files. `secure_port` makes the port of a
-    listener that has TLS or is shared with other nodes, and returns None for any other. `read_stores` reads
+    `fail_stop` ends the process at once, with a message. `await_room` does the same, but the node restarts the broker
+    when its disk has free space. `files_max` is the process's limit of open files. `secure_port` creates the port for a
+    listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
     certificates, and `fetch` reads a URL.
     """
 
@@ -164,7 +164,9 @@ class BrokerServer:
         await self._logins.start(self._spawner)
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
-            raise StartRefused(f"the controllers are of cluster {cluster_id}, this node of {self._config.cluster_id}")
+            raise StartRefused(
+                f"the controllers have cluster id {cluster_id}, but this node has {self._config.cluster_id}"
+            )
         if self._config.is_controller:
             own_controller = self._config.voters[self._config.node_id]
             await wait_until_joined(self._net, self._clock, own_controller, self._link_settings)
@@ -190,7 +192,7 @@ class BrokerServer:
             founding_id=logs.meta.founding_id,
         )
         self._assemble(logs, identity)
-        assert self._link is not None, "just assembled"
+        assert self._link is not None, "_assemble creates the link"
         self._link.start()
         await self._link.wait_unfenced(ADMISSION_TIMEOUT_MS)
         self._connections.start()
@@ -203,7 +205,7 @@ class BrokerServer:
         link, replicas, logs = self._link, self._replicas, self._logs
         wanted = self._properties.boolean("controlled.shutdown.enable")
         if link is not None and wanted and not link.is_fenced and not await link.shut_down(CONTROLLED_SHUTDOWN_MS):
-            log.warning("the controllers did not take the leaderships over in time; this broker stops all the same")
+            log.warning("controlled shutdown timed out; this broker stops without handing over all leaderships")
         for listener in self._listeners:
             await listener.stop()
         if replicas is not None:
@@ -237,7 +239,7 @@ class BrokerServer:
         config = self._config
         if config.node_bind is not None:
             return Endpoint(config.node_host, (await self._net.start(config.node_bind)).port)
-        assert config.inter_broker_listener is not None, "every broker has one"
+        assert config.inter_broker_listener is not None, "a broker without a node port has an inter-broker listener"
         return Endpoint(config.node_host, advertised[config.listeners.index(config.inter_broker_listener)].port)
 
     def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> None:
@@ -359,15 +361,15 @@ class BrokerServer:
             self._client_quotas.follow(image.client_quotas)
 
     def _images(self) -> ControllerLink:
-        assert self._link is not None, "listeners accept only after everything was assembled"
+        assert self._link is not None, "listeners accept connections only after _assemble"
         return self._link
 
     def _table(self) -> ApiTable:
-        assert self._apis is not None, "listeners accept only after everything was assembled"
+        assert self._apis is not None, "listeners accept connections only after _assemble"
         return self._apis
 
     def _on_storage_error(self, error: OSError) -> None:
-        assert self._replicas is not None, "assembled with everything that may fail"
+        assert self._replicas is not None, "storage errors occur only after _assemble"
         self._replicas.on_storage_error(error)
 
     def _on_disk_full(self, error: OSError) -> None:
@@ -383,13 +385,13 @@ class BrokerServer:
         A controlled shutdown cannot be cancelled, so the broker can only come back as a new process.
         """
         link, replicas = self._link, self._replicas
-        assert link is not None, "assembled with everything that may fail"
+        assert link is not None, "storage errors occur only after _assemble"
         assert replicas is not None
         while not await link.shut_down(FULL_DISK_SHUTDOWN_MS) or any(replicas.leaders()):
             if self._disk.has_room(ROOM_BYTES):
                 break
             await self._clock.sleep_ms(FULL_DISK_RETRY_MS)
-        self._await_room("the disk of the log directory is full: make room, and this broker goes on")
+        self._await_room("the disk of the log directory is full: free some space, and this broker restarts")
 
 
 def _endpoint_of(image: MetadataImage, broker_id: int) -> Endpoint | None:

@@ -34,7 +34,10 @@ from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 
 
 class BrokerCoordinators:
-    """`table` returns this broker's APIs, some of which other brokers call. `gate` authorizes clients."""
+    """The two coordinators of a broker, and their request handlers.
+
+    `table` returns this broker's APIs, some of which other brokers call. `gate` authorizes clients.
+    """
 
     def __init__(
         self,

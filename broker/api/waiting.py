@@ -27,13 +27,13 @@ class PendingResponse(Later[ResponseT]):
         self._response: ResponseT | None = None
 
     def answer(self, response: ResponseT) -> None:
-        assert self._response is None, "a request is answered once"
+        assert self._response is None, "a request gets only one response"
         self._response = response
         if self._deliver is not None:
             self.complete(response)
 
     def refuse(self, code: ErrorCode) -> None:
-        assert self._refusal is not None, "only parts of it are refused"
+        assert self._refusal is not None, "this response has no top-level error code"
         self.answer(self._refusal(code))
 
     @property
@@ -60,7 +60,7 @@ class PartCollector(Generic[PartT, ResponseT]):
         return _Part(self, index, refusal)
 
     def on_part(self, index: int, part: PartT) -> None:
-        assert self._parts[index] is None, "a part is answered once"
+        assert self._parts[index] is None, "each part gets only one result"
         self._parts[index] = part
         self._missing -= 1
         if not self._missing:

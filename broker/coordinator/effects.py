@@ -27,7 +27,7 @@ _BATCH_OVERHEAD = 61
 
 
 class Now(NamedTuple):
-    """The time of an event by both clocks."""
+    """The time of an event, by the monotonic clock and by the wall clock."""
 
     #: The clock for deadlines. It pauses while the coordinator cannot work, so that no session expires meanwhile.
     monotonic_ms: int

@@ -68,7 +68,7 @@ def transactions_topic(properties: BrokerProperties) -> NewTopic:
 
 
 class InternalTopic:
-    """The topic `wanted`, created on demand. `nodes_expected` is the number of brokers that the cluster should have."""
+    """An internal topic that is created on demand. `nodes_expected` is the expected number of brokers."""
 
     def __init__(
         self,
@@ -104,11 +104,11 @@ class InternalTopic:
         try:
             created = await self._controller.submit(CreateTopics(topics=(topic,)), CREATE_TIMEOUT_MS, wait_applied=True)
         except KafkaError as error:
-            log.warning("%s is not made yet: %s", topic.name, error)
+            log.warning("cannot create %s yet: %s", topic.name, error)
             return
         for result in created.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-                log.warning("%s cannot be made: %s", topic.name, result.error_message)
+                log.warning("cannot create %s: %s", topic.name, result.error_message)
 
     def _replicas(self) -> int | None:
         """Return the replication factor, capped at the active brokers, or None while more brokers are expected."""
@@ -135,19 +135,19 @@ class InternalTopic:
         if not moves:
             return
         log.info(
-            "%d partitions of %s get more replicas: they have fewer than the %d configured, and there are brokers now",
+            "adding replicas to %d partitions of %s: they have fewer than the configured %d, and more brokers joined",
             len(moves), name, self._wanted.replication_factor,
         )  # fmt: skip
         try:
             command = AlterPartitionReassignments(partitions=moves)
             moved = await self._controller.submit(command, MOVE_TIMEOUT_MS, wait_applied=True)
         except KafkaError as error:
-            log.warning("%s gets no more replicas yet: %s", name, error)
+            log.warning("cannot add replicas to %s yet: %s", name, error)
             return
         refused = [item for item in moved.partitions if item.error_code != ErrorCode.NONE]
         if refused:
             log.warning(
-                "%d partitions of %s get no more replicas yet: %s", len(refused), name, refused[0].error_message
+                "cannot add replicas to %d partitions of %s yet: %s", len(refused), name, refused[0].error_message
             )
 
 

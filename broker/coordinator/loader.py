@@ -40,7 +40,7 @@ class LogFold:
             try:
                 self._add_batch(batches, position, header)
             except IndexError:
-                raise _damaged(header, "a record ends too early") from None
+                raise _damaged(header, "a record is truncated") from None
             self.record_count += header.record_count
 
     def _end_transaction(self, batches: bytes, position: int, header: BatchHeader) -> None:
@@ -52,7 +52,7 @@ class LogFold:
             self._put(key, value)
 
     def _add_batch(self, batches: bytes, position: int, header: BatchHeader) -> None:
-        """Raises KafkaError, and IndexError if a record extends past the end of `batches`."""
+        """Add the records of one batch. Raises KafkaError, and IndexError if a record extends past `batches`."""
         if header.compression == CompressionType.NONE:
             # Parse in place. Most batches hold one short record, for which a copy would dominate.
             end = self._add_records(batches, position + HEADER_SIZE, header)
@@ -77,7 +77,7 @@ class LogFold:
             key_length, key_at = decode_varint(payload, position)
             value_length, value_at = decode_varint(payload, key_at + max(key_length, 0))
             if key_length < 0 or value_at + max(value_length, 0) > end:
-                raise _damaged(header, "a record has no key, or is shorter than it says")
+                raise _damaged(header, "a record has no key, or its fields exceed its length")
             key = bytes(payload[key_at : key_at + key_length])
             value = None if value_length < 0 else bytes(payload[value_at : value_at + value_length])
             if transaction is not None:

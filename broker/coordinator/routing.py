@@ -28,6 +28,6 @@ def home_of_key(image: MetadataImage, topic: str, key: str) -> PartitionImage | 
 
 
 def leader_of_key(image: MetadataImage, topic: str, key: str) -> int | None:
-    """The broker that coordinates `key`; None while there is none."""
+    """Return the broker that coordinates `key`, or None if there is none now."""
     home = home_of_key(image, topic, key)
     return None if home is None or home.leader == NO_LEADER else home.leader

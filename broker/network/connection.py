@@ -110,7 +110,7 @@ class ConnectionLogin(SaslHandler, Protocol):
 
 
 class _Slot:
-    """The place in the response queue for one request, or for all requests of one burst."""
+    """The place in the response queue for one request, or for a burst of Produce requests (see `bursts`)."""
 
     __slots__ = (
         "_connection",
@@ -417,9 +417,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         route = self._table.get(api_key)
         if route is None or version not in route.versions:
             if route is None and self._login_reason:
-                raise CloseConnection(f"{api_name(api_key)} is not answered, as {self._login_reason}")
+                raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login_reason}")
             if route is None or route.unsupported is None:
-                raise CloseConnection(f"{api_name(api_key)} version {version} is not served")
+                raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
             return size
         request, end = read_message(route.request, version, frame, body_offset)
@@ -463,7 +463,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         size_max = limits.queued_bytes - self._queued_bytes
         began_ms = self._clock.now_ms()
         if buckets is not None and buckets.produce is not None:
-            # The request that exceeds a quota is served alone, and throttles those behind it.
+            # End the burst at the quota. The request that exceeds it is served alone, and throttles later requests.
             size_max = int(min(size_max, buckets.produce.left(began_ms)))
         received = self._received.view[position : min(self._received.end, position + size_max)]
         room = limits.requests - self._queued_requests
@@ -488,7 +488,7 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
         """Fill `slot` with the handler's response, now or when it is ready."""
-        assert answer is not None, "a request without an answer has no slot"
+        assert answer is not None, "a request without a response has no slot"
         if isinstance(answer, Later):
             slot.later = answer
             answer.deliver_to(slot.deliver)
@@ -570,7 +570,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._queued_requests -= slot.requests
 
     def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
-        assert slot.buffers is None, "a request is answered once"
+        assert slot.buffers is None, "a request gets only one response"
         if slot.buckets is not None and not isinstance(response, Encoded):
             self._request_throttle.on_response(response, slot.buckets, self._clock.now_ms())
             self._throttle()
@@ -678,4 +678,4 @@ def _peer(address: object) -> tuple[str, str]:
             host = client_host(host)
             return host, f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         case _:
-            return "", "of unknown address"
+            return "", "with unknown address"

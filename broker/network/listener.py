@@ -38,7 +38,10 @@ class ListenerLimits:
 
 
 class SecurePort(Protocol):
-    """A port that inspects a connection before handing it over, for TLS or for other nodes: `cluster/net/port.py`."""
+    """A port that sets up TLS, or separates clients from nodes, before the broker gets a connection.
+
+    See `cluster/net/port.py`.
+    """
 
     async def bind(self, bind: Endpoint, backlog: int) -> int: ...
 
@@ -104,9 +107,7 @@ class Connections:
             self._connection_quotas.leave(source)
 
     def _end_handshake(self, source: ConnectionSource) -> bool:
-        """Forget one pending handshake of `source`; returns False if pending is none. It stays counted in the
-        limits.
-        """
+        """Remove one pending handshake of `source`, or return False if there is none. The quotas still count it."""
         pending = self._handshakes[source]
         self._handshakes[source] = pending - 1
         if pending <= 1:
@@ -118,7 +119,7 @@ class Connections:
         now_ms = self._clock.now_ms()
         refusal = self._connection_quotas.refusal(source, now_ms)
         if refusal:
-            self.complain(f"{client}: turned away: {refusal}")
+            self.complain(f"{client}: connection rejected: {refusal}")
             return False
         self._connection_quotas.enter(source, now_ms)
         return True
@@ -156,7 +157,7 @@ class Connections:
 class ClientListener:
     """One listening port. `table` is called for each connection, because the APIs do not exist yet at bind time.
 
-    A listener with TLS, or one that other nodes share, needs a `secure_port`. A SASL listener needs a `authenticator`.
+    A listener with TLS, or one that other nodes share, needs a `secure_port`. A SASL listener needs an `authenticator`.
     """
 
     def __init__(
@@ -224,10 +225,10 @@ class ClientListener:
 
     def _identify(self, connection: ClientConnection, transport: asyncio.Transport) -> None:
         """Authenticate the client by its TLS certificate, if it presented one."""
-        assert self._secure_port is not None, "certificates come by TLS"
+        assert self._secure_port is not None, "only TLS listeners have client certificates"
         principal = self._secure_port.principal(transport)
         if principal is None:
-            connection.complain("turned away: no rule of ssl.principal.mapping.rules fits the name in its certificate")
+            connection.complain("connection rejected: no ssl.principal.mapping.rules entry matches its certificate")
             connection.abort()
         else:
             connection.admit(principal)

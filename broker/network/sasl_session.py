@@ -75,7 +75,7 @@ class SaslSession:
         self._connection = connection
         self._login = Login(authenticator.mechanisms)
         self.takes_raw_tokens = False
-        reason = f"the client has not logged in: this listener takes security.protocol={authenticator.protocol}"
+        reason = f"the client has not logged in: this listener requires security.protocol={authenticator.protocol}"
         connection.require_login(reason, self, authenticator.limits)
         #: The login timeout at first, and then the expiry of the session.
         self._timer: Timer | None = authenticator.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
@@ -89,7 +89,7 @@ class SaslSession:
     def on_handshake(self, mechanism: str, version: int) -> Answer[SaslHandshakeResponse]:
         refused = self._login.on_handshake(mechanism)
         if refused is None and version == 0 and self._login.principal is not None:
-            refused = Refused("", "a login cannot be repeated by bare tokens", ErrorCode.ILLEGAL_SASL_STATE)
+            refused = Refused("", "SaslHandshake v0 cannot re-authenticate", ErrorCode.ILLEGAL_SASL_STATE)
         response = SaslHandshakeResponse(mechanisms=list(self._authenticator.mechanisms))
         if refused is None:
             self.takes_raw_tokens = version == 0
@@ -101,7 +101,7 @@ class SaslSession:
         if self._login.is_idle:
             return SaslAuthenticateResponse(
                 error_code=ErrorCode.ILLEGAL_SASL_STATE,
-                error_message="the client is logged in, and has not asked to log in again",
+                error_message="already authenticated: re-authentication must start with SaslHandshake",
             )
         answer: Answer[SaslAuthenticateResponse] = self._respond_to_token(token, _response)
         return answer
@@ -173,13 +173,13 @@ class SaslSession:
 
     def _on_login_timeout(self) -> None:
         self._timer = None
-        self._connection.complain(f"connection closed: nobody logged in within {LOGIN_MS_MAX // 1000} s")
+        self._connection.complain(f"connection closed: the client did not log in within {LOGIN_MS_MAX // 1000} s")
         self._connection.finish()
 
     def _on_session_end(self) -> None:
         """Expire the session. As in Kafka, the connection stays open until a request other than a login arrives."""
         self._timer = None
-        self._connection.require_login("the session is over, and the client has not logged in again", self)
+        self._connection.require_login("the session has expired and the client has not re-authenticated", self)
 
 
 class _Delayed(Later[Any]):

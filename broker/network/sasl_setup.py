@@ -21,7 +21,10 @@ _DELAY: Final = "connection.failed.authentication.delay.ms"
 
 
 class SaslSetup:
-    """`images` provides the SCRAM credentials. `fetch` reads a JWKS URL; it is needed only for signed tokens."""
+    """Builds the authenticator of each SASL listener.
+
+    `images` provides the SCRAM credentials. `fetch` reads a JWKS URL; it is needed only for signed tokens.
+    """
 
     def __init__(
         self,
@@ -67,9 +70,7 @@ class SaslSetup:
         )
 
     async def start(self, spawner: Spawner) -> None:
-        """Start refreshing the OAuth keys, and return once all are loaded: Java clients do not retry a refused
-        login.
-        """
+        """Start refreshing the OAuth keys, and wait until all are loaded: Java clients do not retry a failed login."""
         for number, keys in enumerate(self._key_sets):
             spawner.spawn(keys.run(), f"token-keys-{number}")
         for keys in self._key_sets:

@@ -15,9 +15,9 @@ from cluster.config.connection_overrides import connection_overrides
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import INT_MAX
 
-#: The connections allowed for one second may all arrive at once.
+#: One second's worth of connections may arrive at once.
 _BURST_MS: Final = 1000
-#: Above this many rate buckets, those of quiet addresses are dropped.
+#: Above this many token buckets, the buckets of idle addresses are dropped.
 _ADDRESSES_MANY: Final = 10_000
 
 
@@ -29,7 +29,10 @@ class ConnectionSource(NamedTuple):
 
 
 class ConnectionQuotas:
-    """`properties` must return the dynamic configs. `sockets_max` is the number of file descriptors for clients."""
+    """Counts connections and enforces their limits.
+
+    `properties` must reflect dynamic config changes. `sockets_max` is the number of file descriptors for clients.
+    """
 
     def __init__(self, properties: BrokerProperties, client_quotas: ClientQuotas, sockets_max: int) -> None:
         self._properties = properties
@@ -53,7 +56,7 @@ class ConnectionQuotas:
             return f"{from_host} connections from this address are open, no more are allowed"
         for bucket in self._rates_of(source, now_ms):
             if bucket is None or bucket.deficit_ms(now_ms) > 0:
-                return "too many connections come in a short time"
+                return "the connection creation rate limit is exceeded"
         return ""
 
     def enter(self, source: ConnectionSource, now_ms: int) -> None:

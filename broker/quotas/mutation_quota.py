@@ -1,7 +1,8 @@
 """The quota for creating and deleting partitions (KIP-599).
 
-Above the quota, request versions that have an error for it are rejected, and older versions are throttled. Differs from
-Kafka, where the controller counts: here each broker does, as a client that creates topics stays with one broker.
+Above the quota, requests fail with THROTTLING_QUOTA_EXCEEDED if their version supports that error, and are throttled
+otherwise. Differs from Kafka, where the controller enforces the quota: here each broker does, because a client that
+creates topics stays with one broker.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,7 +16,7 @@ from cluster.security.principals import name_of
 
 T = TypeVar("T")
 
-MESSAGE: Final = "The throttling quota has been exceeded: controller_mutation_rate limits partitions made and removed."
+MESSAGE: Final = "The throttling quota has been exceeded: controller_mutation_rate limits partition changes."
 
 
 class MutationQuota:

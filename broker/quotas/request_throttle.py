@@ -1,8 +1,8 @@
 """Charges the requests of one connection to its client's quotas, and computes the throttle time. No I/O.
 
-A response is sent at once and carries the throttle time; the connection reads no request until that has passed
-(KIP-219). This alone would let each of a client's connections through once with all its data. So while the quota is
-exceeded, produce requests also wait, though not long enough to time out, and fetches return no records.
+A response is sent at once and carries the throttle time; the connection reads no request until that time has passed
+(KIP-219). A client with many connections could still exceed its quota by one request per connection. So while the quota
+is exceeded, produce requests are also delayed, though not long enough to time out, and fetches return no records.
 """
 
 import math

@@ -44,7 +44,7 @@ class Peers:
             return local_response
         broker = self._images.image.brokers.get(broker_id)
         if broker is None:
-            raise Unavailable(f"there is no broker {broker_id}")
+            raise Unavailable(f"broker {broker_id} is not registered")
         encoded_request = _HEAD.pack(api.key, version) + encode_message(request, version)
         answer = await self._net.call(broker.node_endpoint, ASK, encoded_request, timeout_ms)
         response: ResponseT = decode_message(api.response, version, answer)  # type: ignore[assignment]
@@ -53,8 +53,8 @@ class Peers:
     async def _serve(self, caller: str, encoded_request: bytes) -> bytes:
         """Serve another broker's request. A bad request raises an exception, which the caller sees as Unavailable."""
         key, version = _HEAD.unpack_from(encoded_request)
-        assert caller.startswith("broker-"), f"{caller} is no broker"
-        assert key in _SERVED, f"brokers do not ask each other for API {key}"
+        assert caller.startswith("broker-"), f"{caller} is not a broker"
+        assert key in _SERVED, f"API {key} is not served between brokers"
         api = self._table()[key].api
         request = decode_message(api.request, version, encoded_request, _HEAD.size)
         return encode_message(await self._handle(caller, api, request, version), version)

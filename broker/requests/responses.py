@@ -1,5 +1,6 @@
-"""The types between connections and handlers. A handler returns a response, an encoded response, a deferred one, or
-None.
+"""The types that connections and request handlers exchange.
+
+A handler returns a response, an encoded response, a deferred response, or None.
 """
 
 import asyncio
@@ -86,7 +87,7 @@ class Later(Generic[ResponseT]):
         self._deliver = deliver
 
     def complete(self, response: ResponseT) -> None:
-        assert self._deliver is not None, "an answer is completed after it was returned"
+        assert self._deliver is not None, "the handler must return a deferred response before completing it"
         self._deliver(response)
 
     def abandon(self) -> None:
@@ -111,8 +112,8 @@ async def settled(answer: Answer[ResponseT]) -> ResponseT:
 
         answer.deliver_to(deliver)
         answer = await outcome
-    assert answer is not None, "it has a response"
-    assert not isinstance(answer, Encoded), "it is not encoded"
+    assert answer is not None, "the handler must return a response"
+    assert not isinstance(answer, Encoded), "the handler must not return an encoded response"
     response: ResponseT = answer  # type: ignore[assignment]
     return response
 
@@ -122,7 +123,7 @@ class CloseConnection(Exception):
 
 
 class BurstBatches(bytearray):
-    """The records field of a request that stands for a burst: the batches of all its requests. See `bursts`."""
+    """The records field of a merged Produce request: the batches of all requests in a burst. See `bursts`."""
 
 
 class BurstRefused(Exception):

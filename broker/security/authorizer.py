@@ -253,7 +253,7 @@ class _Entries:
                 patterns.literal[acl.resource_name] |= merged
 
     def covering(self, kind: AclResourceType, name: str) -> int:
-        """Return the merged bits of the ACLs that match a resource; 0 if none does."""
+        """Return the merged bits of the ACLs that match a resource; 0 if no ACL matches."""
         patterns = self._patterns.get(kind)
         if patterns is None:
             return 0

@@ -21,7 +21,7 @@ UNKNOWN_KEY_INTERVAL_MS: Final = 1000
 
 
 class KeySet:
-    """`fetch` returns the content at a URL, or raises OSError or ValueError."""
+    """The cached keys of one JWKS URL. `fetch` returns the content at a URL, or raises OSError or ValueError."""
 
     def __init__(self, settings: KeySetSettings, fetch: Callable[[str], Awaitable[bytes]], clock: Clock) -> None:
         self._settings = settings
@@ -70,25 +70,23 @@ class KeySet:
         try:
             keys = read_key_set(await self._fetch(url))
             if not keys and not self._has_keys.is_set():
-                raise ValueError("it has no key for signatures")
+                raise ValueError("the key set has no signing key")
         except (OSError, ValueError) as error:
             if self._has_keys.is_set():
-                effect = f"the {len(self._keys)} known ones stay"
+                effect = f"the {len(self._keys)} cached keys stay in use"
             else:
-                effect = "this broker waits for them, and nobody can log in by OAUTHBEARER"
-            log.warning("the keys for tokens cannot be read from %s, so %s: %s", url, effect, error)
+                effect = "OAUTHBEARER logins are not possible yet"
+            log.warning("cannot fetch the token signing keys from %s, so %s: %s", url, effect, error)
             return False
         if keys != self._keys:
-            log.info("%d keys for tokens are read from %s", len(keys), url)
+            log.info("fetched %d token signing keys from %s", len(keys), url)
         self._keys = keys
         self._latest_success = self._fetches
         self._has_keys.set()
         return True
 
     async def _wait_until_refresh_due(self) -> None:
-        """Wait until the keys are due for a refresh, or an unknown key was named and the minimum interval has
-        passed.
-        """
+        """Wait for the next periodic refresh, or for a token with an unknown key and the minimum interval."""
         due = self._clock.call_later_ms(self._settings.refresh_ms, self._refresh_due.set)
         await self._clock.sleep_ms(min(UNKNOWN_KEY_INTERVAL_MS, self._settings.refresh_ms))
         await self._refresh_due.wait()

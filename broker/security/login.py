@@ -109,12 +109,10 @@ class Login:
         """Start a login with the mechanism `name`. Returns the failure, if any."""
         if self._exchange is not None:
             self._exchange = None
-            return _illegal_state("a mechanism was named in the middle of a login")
+            return _illegal_state("received SaslHandshake in the middle of a login")
         mechanism = self.mechanisms.get(name)
         if mechanism is None:
-            reason = (
-                f"it asks for the mechanism {name[:40]!r}, but only these are enabled: {', '.join(self.mechanisms)}"
-            )
+            reason = f"mechanism {name[:40]!r} is not enabled; the enabled mechanisms are {', '.join(self.mechanisms)}"
             return Refused(reason, reason, ErrorCode.UNSUPPORTED_SASL_MECHANISM)
         self._name = name
         self._exchange = mechanism.begin()
@@ -124,7 +122,7 @@ class Login:
         """Process the client's next token, or the same token again after Undecided."""
         exchange = self._exchange
         if exchange is None:
-            return _illegal_state("a token came, but no mechanism was agreed on")
+            return _illegal_state("received a SASL token before SaslHandshake")
         if self.principal is not None and self._name != self._proven_by:
             self._exchange = None
             # As in Kafka, reject the changed mechanism here and not in the handshake, because clients take a failed

@@ -11,16 +11,16 @@ from typing import Final
 
 #: The failures of an address, in quick succession, that cause no delay.
 FREE_FAILURES: Final = 20
-#: The longest delay, in intervals.
+#: The longest delay, as a multiple of `interval_ms`.
 WAIT_MAX: Final = 10
-#: The most addresses that are tracked. The one whose last failure is oldest is dropped first.
+#: The most addresses that are tracked. The address whose last failure is oldest is dropped first.
 ADDRESSES_MAX: Final = 10_000
 #: IPv6 addresses are grouped by this prefix length, which is what one subscriber usually has.
 _PREFIX_V6: Final = 64
 
 
 class LoginBackoff:
-    """One failure is forgotten every `interval_ms`. An interval of 0 disables the backoff."""
+    """The backoff of all addresses. One failure expires every `interval_ms`; 0 disables the backoff."""
 
     def __init__(self, interval_ms: int) -> None:
         self._interval_ms = interval_ms

@@ -23,14 +23,14 @@ class Images(Protocol):
 class MetadataCredentials:
     """The SCRAM credentials in the metadata; implements `Credentials`.
 
-    `secret` is the decoy key in old clusters that have no founding id. There, each broker derives different decoy
-    salts.
+    Unknown users get a decoy salt, which is derived from a secret that all nodes share. Old clusters have no such
+    secret and use `secret` instead, so each of their brokers derives different decoy salts.
     """
 
     def __init__(self, images: Callable[[], Images], secret: Uuid) -> None:
         self._images = images
         self._secret = secret
-        #: The most common form for each mechanism, cached for the credentials in `_counted`.
+        #: The most common salt size and iteration count for each mechanism, computed from `_counted`.
         self._forms: dict[ScramMechanism, CredentialForm] = {}
         self._counted: Mapping[tuple[str, ScramMechanism], ScramCredential] = {}
 
@@ -38,7 +38,7 @@ class MetadataCredentials:
         return self._images().image.scram_credentials.get((user, mechanism))
 
     def decoy_key(self) -> bytes:
-        # All nodes know the founding id, and no client does.
+        # This random id is created when the cluster is bootstrapped. All nodes know it, and no client does.
         return self._images().image.founding_id or self._secret
 
     def usual_form(self, mechanism: ScramMechanism) -> CredentialForm:

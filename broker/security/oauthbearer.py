@@ -38,8 +38,10 @@ class TokenValidator(Protocol):
 
 
 class OAuthBearerExchange:
-    """`are_keys_fresh` reports whether the keys were fetched since this login began. Until then, a token with an
-    unknown key is undecided.
+    """One OAUTHBEARER login.
+
+    `are_keys_fresh` reports whether the keys were fetched since this login began. Until then, a token with an unknown
+    key is neither accepted nor rejected.
     """
 
     def __init__(self, validate: TokenValidator, are_keys_fresh: Callable[[], bool] = lambda: True) -> None:
@@ -50,27 +52,31 @@ class OAuthBearerExchange:
 
     def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
         if self._refused is not None:
-            return self._refused if token == _ACKNOWLEDGED else _malformed("goes on after its token was not believed")
+            return (
+                self._refused
+                if token == _ACKNOWLEDGED
+                else _malformed("the client did not acknowledge the token error")
+            )
         match = _FIRST.fullmatch(token.decode("latin-1"))
         pairs = dict(pair.split("=", 1) for pair in match["pairs"].split("\x01")[:-1]) if match is not None else {}
         bearer = _BEARER.fullmatch(pairs.get("auth", ""))
         if match is None or bearer is None:
-            return _malformed("the first message cannot be read")
+            return _malformed("the first message is malformed")
         try:
             proof = self._validator.validate(bearer[1], wall_ms)
         except TokenRefused as error:
             if isinstance(error, UnknownKey) and not self._are_keys_fresh():
                 # Differs from Kafka, which rejects the first tokens of a new key and so makes Java clients fail.
-                return Undecided(f"{error}, and the keys could not be read again")
+                return Undecided(f"{error}, and the keys could not be refreshed")
             status = {"status": "invalid_token"}
             if error.scope is not None:
                 status = {"status": "insufficient_scope", "scope": error.scope}
             text = json.dumps(status, separators=(",", ":"))
-            self._refused = Refused(text, f"its token is not believed: {error}")
+            self._refused = Refused(text, f"invalid token: {error}")
             return Challenge(text.encode())
         if match["acts_as"] not in (None, proof.name):
             reason = "Authentication failed: Client requested an authorization id that is different from its token's"
-            return Refused(reason, f"{proof.name!r} wants to act as somebody else")
+            return Refused(reason, f"{proof.name!r} requested another user's authorization id")
         return proof
 
 

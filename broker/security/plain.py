@@ -34,7 +34,7 @@ class PlainExchange:
             return Refused(_WRONG, f"wrong password for user {name!r}")
         if acts_as not in ("", name):
             reason = "Authentication failed: Client requested an authorization id that is different from username"
-            return Refused(reason, f"user {name!r} wants to act as somebody else")
+            return Refused(reason, f"user {name!r} requested another user's authorization id")
         return Proven(name)
 
 

@@ -45,7 +45,7 @@ class Credentials(Protocol):
 
 
 class CredentialForm(NamedTuple):
-    """The parts of a credential that a client can see and that are not random."""
+    """The parameters of a credential that a client can see and that are not random."""
 
     salt_size: int = 16
     iterations: int = ITERATIONS_MIN
@@ -80,7 +80,7 @@ class ScramExchange:
         match = _FIRST.fullmatch(text)
         name = None if match is None else _name(match["name"])
         if match is None or name is None:
-            return self._refused("the first message cannot be read")
+            return self._refused("the first message is malformed")
         self._name, self._acts_as = name, _name(match["acts_as"] or "") or ""
         found = None
         if _BY_TOKEN not in (match["more"] or "").lower():
@@ -96,15 +96,15 @@ class ScramExchange:
     def _on_final(self, text: str, credential: ScramCredential) -> Proven | Refused:
         match = _FINAL.fullmatch(text)
         if match is None:
-            return self._refused("the last message cannot be read")
+            return self._refused("the last message is malformed")
         try:
             binding, proof = (base64.b64decode(match[part], validate=True) for part in ("binding", "proof"))
         except binascii.Error:
-            return self._refused("the last message cannot be read")
+            return self._refused("the last message is malformed")
         repeated = match["nonce"].removesuffix(self._nonce)
         if repeated and repeated != match["nonce"] and self._nonce.startswith(repeated):
             # Apache Kafka rejects this too, since 4.0.
-            return self._refused("the client repeats its nonce, as librdkafka before 2.6.1 does: it needs a newer one")
+            return self._refused("the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client")
         if match["nonce"] != self._nonce or binding != self._binding:
             return self._refused("the last message belongs to another login")
         auth_message = f"{self._transcript},{match['unproven']}".encode()
@@ -119,7 +119,7 @@ class ScramExchange:
         if not is_right:
             return self._refused(f"wrong password for user {self._name!r}")
         if self._acts_as not in ("", self._name):
-            return self._refused(f"user {self._name!r} wants to act as somebody else")
+            return self._refused(f"user {self._name!r} requested another user's authorization id")
         verifier = keyed(self._mechanism, credential.server_key, auth_message)
         return Proven(self._name, b"v=" + base64.b64encode(verifier))
 

@@ -44,7 +44,7 @@ def read_key_set(content: bytes) -> tuple[VerificationKey, ...]:
         entries = json.loads(content)["keys"]
         return tuple(key for entry in entries if (key := _verification_key(entry)) is not None)
     except (KeyError, TypeError, AttributeError, RecursionError, ValueError):
-        raise ValueError('it is no JSON Web Key Set: {"keys": [...]}') from None
+        raise ValueError('the content is not a JSON Web Key Set: {"keys": [...]}') from None
 
 
 def _verification_key(entry: Mapping[str, Any]) -> VerificationKey | None:
@@ -87,11 +87,11 @@ class SignedTokens:
         claims = _claims(self._verified(token))
         _check_times(claims, wall_ms, settings.clock_skew_ms, needs_issued_at=True)
         if settings.issuer is not None and claims.get("iss") != settings.issuer:
-            raise TokenRefused("another issuer (iss) than sasl.oauthbearer.expected.issuer")
+            raise TokenRefused("the issuer (iss) does not match sasl.oauthbearer.expected.issuer")
         audiences = claims.get("aud", [])
         audiences = audiences if isinstance(audiences, list) else [audiences]
         if (audiences or settings.audiences) and not any(each in settings.audiences for each in audiences):
-            raise TokenRefused("it is for others (aud) than sasl.oauthbearer.expected.audience")
+            raise TokenRefused("the audience (aud) does not match sasl.oauthbearer.expected.audience")
         _scope(claims, settings.scope_claim)
         return Proven(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
 
@@ -100,19 +100,19 @@ class SignedTokens:
         try:
             header = jwt.get_unverified_header(token)
         except jwt.PyJWTError:
-            raise TokenRefused("it is no signed JSON Web Token") from None
+            raise TokenRefused("the token is not a signed JWT") from None
         algorithm, key_id = str(header.get("alg")), header.get("kid")
         named = list(self._keys.find(key_id))
         candidates = [key for key in named if algorithm in key.algorithms]
         if not candidates:
             refusal = TokenRefused if named else UnknownKey
-            raise refusal(f"no key is known that signed it (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
+            raise refusal(f"the signing key is unknown (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
         for key in candidates[:_TRIED_MAX]:
             try:
                 return bytes(jwt.PyJWS().decode(token, key.key, algorithms=[algorithm]))
             except jwt.PyJWTError:
                 pass
-        raise TokenRefused("its signature is wrong")
+        raise TokenRefused("the signature is invalid")
 
 
 class UnsignedTokens:
@@ -126,16 +126,16 @@ class UnsignedTokens:
         try:
             found = jwt.PyJWS().decode_complete(token, options={"verify_signature": False})
         except jwt.PyJWTError:
-            raise TokenRefused("it is no JSON Web Token") from None
+            raise TokenRefused("the token is not a JWT") from None
         if found["header"].get("alg") != "none" or found["signature"]:
-            raise TokenRefused("it is signed, and there is nothing here to check that with")
+            raise TokenRefused("the token is signed, but no JWKS endpoint is configured")
         claims = _claims(found["payload"])
         _check_times(claims, wall_ms, settings.clock_skew_ms, needs_issued_at=False)
         if (_ms(claims, "iat") or 0) > wall_ms + settings.clock_skew_ms:
-            raise TokenRefused("it was issued in the future")
+            raise TokenRefused("the token was issued in the future")
         missing = settings.required_scope - _scope(claims, settings.scope_claim)
         if missing:
-            raise TokenRefused("its scope is too small", scope=" ".join(sorted(settings.required_scope)))
+            raise TokenRefused("the token lacks a required scope", scope=" ".join(sorted(settings.required_scope)))
         return Proven(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
 
 
@@ -145,26 +145,26 @@ def _claims(payload: bytes) -> Mapping[str, Any]:
     except (ValueError, RecursionError):
         claims = None
     if not isinstance(claims, dict):
-        raise TokenRefused("what it claims cannot be read")
+        raise TokenRefused("the claims are not a JSON object")
     return claims
 
 
 def _check_times(claims: Mapping[str, Any], wall_ms: int, skew_ms: int, *, needs_issued_at: bool) -> None:
     expiry_ms, issued_ms, begins_ms = _expiry_ms(claims), _ms(claims, "iat"), _ms(claims, "nbf")
     if issued_ms is None and needs_issued_at:
-        raise TokenRefused("it does not say when it was issued (iat)")
+        raise TokenRefused("the issue time (iat) is missing")
     if expiry_ms <= wall_ms - skew_ms:
-        raise TokenRefused("it has expired")
+        raise TokenRefused("the token has expired")
     if begins_ms is not None and begins_ms > wall_ms + skew_ms:
-        raise TokenRefused("it does not hold yet (nbf)")
+        raise TokenRefused("the token is not valid yet (nbf)")
     if issued_ms is not None and issued_ms > expiry_ms:
-        raise TokenRefused("it expired before it was issued")
+        raise TokenRefused("the token expired before it was issued")
 
 
 def _expiry_ms(claims: Mapping[str, Any]) -> int:
     found = _ms(claims, "exp")
     if found is None:
-        raise TokenRefused("it does not say when it expires (exp)")
+        raise TokenRefused("the expiration time (exp) is missing")
     return found
 
 
@@ -174,18 +174,18 @@ def _ms(claims: Mapping[str, Any], name: str) -> int | None:
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < _SECONDS_MAX:
-        raise TokenRefused(f"{name} is no time")
+        raise TokenRefused(f"the claim {name} is not a valid time")
     return int(value * 1000)
 
 
-#: Times from this value on are invalid.
+#: The exclusive upper limit of a time claim, in seconds.
 _SECONDS_MAX: Final = 10**12
 
 
 def _name(claims: Mapping[str, Any], claim: str) -> str:
     name = claims.get(claim)
     if not isinstance(name, str) or not name.strip():
-        raise TokenRefused(f"it names nobody ({claim})")
+        raise TokenRefused(f"the user name ({claim}) is missing")
     return name.strip()
 
 
@@ -194,5 +194,5 @@ def _scope(claims: Mapping[str, Any], claim: str) -> frozenset[str]:
     value = claims.get(claim)
     words = value.split() if isinstance(value, str) else [] if value is None else value
     if not isinstance(words, list) or not all(isinstance(word, str) and word.strip() for word in words):
-        raise TokenRefused(f"its scope ({claim}) is neither a text nor a list of texts")
+        raise TokenRefused(f"the scope ({claim}) is neither a string nor a list of strings")
     return frozenset(words)

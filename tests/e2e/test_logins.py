@@ -199,7 +199,7 @@ def test_a_session_goes_on_while_its_client_logs_in_again(secured: Secured) -> N
         producer.poll(0.05)
     assert producer.flush(10) == 0
     assert set(outcomes) == {None}
-    assert "the session is over" not in secured.cluster.logs()
+    assert "the session has expired" not in secured.cluster.logs()
 
 
 def test_clients_find_the_next_leader_over_the_listener_that_they_came_in_on(secured: Secured) -> None:

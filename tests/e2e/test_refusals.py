@@ -522,7 +522,7 @@ def test_a_node_that_stops_orderly_moves_its_leaderships_first(cluster: Cluster)
             cluster.wait_full_isr("orderly")
     load.check()
     for node in cluster.local.nodes:
-        assert "did not take the leaderships over" not in node.log_file.read_text()
+        assert "controlled shutdown timed out" not in node.log_file.read_text()
 
 
 def _last_roles(cluster: Cluster, node_id: int, topic: str) -> set[str]:
@@ -559,7 +559,7 @@ def test_ctrl_c_in_a_terminal_stops_a_node_in_order(tmp_path: Path) -> None:
                 os.killpg(process.pid, signal.SIGINT)
         assert process.wait(10) == 0
     assert lines[-1].endswith("controller-1 stopped\n"), lines
-    assert "controllers did not take" not in "".join(lines)
+    assert "controlled shutdown timed out" not in "".join(lines)
 
 
 def test_no_node_met_what_nobody_foresaw(cluster: Cluster) -> None:

@@ -246,7 +246,7 @@ def test_a_heavy_callback_costs_the_member_its_partitions_until_it_comes_back(
         party.all_read()
         told = party.describe()
         # By the consumer protocol this client leaves when it polls next: the coordinator is quicker.
-        went = "left" if protocol == "classic" else "was not heard of within its session timeout"
+        went = "left" if protocol == "classic" else "did not heartbeat within its session timeout"
         assert f"member {was} {went}\n" in told, told
         assert told.endswith("joined\n"), told
 

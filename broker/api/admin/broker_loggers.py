@@ -39,13 +39,15 @@ def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool
     known = _loggers()
     for name, operation, level in changes:
         if operation not in (ConfigOperation.SET, ConfigOperation.DELETE):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "the level of a logger can be set and deleted, nothing else")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "a logger's level supports only SET and DELETE")
         if name not in known:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Logger {name[:200]} does not exist!")
         if operation == ConfigOperation.DELETE and name == ROOT:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "the root logger always has a level")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the level of the root logger cannot be deleted")
         if operation == ConfigOperation.SET and level not in LEVELS:
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name}: {level!r} is none of the levels {', '.join(LEVELS)}")
+            raise KafkaError(
+                ErrorCode.INVALID_CONFIG, f"{name}: {level!r} is not one of the levels {', '.join(LEVELS)}"
+            )
     if validate_only:
         return
     for name, operation, level in changes:

@@ -51,7 +51,9 @@ class ClusterApi:
             known = request.endpoint_type == CONTROLLERS
             return DescribeClusterResponse(
                 error_code=ErrorCode.MISMATCHED_ENDPOINT_TYPE if known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
-                error_message="this is a broker" if known else f"there is no endpoint type {request.endpoint_type}",
+                error_message="this endpoint is a broker"
+                if known
+                else f"unknown endpoint type {request.endpoint_type}",
             )
         image = self._images.image
         brokers = live_brokers(image, context.listener)
@@ -81,7 +83,7 @@ class ElectionsApi:
             for number in topic.partitions
         )
         if request.election_type not in frozenset(ElectionType):
-            return _all_refused(partitions, ErrorCode.INVALID_REQUEST, "there is no such kind of election")
+            return _all_refused(partitions, ErrorCode.INVALID_REQUEST, "unknown election type")
         command = ElectLeaders(
             election=ElectionType(request.election_type),
             partitions=partitions,

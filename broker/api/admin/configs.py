@@ -92,7 +92,7 @@ class ConfigsApi:
         properties: BrokerProperties,
         read_stores: StoreReader | None = None,
     ) -> None:
-        """Without `read_stores`, a certificate renewal is rejected like any other change of a listener's keys."""
+        """`read_stores` loads renewed certificates. Without it, renewals are rejected like other listener changes."""
         self._read_stores = read_stores
         self._broker_id = broker_id
         self._controller = controller
@@ -125,9 +125,9 @@ class ConfigsApi:
         match resource.resource_type:
             case ResourceType.TOPIC:
                 if not is_legal_name(name):
-                    raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "this is no legal topic name")
+                    raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic name is invalid")
                 if name not in image.topic_ids:
-                    raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
+                    raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"topic {name} does not exist")
                 return self._entries.of_topic(image, name)
             case ResourceType.BROKER if name == "":
                 return self._entries.of_all_brokers(image)
@@ -135,7 +135,8 @@ class ConfigsApi:
                 return self._entries.of_broker(image)
             case ResourceType.BROKER:
                 raise KafkaError(
-                    ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}; ask the broker itself, or '' for all"
+                    ErrorCode.INVALID_REQUEST,
+                    f"this is broker {self._broker_id}: send the request to the named broker, or use ''",
                 )
             case ResourceType.GROUP | ResourceType.CLIENT_METRICS if name == "":
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "the name of the resource must not be empty")
@@ -147,11 +148,13 @@ class ConfigsApi:
                 self._check_own(name)
                 return self._entries.of_loggers()
             case other:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"resources of type {other} have no configuration here")
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"resource type {other} is not supported")
 
     def _check_own(self, broker_id: str) -> None:
         if broker_id != str(self._broker_id):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}; ask the broker itself")
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}: send the request to the named broker"
+            )
 
     @serves(ALTER_CONFIGS, "0-2")
     async def alter_configs(self, request: AlterConfigsRequest, context: RequestContext) -> AlterConfigsResponse:
@@ -332,7 +335,7 @@ def _altered(
         answers = {
             (item.resource_type, item.resource_name): (item.error_code, item.error_message) for item in result.resources
         }
-        missing = (ErrorCode.INVALID_REQUEST, "this resource, or an operation on it, does not exist here")
+        missing = (ErrorCode.INVALID_REQUEST, "unknown resource type or config operation")
     else:
         missing = (result.error_code, result.message)
     responses = []

@@ -56,7 +56,7 @@ class DeleteRecordsApi:
             partition = self._replicas.partition(topic, item.partition_index)
             partition.leader_role()
             if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT}:
-                raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{topic} is compacted and not deleted from")
+                raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{topic} has cleanup.policy=compact")
             low_watermark = partition.delete_records(item.offset)
         except KafkaError as error:
             return DeleteRecordsPartitionResult(

@@ -50,7 +50,7 @@ class UpgradeType(IntEnum):
 METADATA_VERSION: Final = Feature("metadata.version", 21, 21, 21)
 GROUP_VERSION: Final = Feature("group.version", 0, 1, 1)
 _FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_VERSION)}
-#: The prefix of the error message, which goes on with the first problem.
+#: The prefix of the error message. The first problem is appended to it.
 _ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
 
 
@@ -102,7 +102,7 @@ class FeaturesApi:
         if fixed is None:
             return "The cluster does not support this feature."
         if update.max_version_level != fixed.level:
-            return f"The cluster supports version {fixed.level} alone."
+            return f"The cluster supports only version {fixed.level}."
         return ""
 
 

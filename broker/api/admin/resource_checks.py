@@ -1,7 +1,7 @@
 """Validation of config changes that a broker does before it forwards them to the controller.
 
-These checks depend on this node's settings or on the regex library, so the controllers could not all decide them alike.
-Source: KIP-848, KIP-714.
+These checks depend on this node's settings or on its regex library, so they would not be deterministic in the
+controllers' replicated state machine. Source: KIP-848, KIP-714.
 """
 
 import re
@@ -64,7 +64,9 @@ def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: 
             (highest, effective[name] > properties.integer(highest)),
         ):
             if is_broken:
-                raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name}={text}, and {bound} is {properties.integer(bound)}")
+                raise KafkaError(
+                    ErrorCode.INVALID_CONFIG, f"{name}={text} violates {bound}={properties.integer(bound)}"
+                )
     if not effective.keys().isdisjoint(changes) and effective[_SESSION] <= effective[_HEARTBEAT]:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
@@ -87,4 +89,4 @@ def _check_patterns(match: str) -> None:
         try:
             re.compile(pattern)
         except (re.error, OverflowError, RecursionError) as error:
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"{part.strip()!r} is no pattern: {error}") from None
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"{part.strip()!r} is not a valid pattern: {error}") from None

@@ -37,5 +37,5 @@ def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None],
             if stores is not None:
                 read_stores(stores)
         except ConfigError as error:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the earlier certificates stay in use: {error}") from None
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the previous certificates stay in use: {error}") from None
     return set(listeners)

@@ -138,10 +138,10 @@ class TopicsApi:
             return CreatableTopicResult(
                 name=name,
                 error_code=ErrorCode.TOPIC_ALREADY_EXISTS if exists else ErrorCode.INVALID_TOPIC_EXCEPTION,
-                error_message=f"Topic '{name}' belongs to the brokers, which create it when it is needed.",
+                error_message=f"Topic '{name}' is internal: the brokers create it when it is needed.",
             )
         if topic is None:
-            assert failure is not None, "every topic asked for is answered"
+            assert failure is not None, "the controller returns a result for every topic"
             return CreatableTopicResult(name=name, error_code=failure.error_code, error_message=failure.message)
         if topic.error_code is not ErrorCode.NONE:
             return CreatableTopicResult(
@@ -164,8 +164,8 @@ class TopicsApi:
         )
 
     def _effective_configs(self, name: str, given: Mapping[str, str | None]) -> list[CreatableTopicConfigs]:
-        """Return a topic's configs. For a topic that was only validated, the values in `given` override the
-        defaults.
+        """Return a topic's configs. With `validate_only` the topic does not exist, so `given` supplies its
+        overrides.
         """
         configs = []
         for entry in self._configs.of_topic(self._controller.image, name):
@@ -198,9 +198,7 @@ class TopicsApi:
             for (name, topic_id), count in mentions.items()
             if count > 1 or (name is None) == (topic_id == ZERO_UUID)
         ]
-        responses = _not_deleted(
-            ambiguous, ErrorCode.INVALID_REQUEST, "a topic is named once, and by its name or by its id"
-        )
+        responses = _not_deleted(ambiguous, ErrorCode.INVALID_REQUEST, "give each topic once, either by name or by id")
         strict = context.api_version >= _FIRST_DELETE_VERSION_WITH_QUOTAS
         clear = [reference for reference in mentions if reference not in ambiguous]
         admitted, refused = self._quota.split(context, clear, self._partition_count, strict=strict)
@@ -292,7 +290,10 @@ class TopicsApi:
 
 
 def _assignments(given: Sequence[CreatePartitionsAssignment] | None) -> tuple[tuple[int, ...], ...]:
-    """() lets the controller choose, as null does. An empty list chooses nobody, which it refuses."""
+    """Convert the replica assignments of a request for the controller.
+
+    Null becomes (), which lets the controller choose. An empty list becomes one empty assignment, which it rejects.
+    """
     if given is None:
         return ()
     return tuple(tuple(item.broker_ids) for item in given) or ((),)

@@ -1,9 +1,9 @@
 """FindCoordinator (10): which broker serves a group or a transaction.
 
-Versions 0-6: 1 key types (KIP-98), 4 many keys in a request (KIP-699), 5 TRANSACTION_ABORTABLE (KIP-890), which does
-not occur here, 6 share groups (KIP-932), which are not supported. The coordinator is the leader of the key's partition
-in an internal topic, and its address is that of the client's listener. The first request creates the topic. Every
-failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
+Versions 0-6. v1 adds key types (KIP-98), v4 several keys per request (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),
+which does not occur here, and v6 share groups (KIP-932), which are not supported. The coordinator is the leader of the
+key's partition in an internal topic, and its address is the one for the client's listener. The first request creates
+the topic. Every failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -70,7 +70,7 @@ class CoordinatorsApi:
     def _coordinator(self, key_type: int, key: str, context: RequestContext) -> Coordinator:
         topic = _TOPICS.get(key_type)
         if topic is None:
-            return _absent(key, ErrorCode.INVALID_REQUEST, f"There are no keys of type {key_type}.")
+            return _absent(key, ErrorCode.INVALID_REQUEST, f"Unknown key type {key_type}.")
         image = self._images.image
         leader = leader_of_key(image, topic, key)
         address = None if leader is None else address_of(image, leader, context.listener)

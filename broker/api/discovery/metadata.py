@@ -2,14 +2,14 @@
 
 Versions 0-13.
 - An empty topic list means all topics in version 0. Later it means none, and null means all.
-- Up to version 3 any request for a missing topic may create it. From 4 on the request has a flag for that, and the
+- Up to v3 any request for a missing topic may create it. From v4 on the request has a flag for that, and the
   broker can forbid it (KIP-361). Requests for all topics or by id never create one.
-- 5 adds offline replicas (KIP-112), 7 leader epochs (KIP-320), 8 authorized operations (KIP-430), 10 topic ids, 12
-  lookup by id (KIP-516), 13 a top-level error code, which is not used yet (KIP-1102).
+- v5 adds offline replicas (KIP-112), v7 leader epochs (KIP-320), v8 authorized operations (KIP-430), v10 topic ids, v12
+  lookup by id (KIP-516), v13 a top-level error code, which is not used yet (KIP-1102).
 - Partitions without a leader are still listed, each with its own error code.
 
-Encoded responses are cached until the image changes. When a broker dies, responses wait for the election of its
-successors, and the broker stays listed for a while: see `broker.metadata.failover`.
+Encoded responses are cached until the image changes. When a broker dies, responses wait until new leaders are
+elected, and the broker stays listed for a while: see `broker.metadata.failover`.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -115,13 +115,13 @@ class FetchApi:
     # Lookups and reads, used by `_Fetch`.
 
     def find(self, topic: FetchTopic, number: int, version: int) -> Partition:
-        """Raises KafkaError."""
+        """Return the local replica of a requested partition. Raises KafkaError."""
         if version >= _FIRST_VERSION_BY_ID:
             partition = self._replicas.partition_by_id(topic.topic_id, number)
         else:
             partition = self._replicas.partition(topic.topic, number)
         if version < _FIRST_VERSION_WITH_ZSTD and partition.log.config.compression_type is CompressionType.ZSTD:
-            raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs version {_FIRST_VERSION_WITH_ZSTD}")
+            raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs Fetch v{_FIRST_VERSION_WITH_ZSTD}")
         return partition
 
     def preferred_replica(self, partition: Partition, offset: int, rack: str, listener: str) -> int:
@@ -191,7 +191,7 @@ class _PartitionFetch:
         self.buffers: list[Payload] = []
         self.size = 0
         self.data = PartitionData(partition_index=request.partition, high_watermark=-1)
-        #: Reading is over because of an error, a divergence or a redirect to a nearer replica.
+        #: Whether reading has ended because of an error, a divergence or a redirect to a nearer replica.
         self.settled = False
 
     def on_append(self) -> None:
@@ -280,7 +280,7 @@ class _Fetch(Later[FetchResponse]):
 
     def _try_read(self, part: _PartitionFetch) -> None:
         partition, request, data = part.partition, part.request, part.data
-        assert partition is not None, "a partition that was not found is settled"
+        assert partition is not None, "a partition that was not found is never read"
         if part.needs_leader or self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
             partition.leader_role(request.current_leader_epoch)
         else:

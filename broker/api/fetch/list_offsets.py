@@ -1,10 +1,12 @@
 """ListOffsets (2) and OffsetForLeaderEpoch (23): find an offset by timestamp or by leader epoch.
 
-ListOffsets, versions 1-11: 2 isolation level (KIP-98), 4 leader epochs (KIP-320), 5 OFFSET_NOT_AVAILABLE (KIP-207), 7
-the largest timestamp (KIP-734), 8 the earliest local offset (KIP-405), 9 the latest tiered offset (KIP-1005), 10 a
-timeout for tiered lookups (KIP-1075), 11 the earliest offset pending upload (KIP-1023). There is no tiered storage.
+ListOffsets, versions 1-11. v2 adds the isolation level (KIP-98), v4 leader epochs (KIP-320), v5 OFFSET_NOT_AVAILABLE
+(KIP-207), v7 the largest timestamp (KIP-734), v8 the earliest local offset (KIP-405), v9 the latest tiered offset
+(KIP-1005), v10 a timeout for tiered lookups (KIP-1075), v11 the earliest offset pending upload (KIP-1023). There is no
+tiered storage.
+
 - The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
-  watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE in versions before 5.
+  watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before v5.
 - A lookup by timestamp returns the first readable record at or after that time.
 
 OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client can detect truncation

@@ -1,16 +1,19 @@
 """Groups: JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), DescribeGroups (15), ListGroups (16),
 DeleteGroups (42).
 
-- JoinGroup 0-9: 1 rebalance timeout (KIP-62), 4 MEMBER_ID_REQUIRED (KIP-394), 5 group_instance_id (KIP-345), 7 protocol
-  type (KIP-559), 8 reason (KIP-800), 9 skip_assignment (KIP-814). Up to 6 a missing protocol name is "".
-- SyncGroup 0-5: 3 group_instance_id, 5 protocol type and name. Heartbeat 0-4: 3 group_instance_id.
-- LeaveGroup 0-5: 3 many members with an error each, 5 reasons.
-- DescribeGroups 0-6: 3 authorized operations (KIP-430), 4 group_instance_id. An unknown group is "Dead", without error
-  before 6 (KIP-1043). From 5 on, a tagged field of Blumfeld's own requests the reasons for recent rebalances.
-- ListGroups 0-5: only the groups that this broker coordinates; 4 by state (KIP-518), 5 by type (KIP-848).
-- DeleteGroups 0-2.
+- JoinGroup v0-9: v1 adds the rebalance timeout (KIP-62), v4 MEMBER_ID_REQUIRED (KIP-394), v5 group_instance_id
+  (KIP-345), v7 the protocol type (KIP-559), v8 the reason (KIP-800), v9 skip_assignment (KIP-814). Up to v6 a missing
+  protocol name is "".
+- SyncGroup v0-5: v3 adds group_instance_id, v5 the protocol type and name.
+- Heartbeat v0-4: v3 adds group_instance_id.
+- LeaveGroup v0-5: v3 adds several members, each with its own error code, and v5 reasons.
+- DescribeGroups v0-6: v3 adds authorized operations (KIP-430), v4 group_instance_id. An unknown group is "Dead",
+  without an error before v6 (KIP-1043). From v5, a Blumfeld-specific tagged field requests the rebalance history.
+- ListGroups v0-5: lists only the groups that this broker coordinates. v4 adds a filter by state (KIP-518), v5 by type
+  (KIP-848).
+- DeleteGroups v0-2.
 
-Heartbeats succeed while groups are loading, so that members do not rejoin because of the load.
+Heartbeats succeed while the coordinator is loading its groups, so that loading does not make members rejoin.
 """
 
 from collections.abc import Sequence

@@ -1,11 +1,13 @@
 """OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): the committed offsets of groups.
 
-- OffsetCommit 1-10: 1 a timestamp for each partition, 2-4 retention_time_ms (removed by KIP-211), 6 leader epochs
-  (KIP-320), 7 group_instance_id (KIP-345), 9 member epochs and their errors (KIP-848), 10 topic ids (KIP-516).
-- OffsetFetch 1-10: 2 null requests all offsets of the group, 5 leader epochs, 7 require_stable (KIP-447: an offset that
-  an open transaction may change is UNSTABLE_OFFSET_COMMIT), 8 many groups (KIP-709), 9 member epochs, 10 topic ids.
-  A partition without a committed offset has offset -1 and no error, even if the group is unknown.
-- OffsetDelete 0 (KIP-496).
+- OffsetCommit v1-10: v1 has a timestamp for each partition, and v2-4 have retention_time_ms (removed by KIP-211). v6
+  adds leader epochs (KIP-320), v7 group_instance_id (KIP-345), v9 member epochs and their errors (KIP-848), v10 topic
+  ids (KIP-516).
+- OffsetFetch v1-10: from v2, a null topic list requests all offsets of the group. v5 adds leader epochs, v7
+  require_stable (KIP-447: an offset that an open transaction may change is UNSTABLE_OFFSET_COMMIT), v8 several groups
+  (KIP-709), v9 member epochs, v10 topic ids. A partition without a committed offset has offset -1 and no error, even if
+  the group is unknown.
+- OffsetDelete v0 (KIP-496).
 
 A response is sent only when the records that it depends on are replicated.
 """

@@ -1,9 +1,10 @@
 """Consumer groups with server-side assignment: ConsumerGroupHeartbeat (68), ConsumerGroupDescribe (69).
 
-- ConsumerGroupHeartbeat 0-1 (KIP-848): 1 subscribed_topic_regex, and members generate their own ids (KIP-1082); in 0
-  the broker assigns one. Members send a field only when it has changed, and the broker does so with the assignment.
-- ConsumerGroupDescribe 0-1: 1 member_type (KIP-1099). A classic group is reported as not found. A tagged field of
-  Blumfeld's own requests the reasons for recent rebalances.
+- ConsumerGroupHeartbeat v0-1 (KIP-848): v1 adds subscribed_topic_regex, and members generate their own ids (KIP-1082);
+  in v0 the broker assigns the id. Members send a field only when it has changed, and the broker sends the assignment
+  only when it has changed.
+- ConsumerGroupDescribe v0-1: v1 adds member_type (KIP-1099). A classic group is reported as not found. A
+  Blumfeld-specific tagged field requests the rebalance history.
 
 An invalid request is rejected before its group is looked up, as in Kafka and with Kafka's messages.
 """
@@ -101,7 +102,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     for name in (request.group_id, request.member_id, request.instance_id, request.rack_id):
         _require(
             name is None or len(name) <= _NAME_BYTES_MAX // 4 or len(name.encode()) <= _NAME_BYTES_MAX,
-            f"A name has at most {_NAME_BYTES_MAX} bytes.",
+            f"Ids must not be longer than {_NAME_BYTES_MAX} bytes.",
         )
     if epoch == _JOIN:
         _require(request.rebalance_timeout_ms != -1, "RebalanceTimeoutMs must be provided in first request.")

@@ -118,8 +118,9 @@ def on_each(
     """Return a guard that requires `operation` on the `resource` of each item in the request's list `request_field`.
 
     Items without a resource are left to the handler. Errors for denied items are appended to the response's list
-    `response_field`. With `ask_for_none`, the handler is called even if every item was denied. With `repeated_pass`,
-    duplicate items are passed on even if denied, because the handler rejects them without looking them up.
+    `response_field`. With `always_call_handler`, the handler is called even if every item was denied. With
+    `pass_duplicates`, duplicate items are passed on even if denied, because the handler rejects them without looking
+    them up.
     """
 
     def guard(gate: Gate, handle: Handle, request: Any, context: RequestContext) -> Answer[Any]:

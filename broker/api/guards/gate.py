@@ -41,9 +41,9 @@ def gate_of(properties: BrokerProperties, clock: Clock) -> "Gate | None":
 
 
 class Gate:
-    """`creates_topics` is auto.create.topics.enable, `deletes_topics` is delete.topic.enable.
+    """Authorizes clients against the latest ACLs. The owner must call `follow` with every new image.
 
-    The owner must call `follow` with every new image.
+    `creates_topics` is auto.create.topics.enable, `deletes_topics` is delete.topic.enable.
     """
 
     def __init__(self, *, rules: AccessRules, refusals: AuditLog, creates_topics: bool, deletes_topics: bool) -> None:
@@ -81,7 +81,7 @@ class Gate:
         return False
 
     def hidden(self, context: RequestContext, topics: Iterable[str]) -> set[str]:
-        """Return those of `topics` that the client may not describe, and audit-log them."""
+        """Return the topics in `topics` that the client may not describe, and audit-log the denials."""
         return {
             name for name in topics if not self.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, name))
         }

@@ -86,7 +86,7 @@ def _without_answer(gate: Gate, handle: Handle, request: ProduceRequest, context
     """With acks=0, write the permitted batches and close the connection, which is all that the client can notice."""
     answer = handle(request, context)
     if answer is not None and request.acks == 0:
-        raise CloseConnection("acks=0 to what the client may not write to")
+        raise CloseConnection("a Produce request with acks=0 was not authorized")
     return answer
 
 

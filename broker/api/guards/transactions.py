@@ -43,8 +43,9 @@ _FIRST_ADD_VERSION_OF_BROKERS: Final = 4
 
 
 def producer_id(gate: Gate, handle: Handle, request: InitProducerIdRequest, context: RequestContext) -> Answer[Any]:
-    """Without a transactional id, require WRITE on any topic, or the older IDEMPOTENT_WRITE on the cluster
-    (KIP-679).
+    """Require WRITE on the transactional id.
+
+    A producer without one needs WRITE on any topic, or the older IDEMPOTENT_WRITE on the cluster (KIP-679).
     """
     name = request.transactional_id
     if name is not None:

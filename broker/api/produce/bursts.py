@@ -1,14 +1,14 @@
-"""Bursts: small produce requests for one partition that arrive together, and are served as one.
+"""Merges a burst of small Produce requests for one partition into one request. No I/O.
 
-A producer that does not batch its records sends request after request that differ only in correlation id and batch.
-Only the first of them is decoded. Their batches are checked one by one, and appended with one write. The one response
-is copied for each request, with the offset of its batch. If one batch is refused none is appended, and the requests
-are served one by one, so that each gets its own error. Once appended they share their outcome: if the leader is deposed
-before the last one is committed, all are told so.
+A producer that does not batch its records sends many requests that differ only in correlation id and batch. Only the
+first request is decoded. The batches are validated one by one, and appended with one write. The single response is then
+copied for each request, with the offset of that request's batch. If any batch is rejected, none is appended, and the
+requests are served one by one so that each gets its own error. Once appended, the batches share their result: if the
+broker loses leadership before the last batch is committed, all the requests fail.
 
-The batches of a burst have the same codec and the same producer id, or none. Those of an idempotent producer must
-continue its sequence: a retry, or the first batch of a producer, is refused here and served alone. Batches of
-transactions are never part of a burst, as they may have to wait for their coordinator. Pure.
+The batches of a burst have the same compression codec and the same producer id, or none. Batches of an idempotent
+producer must continue its sequence: a retry, or a producer's first batch, makes the broker serve the requests one by
+one. Transactional batches are never merged, because they may have to wait for their coordinator.
 """
 
 from struct import Struct
@@ -22,40 +22,40 @@ from cluster.wire.headers import encode_response
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from cluster.wire.primitives import encode_uvarint
 
-#: Fewer requests are served as fast one by one.
+#: Merging fewer requests is no faster than serving them one by one.
 REQUESTS_MIN: Final = 3
-#: Larger batches gain nothing either. In flexible versions, their length takes at most two bytes up to here.
+#: Merging larger batches gains nothing. Up to this size, a batch's varint length takes at most two bytes.
 BATCH_SIZE_MAX: Final = 8 * 1024
 
-#: What a request begins with: its size; one number for API key and version; the correlation id.
+#: The start of a request: its size, the API key and version as one number, and the correlation id.
 _HEAD: Final = Struct(">iii")
 _HEAD_SIZE: Final = 12
 #: Fields of a batch's header: length, attributes, producer id, number of records.
 _BATCH: Final = Struct(">8xi9xh20xq6xi")
-#: The end of a request of a flexible version: partition, topic and request have no tagged fields.
+#: The end of a request in a flexible version: empty tagged fields for the partition, the topic and the request.
 _NO_TAGS: Final = b"\0\0\0"
-#: Bytes of a response's size and correlation id, and of an offset.
+#: The size in bytes of a response's size and correlation id fields, and of an offset.
 _RESPONSE_HEAD_SIZE: Final = 8
 _OFFSET_SIZE: Final = 8
 
 
 class Burst:
-    """What is needed to answer each of its requests."""
+    """The data needed to respond to each request of a burst."""
 
     __slots__ = ("correlation_ids", "record_counts", "size")
 
     def __init__(self) -> None:
         self.correlation_ids: list[int] = []
         self.record_counts: list[int] = []
-        #: Bytes of all requests, as they were received.
+        #: The total size of the requests as received, in bytes.
         self.size = 0
 
     def responses(self, response: ProduceResponse, version: int) -> bytes:
-        """One for each request, encoded, from the `response` to all of them."""
+        """Return the encoded responses to all requests, given the `response` to the merged request."""
         result = response.responses[0].partition_responses[0]
         offset: int = result.base_offset
         first = b"".join(encode_response(response, version, 0))
-        # Encoded again with another offset, the response first differs where that field begins.
+        # Locate the base offset field: encode again with another offset, and find the first byte that differs.
         result.base_offset = ~offset
         other = b"".join(encode_response(response, version, 0))
         result.base_offset = offset
@@ -73,9 +73,9 @@ class Burst:
 def find_burst(
     received: memoryview, first: ProduceRequest, version: int, body_offset: int, size_max: int, requests_max: int
 ) -> tuple[Burst, ProduceRequest] | None:
-    """The burst that `received` begins with, and one request with all of its batches; None if there is no burst.
+    """Return the burst at the start of `received` and the merged request, or None if there is no burst.
 
-    `first` is the first request of `received`, decoded from `body_offset` on. `size_max` limits the size of a request.
+    `first` is the first request in `received`; its body starts at `body_offset`. `size_max` limits each request's size.
     """
     if len(first.topic_data) != 1 or len(first.topic_data[0].partition_data) != 1:
         return None
@@ -89,13 +89,13 @@ def find_burst(
     flexible = version in first.flexible
     tail = _NO_TAGS if flexible else b""
     first_size, first_api, _ = _HEAD.unpack_from(received)
-    # All that a request says between its correlation id and its batch: client, acks, timeout, topic, partition.
+    # The bytes between the correlation id and the batch must be the same: client id, acks, timeout, topic, partition.
     shared_end: int = SIZE_SIZE + first_size - len(tail) - len(records) - len(_length_field(len(records), flexible))
     shared = bytes(received[_HEAD_SIZE:shared_end])
     if not _enough_requests_share(received, shared):
         return None
     if body_offset + len(encode_message(first, version)) != first_size:
-        # It has unknown tagged fields or trailing bytes, so its batch does not stand where it would be looked for.
+        # The request has unknown tagged fields or trailing bytes, so its batch is not at the expected position.
         return None
     data = bytes(received)
     burst = Burst()
@@ -126,7 +126,7 @@ def find_burst(
 
 
 def _enough_requests_share(received: memoryview, shared: bytes) -> bool:
-    """A quick look, which spares most requests that begin no burst the rest."""
+    """Return whether the next requests repeat the bytes `shared`. This cheap check rules out most non-bursts."""
     position = 0
     for _ in range(REQUESTS_MIN - 1):
         position += SIZE_SIZE + int.from_bytes(received[position : position + SIZE_SIZE], "big")
@@ -136,7 +136,7 @@ def _enough_requests_share(received: memoryview, shared: bytes) -> bool:
 
 
 def _record_count(batch: bytes, attributes: int, producer_id: int) -> int:
-    """How many records `batch` claims to have, if it is exactly one small batch with these header fields; else 0."""
+    """Return the record count in the header if `batch` is exactly one small batch with these fields, or else 0."""
     if not HEADER_SIZE <= len(batch) <= BATCH_SIZE_MAX:
         return 0
     fields: tuple[int, int, int, int] = _BATCH.unpack_from(batch)

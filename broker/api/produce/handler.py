@@ -2,9 +2,9 @@
 
 Versions 3-13. Versions 0-2 are advertised but close the connection. They carry record formats that are not stored, yet
 librdkafka disables compression unless they are in the advertised range (KIP-896).
-- One batch of magic 2 for each partition; zstd from version 7 on (KIP-110).
-- 5 adds log_start_offset (KIP-107), 8 per-record errors (KIP-467), 10 the new leader with NOT_LEADER_OR_FOLLOWER
-  (KIP-951), 11 TRANSACTION_ABORTABLE, 12 adds partitions to the producer's transaction implicitly (KIP-890), 13
+- One batch of magic 2 for each partition; zstd from v7 on (KIP-110).
+- v5 adds log_start_offset (KIP-107), v8 per-record errors (KIP-467), v10 the new leader with NOT_LEADER_OR_FOLLOWER
+  (KIP-951), v11 TRANSACTION_ABORTABLE, v12 implicit adding of partitions to the transaction (KIP-890), and v13
   topic ids (KIP-516).
 - acks=0 has no response. An error closes the connection, as that is the only thing the client can notice.
 - acks=all gets its response when every partition is committed, has failed or has timed out. acks=1 gets it at once,
@@ -152,7 +152,7 @@ class ProduceApi:
             if records is None:
                 raise KafkaError(ErrorCode.INVALID_RECORD, "there is no record batch")
             if acks not in _ACKS:
-                raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is none of -1, 0 and 1")
+                raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is not -1, 0 or 1")
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
             if self._refused:
@@ -201,17 +201,17 @@ class ProduceApi:
         header = parse_header(records)
         producer_id, producer_epoch = header.producer_id, header.producer_epoch
         if producer_id < 0:
-            raise KafkaError(ErrorCode.INVALID_TXN_STATE, "a batch of a transaction has no producer id")
+            raise KafkaError(ErrorCode.INVALID_TXN_STATE, "a transactional batch needs a producer id")
         transactional_id = None if pending is None else pending.transactional_id
         if pending is not None and transactional_id is None:
             raise KafkaError(
-                ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a batch of a transaction without a transactional id"
+                ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a transactional batch needs a transactional id"
             )
         if self._verification.is_settled(partition, producer_id, producer_epoch):
             return None
         if pending is None or transactional_id is None:
             # Differs from Kafka, which appends the batch. No client sends this, as its transactions could lose records.
-            raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "records of a transaction must be acknowledged")
+            raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "a transactional batch cannot use acks=0")
         partition.leader_role()
         partition.log.producers.check_epoch(producer_id, producer_epoch)
         question = VerificationCheck(
@@ -299,9 +299,7 @@ class _UnverifiedBatch(NamedTuple):
 
 def _check_compression(attributes: int, version: int) -> None:
     if attributes & COMPRESSION_MASK == CompressionType.ZSTD and version < _FIRST_VERSION_WITH_ZSTD:
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs version {_FIRST_VERSION_WITH_ZSTD} of this request"
-        )
+        raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs Produce v{_FIRST_VERSION_WITH_ZSTD}")
 
 
 def _check_first_sequence(partition: Partition, header: BatchHeader) -> None:

@@ -85,7 +85,9 @@ class RefusedBatches:
             return
         # The previous leader may have written the rejected batch after all, so check for a gap in the log itself.
         if _follows(header, known) and (next_sequence is None or _is_after(header.base_sequence, next_sequence)):
-            raise KafkaError(known.code, f"the batch with sequence {known.sequence} was refused and must come first")
+            raise KafkaError(
+                known.code, f"the batch with sequence {known.sequence} was rejected and must be retried first"
+            )
         # The rejected batch was retried, here or with another leader, or never will be.
         del self._first[key]
 

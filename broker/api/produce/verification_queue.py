@@ -38,7 +38,7 @@ _COORDINATOR_ERRORS: Final = frozenset(
 
 
 class VerificationCheck(NamedTuple):
-    """What must be verified for a batch. Batches with an equal value share one request to the coordinator."""
+    """The parameters of a verification. Batches with equal parameters share one request to the coordinator."""
 
     producer: TransactionalProducer
     #: Whether the coordinator adds the partition to the transaction itself (transactions version 2).
@@ -90,7 +90,7 @@ class VerificationQueue:
         size = len(records) + _OVERHEAD_BYTES
         if self._waiting_bytes and self._waiting_bytes + size > WAITING_BYTES_MAX:
             raise KafkaError(
-                ErrorCode.NOT_ENOUGH_REPLICAS, "too many batches wait for coordinators of transactions; send it again"
+                ErrorCode.NOT_ENOUGH_REPLICAS, "too many batches are waiting for transaction verification; retry"
             )
         self._waiting_bytes += size
         batch = WaitingBatch(check, bytearray(records), settle)
@@ -134,11 +134,9 @@ class VerificationQueue:
 def _refusal(code: ErrorCode, check: VerificationCheck) -> KafkaError:
     """Return the error for the producer when its coordinator responds with `code`."""
     if code is ErrorCode.PRODUCER_FENCED:
-        return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, "a later producer with this transactional id has begun")
+        return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, "fenced by a newer producer with this transactional id")
     if code in _COORDINATOR_ERRORS or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not check.join):
-        return KafkaError(
-            ErrorCode.NOT_ENOUGH_REPLICAS, f"the coordinator of the transaction cannot be asked now: {code.name}"
-        )
+        return KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, f"the transaction coordinator is unavailable: {code.name}")
     if code is ErrorCode.TRANSACTION_ABORTABLE and not check.knows_abortable:
         code = ErrorCode.INVALID_TXN_STATE
-    return KafkaError(code, "the coordinator does not have this partition in the producer's open transaction")
+    return KafkaError(code, "the partition is not part of the producer's open transaction")

@@ -1,7 +1,7 @@
 """DescribeAcls (29), CreateAcls (30), DeleteAcls (31).
 
-Versions 1-3; 2 and 3 differ only in encoding (KIP-140, KIP-290, KIP-373). Without an authorizer every creation and
-filter is rejected, so that an operator cannot believe that an ACL is enforced when it is not.
+Versions 1-3; v2 and v3 differ only in encoding (KIP-140, KIP-290, KIP-373). Without an authorizer every creation and
+filter is rejected, so that an operator does not assume that an ACL is enforced when it is not.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""DescribeClientQuotas (48) and AlterClientQuotas (49), versions 0-1; 1 differs only in encoding (KIP-546)."""
+"""DescribeClientQuotas (48) and AlterClientQuotas (49), versions 0-1; v1 differs only in encoding (KIP-546)."""
 
 from typing import Final
 
@@ -79,16 +79,16 @@ def _checked(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
         kind = component.entity_type
         if kind not in _KINDS:
             code = ErrorCode.UNSUPPORTED_VERSION if kind else ErrorCode.INVALID_REQUEST
-            raise KafkaError(code, f"there are no quotas for entities of type {kind!r}")
+            raise KafkaError(code, f"unknown quota entity type {kind!r}")
         if component.match_type not in frozenset(quotas.QuotaMatch):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"there is no match type {component.match_type}")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"unknown match type {component.match_type}")
         if kind in found:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"entity type {kind} is in the filter twice")
         if (component.match is None) is (component.match_type == quotas.QuotaMatch.EXACT):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "an exact match, and nothing else, needs a name")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "an exact match needs a name; other match types take none")
         found[kind] = component
     if quotas.IP in found and len(found) > 1:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "addresses have quotas of their own, without user and client id")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "an ip filter cannot be combined with user or client-id")
     return found
 
 

@@ -49,7 +49,7 @@ class ProducersApi:
     def _describe(self, topic: str, number: int) -> DescribeProducersPartitionResponse:
         try:
             if not is_legal_name(topic):
-                raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "this is no name of a topic")
+                raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic name is invalid")
             partition = self._replicas.partition(topic, number)
             partition.any_role()
         except KafkaError as error:

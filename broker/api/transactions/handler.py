@@ -1,11 +1,11 @@
 """Requests to the transaction coordinator: AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26),
 DescribeTransactions (65), ListTransactions (66).
 
-- AddPartitionsToTxn 0-5: v2 adds the error PRODUCER_FENCED. From v4, brokers send the request; it can cover several
+- AddPartitionsToTxn v0-5: v2 adds the error PRODUCER_FENCED. From v4, brokers send the request; it can cover several
   transactions, and can verify partitions without adding them (KIP-890).
-- AddOffsetsToTxn 0-4: adds the group's partition of `__consumer_offsets` to the transaction.
-- EndTxn 0-5: v5 gives the producer its next epoch (KIP-890).
-- ListTransactions 0-2: lists the transactions that this broker coordinates. v1 adds a filter by duration (KIP-994), and
+- AddOffsetsToTxn v0-4: adds the group's partition of `__consumer_offsets` to the transaction.
+- EndTxn v0-5: v5 gives the producer its next epoch (KIP-890).
+- ListTransactions v0-2: lists the transactions that this broker coordinates. v1 adds a filter by duration (KIP-994),
   v2 a filter by id pattern (KIP-1152).
 
 A response is sent only when the state that it reports is replicated.

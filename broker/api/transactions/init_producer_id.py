@@ -1,9 +1,9 @@
 """InitProducerId (22): assigns a producer id that is unique in the cluster.
 
-Versions 0-5: 3 carries the producer's id and epoch (KIP-360), 4 PRODUCER_FENCED (KIP-588), 5 TRANSACTION_ABORTABLE
-(KIP-890). A producer without a transactional id gets a new id with epoch 0 on every request. A producer with a
-transactional id keeps its id and gets the next epoch, which fences the previous producer and aborts its open
-transaction.
+Versions 0-5. v3 adds the producer's current id and epoch (KIP-360), v4 PRODUCER_FENCED (KIP-588), v5
+TRANSACTION_ABORTABLE (KIP-890). A producer without a transactional id gets a new id with epoch 0 on every request. A
+producer with a transactional id keeps its id and gets the next epoch, which fences the previous producer and aborts its
+open transaction.
 """
 
 from functools import partial

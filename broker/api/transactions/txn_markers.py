@@ -3,8 +3,8 @@
 Versions 1-2. Transaction coordinators send it to partition leaders, as does `kafka-transactions.sh abort`.
 - The response has an error code for each partition. The sender retries unless the marker is committed. A repeated
   marker is written again, but does not end a second transaction.
-- 2 adds the transaction version. With transactions version 2 a marker's epoch is above that of the data, so a late
-  marker cannot be mistaken for that of the next transaction (KIP-1228).
+- v2 adds the transaction version. With transactions version 2 a marker's epoch is above the data's epoch, so a late
+  marker cannot be mistaken for the next transaction's marker (KIP-1228).
 
 All markers of a request for the same partition are appended together.
 """
@@ -108,7 +108,7 @@ class TxnMarkersApi:
                     transaction_version=marker.transaction_version,
                 )
             except KafkaError as error:
-                log.warning("%s-%d: no marker is written: %s", partition.topic, partition.partition, error)
+                log.warning("%s-%d: rejected a transaction marker: %s", partition.topic, partition.partition, error)
                 result.error_code = error.code
                 continue
             kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT

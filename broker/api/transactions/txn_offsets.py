@@ -63,7 +63,7 @@ class TxnOffsetsApi:
 
         try:
             if not request.group_id:
-                raise KafkaError(ErrorCode.INVALID_GROUP_ID, "offsets of a transaction need a group")
+                raise KafkaError(ErrorCode.INVALID_GROUP_ID, "the group id is empty")
             home = self._groups.home(request.group_id)
             if self._verification.is_settled(home, request.producer_id, request.producer_epoch):
                 commit(home)

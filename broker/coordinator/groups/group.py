@@ -182,13 +182,14 @@ class Group(Protocol):
         ...
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Check that the member may fetch offsets (OffsetFetch 9). -1 and null are always allowed. Raises
-        KafkaError.
+        """Check that the member may fetch offsets (OffsetFetch v9). Raises KafkaError.
+
+        A null member id with epoch -1 is always allowed.
         """
         ...
 
     def check_delete(self) -> None:
-        """Raises NON_EMPTY_GROUP while it has members."""
+        """Raise NON_EMPTY_GROUP if the group has members."""
         ...
 
     def check_offset_delete(self) -> None:
@@ -204,11 +205,10 @@ class Group(Protocol):
         ...
 
     def expires_from(self, topic: str, commit_ms: int) -> int | None:
-        """Return the wall time from which the retention of an offset committed at `commit_ms` counts, or None to keep
-        it.
+        """Return the wall time at which the retention period of an offset starts, or None if the offset never expires.
 
-        In an empty classic group it counts from when the group became empty. In a stable classic group and in a KIP-848
-        group it counts from the commit, for topics without subscribers. Other offsets are kept.
+        In an empty classic group the period starts when the group became empty. In a stable classic group and in a
+        KIP-848 group it starts at `commit_ms`, for topics without subscribers. Other offsets do not expire.
         """
         ...
 
@@ -274,7 +274,7 @@ class OffsetsOnlyGroup:
         """Always allowed: there are no members."""
 
     def tombstones(self) -> list[Record]:
-        # The tombstone ends the group for a reader that has replayed its commits.
+        # A replay of the offset commits recreates the group, so it needs a tombstone although it has no record.
         return [group_tombstone(self.group_id)]
 
     def is_subscribed(self, topic: str) -> bool:

@@ -101,7 +101,7 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     if size_bytes(effects.records) > context.config.batch_bytes_max // 2:
         raise _cannot_upgrade(classic, "the group is too large to be written in one step")
     group.rebalance.history.follow(classic.history)
-    group.rebalance.record_cause(now, "upgraded from a classic group: a member of the consumer protocol came")
+    group.rebalance.record_cause(now, "upgraded from a classic group: a member joined with the consumer protocol")
     group.rebalance.start_timers(now)
     group.predecessor = classic
     return group, effects.records
@@ -137,11 +137,11 @@ def downgrade(
     classic.replay(value)
     classic.history.follow(group.history)
     followed = classic.on_loaded(now)
-    assert not followed.replies, "nobody waits in a group that was just made"
+    assert not followed.replies, "a new group has no pending requests"
     effects.records += followed.records
     if rebalance:
         begun = classic.begin_rebalance(
-            now, Cause("downgraded from a consumer group: the last member of the consumer protocol went")
+            now, Cause("downgraded from a consumer group: the last member with the consumer protocol left")
         )
         effects.records += begun.records
         effects.news += begun.news
@@ -208,7 +208,7 @@ def _common_protocol(members: dict[str, ConsumerGroupMemberMetadataValue]) -> st
         for _, member in sorted(members.items())
     ]
     common = set.intersection(*map(set, supported))
-    assert common, "a classic member is let in only if it shares a protocol with all others"
+    assert common, "a classic member is accepted only if it shares a protocol with all others"
     return next(name for name in supported[0] if name in common)
 
 

@@ -148,9 +148,7 @@ class OffsetStore:
                 del self._groups[ref.group_id]
 
     def of_group(self, group_id: str) -> Mapping[str, Mapping[int, CommittedOffset]]:
-        """Return the group's offsets by topic and partition. The result is read-only and valid until the next
-        change.
-        """
+        """Return the group's offsets by topic and partition: a read-only view, valid until the next change."""
         return self._groups.get(group_id, {})
 
     def refs_of_group(self, group_id: str) -> Iterator[OffsetRef]:
@@ -170,11 +168,11 @@ class OffsetStore:
         return group_id in self._groups
 
     def topics(self) -> Iterator[str]:
-        """The topics for which there are commits."""
+        """Yield the topics that have committed offsets."""
         yield from self._readers
 
     def refs_of_topic(self, topic: str) -> Iterator[OffsetRef]:
-        """Like `refs_of_group`."""
+        """Yield the keys of all offsets of the topic, including pending ones."""
         for group_id in self._readers.get(topic, ()):
             for partition in self._groups[group_id][topic]:
                 yield OffsetRef(group_id, topic, partition)

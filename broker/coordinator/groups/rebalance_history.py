@@ -15,10 +15,10 @@ from cluster.wire.messages.groups import RebalanceHistoryEntry
 #: The lines kept for each group. Beyond this the oldest is dropped.
 HISTORY_LINES_MAX: Final = 16
 #: The first line for a group that was loaded, as the previous coordinator's history is lost.
-LOADED: Final = "the group was loaded from the log: its coordinator began here"
+LOADED: Final = "the group was loaded from the log when this broker became its coordinator"
 #: How many members are named when many have the same cause.
 _NAMED_MAX: Final = 4
-#: The characters kept of a name or a sentence.
+#: Names and causes are truncated to this many characters.
 _TEXT_MAX: Final = 500
 #: The same cause for several members within this time is merged into one line.
 _TOGETHER_MS: Final = 60_000
@@ -37,9 +37,9 @@ class Cause(NamedTuple):
 class HistoryEntry(NamedTuple):
     """One line of a group's history."""
 
-    #: When it last occurred.
+    #: The time at which the cause last occurred.
     wall_ms: int
-    #: The generation, or the group epoch, that it ended or prevented.
+    #: The group's generation or epoch at that time.
     generation: int
     text: str
 

@@ -307,7 +307,9 @@ class GroupShard:
     def _check_group_limit(self, group_id: str) -> None:
         groups_max = self._context.config.groups_max
         if len(self._groups) >= groups_max:
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"no room for group {group_id}: there are {groups_max} groups")
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION, f"cannot create group {group_id}: the limit is {groups_max} groups"
+            )
 
     # Listing, describing and deleting groups.
 
@@ -460,7 +462,7 @@ class GroupShard:
         self._check_offset_limit(commits)
         records = [commit_record(ref, committed) for ref, committed in commits.items()]
         if size_bytes(records) > self._context.config.batch_bytes_max:
-            raise KafkaError(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, f"{len(records)} offsets are too many at once")
+            raise KafkaError(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, f"{len(records)} offsets do not fit in one batch")
         return records
 
     def _check_offset_limit(self, refs: Iterable[OffsetRef]) -> None:
@@ -572,7 +574,7 @@ class GroupShard:
             topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=answers))
         records = [offset_tombstone(ref) for ref in deleted]
         if size_bytes(records) > self._context.config.batch_bytes_max:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(records)} offsets are too many at once")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(records)} offsets do not fit in one batch")
         self._drop(deleted)
         return Effects(records=records, replies=[Reply(waiter, OffsetDeleteResponse(topics=topics))])
 

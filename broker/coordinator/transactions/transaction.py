@@ -74,7 +74,7 @@ class Transaction:
     #: The partitions that the open transaction may have written to.
     partitions: frozenset[TopicPartition] = frozenset()
     started_ms: int = NO_TIME
-    #: The previous epoch, if the same producer had it and so may retry a request with it.
+    #: The previous epoch, if the same producer had it. The producer may still retry requests with it.
     last_epoch: int = NO_PRODUCER_EPOCH
     #: The previous producer id, whose epochs were exhausted.
     previous_id: int = NO_PRODUCER_ID
@@ -96,18 +96,18 @@ class Transaction:
 def initialized(
     known: Transaction | None, expected: Producer | None, timeout_ms: int, now_ms: int, fresh_id: FreshId
 ) -> Transaction:
-    """Give a producer its epoch and fence all earlier ones. `expected` is the id and epoch that a producer sends when
-    it recovers from an error (KIP-360), and None for a new producer.
+    """Give a producer its epoch and fence all earlier producers.
 
-    The result is EMPTY, or PREPARE_ABORT if a transaction was open: then the request is repeated after the markers.
-    Raises PRODUCER_FENCED, and CONCURRENT_TRANSACTIONS while a transaction is being ended.
+    `expected` is the id and epoch that a producer sends when it recovers from an error (KIP-360), and None for a new
+    producer. The result is EMPTY, or PREPARE_ABORT if a transaction was open: then the request is repeated after the
+    markers are written. Raises PRODUCER_FENCED, and CONCURRENT_TRANSACTIONS while a transaction is being completed.
     """
     if known is None:
         return Transaction(producer_id=fresh_id(), producer_epoch=0, timeout_ms=timeout_ms, updated_ms=now_ms)
     if expected is not None and not _may_resume(known, expected):
         raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{expected} has been replaced by {known.producer}")
     if known.state.is_prepared:
-        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is being ended")
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the previous transaction is still completing")
     if known.state is State.ONGOING:
         aborted = timed_out(known, now_ms, fresh_id)
         # Only a producer that aborts its own transaction may claim the new epoch with the old one.
@@ -137,7 +137,7 @@ def _may_resume(known: Transaction, expected: Producer) -> bool:
 def check_writer(known: Transaction | None, producer: Producer) -> Transaction:
     """Return `known` if `producer` may write, and otherwise raise the KafkaError for it."""
     if known is None:
-        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "nobody has this transactional id")
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "unknown transactional id")
     _check_is_latest(known, producer)
     return known
 
@@ -145,9 +145,9 @@ def check_writer(known: Transaction | None, producer: Producer) -> Transaction:
 def _check_is_latest(known: Transaction, producer: Producer) -> None:
     """Raise a KafkaError if `producer` is fenced or must wait."""
     if known.state.is_prepared and producer == successor(known):
-        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is being ended")
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the previous transaction is still completing")
     if known.producer_id != producer.producer_id:
-        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, f"{producer} is not the one with this transactional id")
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, f"{producer} does not own this transactional id")
     if known.producer_epoch != producer.producer_epoch or known.state.is_prepared:
         raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{producer} has been replaced by {successor(known)}")
 
@@ -177,12 +177,12 @@ def ended(
     CONCURRENT_TRANSACTIONS while the markers of this or the previous decision are being written.
     """
     if known is None:
-        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "nobody has this transactional id")
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "unknown transactional id")
     if _is_retry(known, producer):
         if known.state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT):
             return known
         if known.state is (State.PREPARE_COMMIT if commit else State.PREPARE_ABORT):
-            raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction is being ended")
+            raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction is still completing")
         raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {known.state.title}")
     _check_is_latest(known, producer)
     if known.state is State.ONGOING:
@@ -192,13 +192,13 @@ def ended(
         return _in_next_epoch(decided, fresh_id) if version >= VERSION_2 else decided
     if commit or version < VERSION_2:
         raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {known.state.title}")
-    # The producer cannot know whether its only write opened a transaction. Bump the epoch, so that it no longer can.
+    # The producer cannot know whether a write in flight will open a transaction. Bump the epoch to fence that write.
     aborted = replace(known, state=State.PREPARE_ABORT, version=version, started_ms=now_ms, partitions=frozenset())
     return completed(_in_next_epoch(aborted, fresh_id), now_ms)
 
 
 def _is_retry(known: Transaction, producer: Producer) -> bool:
-    """Return whether the request retries a decision. Version 1 goes by the state, and version 2 by the bumped epoch."""
+    """Return whether the request is a retry. Protocol v1 detects that by the state, and v2 by the bumped epoch."""
     if known.state in (State.EMPTY, State.ONGOING):
         return False
     if known.version < VERSION_2:
@@ -213,11 +213,11 @@ def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
 
 
 def timed_out(known: Transaction, now_ms: int, fresh_id: FreshId) -> Transaction:
-    """Abort an open transaction in the next epoch, so that the producer's requests in flight are refused.
+    """Abort an open transaction in the next epoch, so that the producer's requests in flight are rejected.
 
-    The producer gets that epoch with InitProducerId (KIP-360), or in the second protocol with an abort of its own.
+    The producer gets that epoch with InitProducerId (KIP-360), or in protocol v2 by sending its own abort.
     """
-    assert known.state is State.ONGOING, "nothing else is to be aborted"
+    assert known.state is State.ONGOING, "only an open transaction can be aborted"
     return _in_next_epoch(replace(known, state=State.PREPARE_ABORT, updated_ms=now_ms), fresh_id)
 
 
@@ -233,7 +233,7 @@ def _in_next_epoch(known: Transaction, fresh_id: FreshId) -> Transaction:
 
 def completed(known: Transaction, now_ms: int) -> Transaction:
     """Return the state after all markers are written."""
-    assert known.state.is_prepared, "only what was decided is completed"
+    assert known.state.is_prepared, "only a prepared transaction can be completed"
     done = replace(
         known,
         state=State.COMPLETE_COMMIT if known.state is State.PREPARE_COMMIT else State.COMPLETE_ABORT,
@@ -282,15 +282,15 @@ def transaction_record(transactional_id: str, known: Transaction | None, level: 
 
 
 def parse_id(key: bytes) -> str:
-    """Raises DecodeError."""
+    """Return the transactional id in a record key. Raises DecodeError."""
     return decode_versioned(TransactionLogKey, key).transactional_id
 
 
 def parse_transaction(value: bytes) -> Transaction:
-    """Raises DecodeError."""
+    """Decode a record value. Raises DecodeError."""
     read = decode_versioned(TransactionLogValue, value, newer=True)
     if read.transaction_status not in tuple(State):
-        raise DecodeError("TransactionLogValue", "transaction_status", 0, f"there is no {read.transaction_status}")
+        raise DecodeError("TransactionLogValue", "transaction_status", 0, f"unknown state {read.transaction_status}")
     return Transaction(
         producer_id=read.producer_id,
         producer_epoch=read.producer_epoch,

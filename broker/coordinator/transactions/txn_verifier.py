@@ -65,7 +65,7 @@ class _Verification(NamedTuple):
 
 
 class CoordinatorTxnVerifier:
-    """An `TxnVerifier` that uses the connections between brokers."""
+    """A `TxnVerifier` that uses the connections between brokers."""
 
     def __init__(self, *, peers: Peers, images: Images, clock: Clock, spawner: Spawner) -> None:
         self._peers = peers
@@ -110,8 +110,9 @@ class CoordinatorTxnVerifier:
 
 
 def _compatible(verifications: list[_Verification]) -> tuple[list[_Verification], list[_Verification]]:
-    """Split verifications into those that fit one request and the rest. A response has one result per transactional
-    id.
+    """Split verifications into those that fit one request and the rest.
+
+    A response has only one result per transactional id.
     """
     kinds: dict[str, tuple[TransactionalProducer, bool]] = {}
     now: list[_Verification] = []

@@ -1,6 +1,6 @@
-"""Conversions between the requests and responses of classic groups and their members. No I/O.
+"""Builds classic group members from JoinGroup requests, and formats error responses and rebalance reasons. No I/O.
 
-Source: KIP-62 (version 1: rebalance timeout), KIP-800 (reasons).
+Source: KIP-62 (rebalance timeout in v1), KIP-800 (reasons).
 """
 
 from typing import Final
@@ -10,7 +10,7 @@ from broker.coordinator.groups.classic.members import Member, Supported
 from cluster.errors import ErrorCode
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupResponse
 
-#: The characters kept of free text from clients.
+#: Text from clients is truncated to this many characters.
 WORDS_MAX: Final = 255
 
 

@@ -141,10 +141,12 @@ class ClassicGroup:
         if generation < 0 and isinstance(self._lifecycle.state, Empty):
             return
         if generation < 0 and not member_id and instance_id is None:
-            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has members: only they may commit")
+            raise KafkaError(
+                ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has members, and only members may commit"
+            )
         self._lifecycle.current_member(member_id, instance_id, generation)
         if isinstance(self._lifecycle.state, CompletingRebalance) and not transactional:
-            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "what the member may commit is being assigned")
+            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "the group is waiting for its new assignment")
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
         """Any client may read the committed offsets."""
@@ -239,18 +241,18 @@ class ClassicGroup:
         self._lifecycle.check_alive()
         named = request.protocol_type is not None and request.protocol_name is not None
         if caller.api_version >= _NAMED_PROTOCOL_FROM and not named:
-            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "SyncGroup says protocol type and name")
+            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "SyncGroup needs a protocol type and name")
         member = self._lifecycle.current_member(request.member_id, request.group_instance_id, request.generation_id)
         for ours, theirs in (
             (self._lifecycle.protocol_type, request.protocol_type),
             (self._lifecycle.protocol_name, request.protocol_name),
         ):
             if theirs is not None and ours and ours != theirs:
-                raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the group goes by {ours}, not by {theirs}")
+                raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the group uses {ours}, not {theirs}")
         effects = Effects()
         match self._lifecycle.state:
             case PreparingRebalance():
-                raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "members are joining: join again")
+                raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "the group is rebalancing: rejoin")
             case CompletingRebalance(missing=missing):
                 self._lifecycle.park_sync(member, waiter, effects)
                 missing.discard(member.member_id)
@@ -309,28 +311,28 @@ class ClassicGroup:
     def _check_join(self, caller: Caller, request: JoinGroupRequest) -> None:
         config = self._context.config
         if not self.group_id:
-            raise KafkaError(ErrorCode.INVALID_GROUP_ID, "a group has a name")
+            raise KafkaError(ErrorCode.INVALID_GROUP_ID, "the group id is empty")
         if not config.session_timeout_ms_min <= request.session_timeout_ms <= config.session_timeout_ms_max:
             raise KafkaError(
                 ErrorCode.INVALID_SESSION_TIMEOUT,
-                f"a session of {request.session_timeout_ms} ms is not within {config.session_timeout_ms_min} to "
+                f"session timeout {request.session_timeout_ms} ms is not within {config.session_timeout_ms_min} to "
                 f"{config.session_timeout_ms_max} ms (group.min.session.timeout.ms, group.max.session.timeout.ms)",
             )
         kept = (self.group_id, request.group_instance_id or "", request.protocol_type, caller.client_id)
         for text in (*kept, *(protocol.name for protocol in request.protocols)):
             if len(text) > _TEXT_BYTES_MAX // 4 and len(text.encode()) > _TEXT_BYTES_MAX:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"a name of more than {_TEXT_BYTES_MAX} bytes")
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"a name is longer than {_TEXT_BYTES_MAX} bytes")
         self._lifecycle.check_alive()
 
     def _check_protocols(self, request: JoinGroupRequest) -> None:
         if not request.protocol_type or not request.protocols:
-            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "a member names a protocol type and a protocol")
+            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "the protocol type or protocol list is empty")
         if isinstance(self._lifecycle.state, Empty):
             return
         if request.protocol_type != self._lifecycle.protocol_type:
             raise KafkaError(
                 ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
-                f"group {self.group_id} is one of {self._lifecycle.protocol_type}, not of {request.protocol_type}",
+                f"group {self.group_id} has protocol type {self._lifecycle.protocol_type}, not {request.protocol_type}",
             )
         names = [protocol.name for protocol in request.protocols]
         if not self._lifecycle.members.supports_any(names):
@@ -404,7 +406,7 @@ class ClassicGroup:
         match self._lifecycle.state:
             case PreparingRebalance():
                 # Every member rejoins in a rebalance, so record it only if the member gives a reason.
-                what = f"joined again{because(request.reason)}" if request.reason else ""
+                what = f"rejoined{because(request.reason)}" if request.reason else ""
             case CompletingRebalance() if not changed:
                 # The member may have missed the response to its JoinGroup.
                 effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
@@ -413,9 +415,9 @@ class ClassicGroup:
                 effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
                 return
             case Stable() if leads:
-                what = f"leads, and asked for a new assignment{because(request.reason)}"
+                what = f"requested a new assignment as group leader{because(request.reason)}"
             case CompletingRebalance() | Stable():
-                what = f"changed what it supports or reads{because(request.reason)}"
+                what = f"changed its protocols or subscription{because(request.reason)}"
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
@@ -440,10 +442,10 @@ class ClassicGroup:
         led_by = self._lifecycle.members.leader_id
         member = member_of(caller, request, member_id)
         self._lifecycle.replace(now, old, member, waiter, effects)
-        what = f"is static member {old.instance_id} that came back{because(request.reason)}"
+        what = f"rejoined as static member {old.instance_id}{because(request.reason)}"
         match self._lifecycle.state:
             case Stable() if self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits():
-                self._lifecycle.record_cause(now, Cause(f"{what}; nobody else had to do anything", member_id))
+                self._lifecycle.record_cause(now, Cause(f"{what}; no rebalance was needed", member_id))
                 self._lifecycle.find_subscribed()
                 self._lifecycle.write(now, effects)
                 self._lifecycle.members.take_join(member)
@@ -455,11 +457,11 @@ class ClassicGroup:
                     response.leader, response.members = led_by or "", []
                 effects.replies.append(Reply(waiter, response))
             case Stable():
-                cause = Cause(f"{what}, and the group's protocol changes with it", member_id)
+                cause = Cause(f"{what}, which changes the group's protocol", member_id)
                 self._lifecycle.prepare_rebalance(now, [cause], effects)
             case CompletingRebalance():
                 # The leader may be assigning partitions to the old id.
-                cause = Cause(f"{what} before the assignment was there", member_id)
+                cause = Cause(f"{what} before the assignment arrived", member_id)
                 self._lifecycle.prepare_rebalance(now, [cause], effects)
             case PreparingRebalance():
                 self._lifecycle.changed(now, [Cause(what, member_id)], effects)

@@ -41,12 +41,12 @@ CONSUMER_PROTOCOL: Final = "consumer"
 
 #: How long a new member's first JoinGroup may wait. There is no other way to detect that its client is gone.
 NEW_MEMBER_JOIN_TIMEOUT_MS: Final = 300_000
-#: The number of assigned ids that have not rejoined yet. Beyond it the oldest is dropped.
+#: The most pending member ids (assigned, but not rejoined yet). Beyond this the oldest is dropped.
 PENDING_MEMBERS_MAX: Final = 10_000
 
 
 class Lifecycle:
-    """Only its own methods modify it. `ClassicGroup` reads its fields."""
+    """The state of one classic group. Only these methods modify it; `ClassicGroup` reads its fields."""
 
     def __init__(self, group_id: str, context: GroupContext) -> None:
         self._group_id = group_id
@@ -62,7 +62,7 @@ class Lifecycle:
         self.protocol_type = ""
         #: The protocol that the members voted for. None while the group is empty.
         self.protocol_name: str | None = None
-        #: Never decreases.
+        #: The generation id, which never decreases.
         self.generation = 0
         #: The topics that its consumers subscribe to, or None if unknown.
         self.subscribed: frozenset[str] | None = None
@@ -82,12 +82,14 @@ class Lifecycle:
 
     def check_alive(self) -> None:
         if isinstance(self.state, Dead):
-            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, f"group {self._group_id} is not served here any more")
+            raise KafkaError(
+                ErrorCode.COORDINATOR_NOT_AVAILABLE, f"group {self._group_id} is no longer coordinated here"
+            )
 
     def current_member(self, member_id: str, instance_id: str | None, generation: int) -> Member:
         member = self.members.known(member_id, instance_id)
         if generation != self.generation:
-            text = f"generation {generation} of group {self._group_id} is not its {self.generation}"
+            text = f"group {self._group_id} is at generation {self.generation}, not {generation}"
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION, text)
         return member
 
@@ -95,7 +97,7 @@ class Lifecycle:
 
     def replay(self, value: GroupMetadataValue) -> None:
         """Restore the group from a record."""
-        assert not self.members.joining, "nobody waits while a group is loaded"
+        assert not self.members.joining, "no request is pending while a group is loaded"
         self.members = values_to_members(value)
         self.state = Stable(deadline_ms=0, missing=set()) if value.members else Empty()
         self.state_since_ms = value.current_state_timestamp
@@ -113,7 +115,7 @@ class Lifecycle:
             self.record_cause(now, Cause(LOADED))
         size_max = self._context.config.size_max
         if len(self.members) > size_max:
-            what = f"the group was loaded with {len(self.members)} members, more than the {size_max} allowed by now"
+            what = f"the group was loaded with {len(self.members)} members, more than the limit of {size_max}"
             self.prepare_rebalance(now, [Cause(what)], effects)
         return effects
 
@@ -196,7 +198,7 @@ class Lifecycle:
                 self.complete_if_all_joined(now, effects)
             return
         if member.is_new:
-            what = f"waited for {seconds(NEW_MEMBER_JOIN_TIMEOUT_MS)} for the others to join"
+            what = f"timed out after waiting {seconds(NEW_MEMBER_JOIN_TIMEOUT_MS)} for the other members to join"
         elif member.join_waiter is not None or member.sync_waiter is not None:
             # A member that waits for a response cannot heartbeat. Its session restarts with the response.
             return
@@ -233,7 +235,7 @@ class Lifecycle:
                 late = [member for member in self.members if member.member_id in missing]
                 for member in late:
                     self.remove(member, effects)
-                what = "did not come for the assignment in time"
+                what = "did not send SyncGroup in time"
                 self.prepare_rebalance(now, [Cause(what, member.member_id) for member in late], effects)
             case Empty() | Dead():
                 raise AssertionError("these states have no deadline")
@@ -277,22 +279,20 @@ class Lifecycle:
                 self._move(now, PreparingRebalance(deadline_ms=now.monotonic_ms + timeout_ms))
                 self.complete_if_all_joined(now, effects)
             case PreparingRebalance() | Dead():
-                raise AssertionError("a rebalance begins where none is")
+                raise AssertionError("the group is dead or already rebalancing")
             case _:
                 assert_never(self.state)
 
     def complete_if_all_joined(self, now: Now, effects: Effects) -> None:
-        assert isinstance(self.state, PreparingRebalance), "members are joining"
+        assert isinstance(self.state, PreparingRebalance), "the group must be in the join phase"
         if self.state.initial is None and not self.pending and self.members.joining == len(self.members):
             self._complete_join(now, effects)
 
     def _complete_join(self, now: Now, effects: Effects) -> None:
-        """Start the next generation with the members that rejoined, and the static members, whose sessions still
-        run.
-        """
+        """Start the next generation with the members that rejoined and the static members that have not expired."""
         for member in [item for item in self.members if item.join_waiter is None and item.instance_id is None]:
             self.remove(member, effects)
-            what = f"did not join again within {seconds(member.rebalance_timeout_ms)}"
+            what = f"did not rejoin within {seconds(member.rebalance_timeout_ms)}"
             self.record_cause(now, Cause(what, member.member_id))
         timeout_ms = self.members.rebalance_timeout_ms
         if self.members and not self.members.elect():
@@ -319,13 +319,13 @@ class Lifecycle:
 
     def assign(self, now: Now, request: SyncGroupRequest, effects: Effects) -> None:
         """Apply the leader's assignment. Members that it omits get an empty one."""
-        assert isinstance(self.state, CompletingRebalance), "an assignment is awaited"
+        assert isinstance(self.state, CompletingRebalance), "the group must be in the sync phase"
         assignments = {item.member_id: item.assignment for item in request.assignments}
         record = group_record(self._group_id, self._value(now.wall_ms, assignments))
         size_max = self._context.config.batch_bytes_max
         if size_bytes((record,)) > size_max:
             self._answer_syncs(now, ErrorCode.UNKNOWN_SERVER_ERROR, effects)
-            what = f"the assignment of leader {request.member_id} makes a record of more than {size_max} bytes"
+            what = f"the assignment of leader {request.member_id} needs a record of more than {size_max} bytes"
             self.prepare_rebalance(now, [Cause(what)], effects)
             return
         for member in self.members:

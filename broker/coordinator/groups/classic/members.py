@@ -20,7 +20,7 @@ class Supported(NamedTuple):
 
 
 class Member:
-    """One member. Timeouts in milliseconds."""
+    """One member of a classic group."""
 
     __slots__ = (
         "assignment",
@@ -55,15 +55,16 @@ class Member:
         self.client_host = client_host
         self.rebalance_timeout_ms = rebalance_timeout_ms
         self.session_timeout_ms = session_timeout_ms
-        #: In order of preference.
+        #: The supported protocols, in order of preference.
         self.protocols = protocols
-        #: Its assignment in the last generation.
+        #: The member's assignment in the last generation.
         self.assignment = assignment
-        #: Its first JoinGroup has no response yet. It cannot heartbeat, and is removed if it waits too long.
+        #: Whether the member's first JoinGroup is pending. It cannot heartbeat yet, and is removed if it waits too
+        #: long.
         self.is_new = False
-        #: Its waiting JoinGroup. Only `Members` sets this, because it counts them.
+        #: The member's pending JoinGroup. Only `Members` sets this, because it counts the pending joins.
         self.join_waiter: Waiter | None = None
-        #: Its waiting SyncGroup.
+        #: The member's pending SyncGroup.
         self.sync_waiter: Waiter | None = None
 
     def take_sync(self) -> Waiter | None:
@@ -105,7 +106,7 @@ class Members:
         return self._by_id.get(member_id)
 
     def static(self, instance_id: str) -> Member | None:
-        """The member that holds `instance_id`."""
+        """Return the static member with `instance_id`, or None."""
         member_id = self._static_ids.get(instance_id)
         return None if member_id is None else self._by_id[member_id]
 
@@ -114,12 +115,12 @@ class Members:
         if instance_id is not None:
             static_id = self._static_ids.get(instance_id)
             if static_id is None:
-                raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"no member holds the instance id {instance_id}")
+                raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"no member has the instance id {instance_id}")
             if static_id != member_id:
-                raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, f"instance id {instance_id} was taken over by another")
+                raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, f"instance id {instance_id} belongs to another member")
         member = self._by_id.get(member_id)
         if member is None:
-            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"no member {member_id}")
+            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"unknown member {member_id}")
         return member
 
     @property
@@ -144,7 +145,7 @@ class Members:
 
     def remove(self, member: Member) -> None:
         """Remove a member that has no waiting requests. If it was the leader, the oldest member takes over."""
-        assert member.join_waiter is None, "a member that waits is answered before it goes"
+        assert member.join_waiter is None, "a pending JoinGroup must be completed before its member is removed"
         del self._by_id[member.member_id]
         self._count(member, -1)
         if member.instance_id is not None:
@@ -155,7 +156,7 @@ class Members:
     def replace(self, old: Member, new: Member) -> None:
         """Give `new` the instance id, leadership and assignment of `old`, which must have no waiting requests."""
         assert new.instance_id is not None, "only a static member is replaced"
-        assert new.instance_id == old.instance_id, "a member is replaced under its instance id"
+        assert new.instance_id == old.instance_id, "the replacement must have the same instance id"
         led = self.leader_id == old.member_id
         new.assignment = old.assignment
         self.remove(old)
@@ -169,7 +170,7 @@ class Members:
         self._count(member, 1)
 
     def park_join(self, member: Member, waiter: Waiter) -> None:
-        assert member.join_waiter is None, "one JoinGroup of a member waits"
+        assert member.join_waiter is None, "a member has at most one pending JoinGroup"
         member.join_waiter = waiter
         self._joining += 1
 
@@ -200,7 +201,7 @@ class Members:
         Ties are broken by the leader's preference, so that the result is deterministic.
         """
         candidates = {name for name, count in self._support.items() if count == len(self._by_id)}
-        assert candidates, "a member without a common protocol is not let in"
+        assert candidates, "a member without a common protocol is rejected"
         votes = dict.fromkeys(candidates, 0)
         for member in self:
             votes[next(item.name for item in member.protocols if item.name in candidates)] += 1

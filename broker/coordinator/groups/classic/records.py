@@ -1,7 +1,7 @@
 """The record of a classic group, in Kafka's format: conversion to and from `GroupMetadataValue`.
 
 The record keeps each member's metadata only for the chosen protocol. Its other protocols are learned when it rejoins.
-Source: KIP-345 (version 3: instance ids), KIP-211 (version 2: the time of the last state change).
+Source: KIP-345 (instance ids in v3), KIP-211 (the time of the last state change in v2).
 """
 
 from collections.abc import Mapping

@@ -18,9 +18,7 @@ class Empty:
 
 @dataclass(slots=True, kw_only=True)
 class InitialDelay:
-    """The first rebalance of an empty group waits for more members, and waits again while they keep joining
-    (KIP-134).
-    """
+    """The delay of an empty group's first rebalance. It is extended while more members keep joining (KIP-134)."""
 
     #: The length of the current wait, which ends at the state's deadline.
     step_ms: int

@@ -191,8 +191,8 @@ def _even_out(
         holdings[taker].setdefault(topic_id, []).append(holdings[giver][topic_id].pop())
         loads[giver] -= 1
         loads[taker] += 1
-        # The giver's entries in `lightest` are now too high, and are corrected when they reach the top. A giver is
-        # never lighter than a taker, so it is not skipped meanwhile.
+        # The source's entry in `lightest` is now too high, and is corrected when it reaches the top. A source never has
+        # a lower load than a destination, so it is not skipped meanwhile.
         heapreplace(lightest, (loads[taker], taker))
         moved = True
     return moved

@@ -51,7 +51,7 @@ CONSUMER_PROTOCOL: Final = "consumer"
 _KNOWN_ID_FROM: Final = 4
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
 _BATCHED_LEAVE_FROM: Final = 3
-#: One member's record may take 1/N of a batch.
+#: One member's record may take at most the batch size limit divided by this number.
 _MEMBER_SHARE: Final = 8
 _ASSIGNMENT_VERSION_MAX: Final = ConsumerProtocolAssignment.versions[-1]
 
@@ -123,7 +123,7 @@ class ClassicSide:
         # A member with partitions to revoke has already rejoined, and rejoins again after revoking them.
         if self._state.epoch > ownership.epoch and ownership.state is not MemberState.UNREVOKED_PARTITIONS:
             self._expect_join(now, member_id, member)
-            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "there is a new assignment: join again")
+            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "there is a new assignment: rejoin")
         self._rebalance.syncs.cancel(member_id)
         self._rebalance.touch(now, member_id)
         response = SyncGroupResponse(
@@ -178,7 +178,9 @@ class ClassicSide:
     def _check_join(self, request: JoinGroupRequest) -> None:
         config, group_id = self._rebalance.context.config, self._rebalance.group_id
         if not config.session_timeout_ms_min <= request.session_timeout_ms <= config.session_timeout_ms_max:
-            raise KafkaError(ErrorCode.INVALID_SESSION_TIMEOUT, f"a session of {request.session_timeout_ms} ms")
+            raise KafkaError(
+                ErrorCode.INVALID_SESSION_TIMEOUT, f"session timeout {request.session_timeout_ms} ms is out of range"
+            )
         members = self._state.members
         if len(members) >= config.consumer_size_max and request.member_id not in members:
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"group {group_id} has {len(members)} members")
@@ -189,20 +191,18 @@ class ClassicSide:
                 "disabled.",
             )
         if request.protocol_type != CONSUMER_PROTOCOL or not request.protocols:
-            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"group {group_id} is one of consumers")
+            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"group {group_id} accepts only consumers")
         offered = {protocol.name for protocol in request.protocols}
         for member_id, member in members.items():
             if member.classic_member_metadata is not None and member_id != request.member_id:
                 offered &= {protocol.name for protocol in member.classic_member_metadata.supported_protocols}
         if not offered:
             raise KafkaError(
-                ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"no assignor that all classic members of {group_id} support"
+                ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the classic members of {group_id} have no assignor in common"
             )
 
     def _find_static(self, request: JoinGroupRequest, member_id: str) -> str | None:
-        """Return the id of the static member being replaced, if any. Raises UNKNOWN_MEMBER_ID and
-        FENCED_INSTANCE_ID.
-        """
+        """Return the id of the static member being replaced, or None. Raises UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID."""
         instance_id = request.group_instance_id
         if instance_id is None:
             return None
@@ -215,7 +215,7 @@ class ClassicSide:
         key = ConsumerGroupMemberMetadataKey(group_id=self._rebalance.group_id, member_id=member_id)
         size_max = self._rebalance.context.config.batch_bytes_max // _MEMBER_SHARE
         if size_bytes((record_of(key, member),)) > size_max:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"a subscription of more than {size_max} bytes cannot be kept")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the subscription is larger than {size_max} bytes")
 
     def _known(self, member_id: str, instance_id: str | None, generation: int) -> ConsumerGroupMemberMetadataValue:
         if instance_id is not None:
@@ -224,7 +224,9 @@ class ClassicSide:
         _classic(member)
         epoch = self._state.ownership(member_id).epoch
         if generation != epoch:
-            raise KafkaError(ErrorCode.ILLEGAL_GENERATION, f"member {member_id} is at {epoch}, not at {generation}")
+            raise KafkaError(
+                ErrorCode.ILLEGAL_GENERATION, f"member {member_id} is at generation {epoch}, not {generation}"
+            )
         return member
 
     def _member(self, member_id: str) -> ConsumerGroupMemberMetadataValue:
@@ -294,9 +296,7 @@ def _subscription(metadata: bytes) -> ConsumerProtocolSubscription:
     try:
         return read_subscription(metadata)
     except DecodeError as error:
-        raise KafkaError(
-            ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"not the subscription of a consumer: {error}"
-        ) from None
+        raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"invalid consumer subscription: {error}") from None
 
 
 def _member(

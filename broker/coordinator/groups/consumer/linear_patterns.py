@@ -1,10 +1,10 @@
-"""Regular expressions for topic names in RE2's syntax, for machines that RE2 is not built for.
+"""Regular expressions for topic names in RE2's syntax, for platforms where RE2 is not available.
 
-A pattern becomes a table that is followed one character at a time: nothing ever backtracks, and what a match costs
-depends on the name alone. Topic names have few characters (`ALPHABET`), so most tables are small; a pattern that needs
-a large one is refused.
+A pattern is compiled to a DFA. Matching never backtracks, and its cost depends only on the length of the name. Topic
+names use few characters (`ALPHABET`), so most DFAs are small; a pattern that needs a large one is rejected.
 
-Differs from RE2: a script that does not exist (`\\p{Klingon}`) is one without letters.
+Differs from RE2: an unknown Unicode script (`\\p{Klingon}`) is not an error, and matches nothing.
+
 Source: https://github.com/google/re2/wiki/Syntax
 """
 
@@ -19,7 +19,7 @@ from cluster.value_class import value_class
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
 #: The size limit of a pattern, with all repetitions expanded.
 _INSTRUCTIONS_MAX: Final = 10_000
-#: The number of instructions visited while the table is built, which takes about a tenth of a second.
+#: The most instructions visited while the DFA is built. That many take about a tenth of a second.
 _WORK_MAX: Final = 100_000
 _NESTING_MAX: Final = 100
 _REPEAT_MAX: Final = 1000
@@ -296,7 +296,7 @@ class _Parser:
 
 
 def _between(low: str, high: str, fold: bool) -> frozenset[str]:
-    """Characters of the alphabet from `low` to `high`, both included."""
+    """Return the characters of the alphabet from `low` to `high`, inclusive."""
     if not fold:
         return frozenset(c for c in ALPHABET if low <= c <= high)
     return frozenset(
@@ -382,7 +382,7 @@ class LinearPattern:
         instructions = program.instructions
         places = any(isinstance(instruction.needs, str) for instruction in instructions)
         alike = _character_classes({i.needs for i in instructions if isinstance(i.needs, frozenset)}, places=places)
-        #: (instructions that are reached, the character before, where it matters) -> number of the state
+        #: DFA state numbers by (NFA instructions, previous character). The character is "" without assertions.
         numbers = {(frozenset([program.begin]), ""): 0}
         waiting = list(numbers)
         work = 0

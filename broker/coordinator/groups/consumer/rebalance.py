@@ -58,9 +58,9 @@ _SMALL_GROUP: Final = 1000
 _MEMBER_BYTES: Final = 64
 _TOPIC_BYTES: Final = 24
 _PARTITION_BYTES: Final = 4
-#: The number of members removed in one step.
+#: The most members that are removed in one step.
 _FENCED_MAX: Final = 500
-#: The resolved patterns, or a new target, may take 1/N of a batch.
+#: The resolved patterns, or a new target, may take at most the batch size limit divided by this number.
 _BATCH_SHARE: Final = 4
 _LENGTH_BYTES: Final = 2
 
@@ -121,9 +121,9 @@ class Rebalance:
         """Return timed-out members with the reason, at most as many as fit in one step, and clear their deadlines."""
         due: dict[str, str] = {}
         for timers, why in (
-            (self.sessions, "was not heard of within its session timeout"),
-            (self.revocations, "did not give up partitions within its rebalance timeout"),
-            (self.joins, "did not join again within its rebalance timeout"),
+            (self.sessions, "did not heartbeat within its session timeout"),
+            (self.revocations, "did not revoke partitions within its rebalance timeout"),
+            (self.joins, "did not rejoin within its rebalance timeout"),
             (self.syncs, "joined, and did not sync within its rebalance timeout"),
         ):
             while len(due) < _FENCED_MAX and (member_id := timers.pop_due(now.monotonic_ms)) is not None:
@@ -158,9 +158,7 @@ class Rebalance:
         member: ConsumerGroupMemberMetadataValue,
         owned: Assignment | None,
     ) -> Ownership:
-        """Apply a member's metadata and owned partitions, take one reconciliation step, and return its new
-        ownership.
-        """
+        """Apply a member's metadata and owned partitions, take one reconciliation step, and return its assignment."""
         if self._caller is None:
             # Topics were resolved without a caller since the group was loaded, so resolve them again with its ACLs.
             self._seen = self._resolved = None
@@ -172,7 +170,7 @@ class Rebalance:
         changed = _subscription(before) != _subscription(member)
         causes = []
         if before is None or changed:
-            what = "joined" if before is None else "subscribes to other topics than before"
+            what = "joined" if before is None else "changed its subscription"
             causes.append(self.record_cause(now, what, member_id))
         self._follow_topics(now, effects, causes, subscription_changed=changed)
         self._renew_target(now, effects)
@@ -192,7 +190,7 @@ class Rebalance:
             ConsumerGroupTargetAssignmentMemberValue(topic_partitions=rows_of(target)),
         )
         self._own(effects, new_id, replace(ownership, epoch=0, previous_epoch=0))
-        self.record_cause(now, f"took the place of {old_id} under instance id {member.instance_id}", new_id)
+        self.record_cause(now, f"replaced {old_id} with instance id {member.instance_id}", new_id)
 
     def suspend(self, now: Now, effects: Effects, member_id: str) -> None:
         """Mark a static member as temporarily gone. Its partitions are kept for it until its session expires."""
@@ -203,7 +201,7 @@ class Rebalance:
             replace(current, epoch=LEFT_EPOCH, revoking=NOTHING),
         )
         self.revocations.cancel(member_id)
-        self.record_cause(now, "left for a while, as static members may", member_id)
+        self.record_cause(now, "left temporarily (static member)", member_id)
 
     def fence(self, now: Now, effects: Effects, causes: Sequence[Cause]) -> None:
         """Remove the members in `causes`, of which there is at least one. Their partitions go to the others."""
@@ -226,7 +224,7 @@ class Rebalance:
     def _follow_topics(
         self, now: Now, effects: Effects, causes: Sequence[Cause], *, subscription_changed: bool
     ) -> None:
-        """Bump the group epoch if the subscribed topics changed, for `causes`, or if their metadata changed."""
+        """Bump the group epoch if the subscriptions or the subscribed topics' metadata changed. `causes` are logged."""
         image, state = self.context.image, self.state
         if not subscription_changed and state.epoch and self._seen is not None:
             topics, acls = self._seen
@@ -236,7 +234,10 @@ class Rebalance:
         self._resolve_patterns(now, effects)
         digest = metadata_hash(state.subscribed_topics(), image)
         if not subscription_changed and digest != state.metadata_hash:
-            causes = [*causes, self.record_cause(now, "topics that it reads were created, deleted or given partitions")]
+            causes = [
+                *causes,
+                self.record_cause(now, "subscribed topics were created, deleted or given more partitions"),
+            ]
         raised = subscription_changed or digest != state.metadata_hash
         epoch = max(state.epoch, 1) + raised
         if epoch != state.epoch:
@@ -266,9 +267,7 @@ class Rebalance:
             if state.patterns.get(text) != topics:
                 budget -= sum(map(len, topics)) + _LENGTH_BYTES * len(topics) + len(text)
                 if budget < 0:
-                    self.record_cause(
-                        now, f"pattern {text} matches more topics than can be kept, and stays with those before"
-                    )
+                    self.record_cause(now, f"pattern {text} matches too many topics, so its previous matches are kept")
                     break
                 key = ConsumerGroupRegularExpressionKey(group_id=self.group_id, regular_expression=text)
                 value = ConsumerGroupRegularExpressionValue(topics=topics, version=image.offset, timestamp=now.wall_ms)
@@ -307,7 +306,7 @@ class Rebalance:
             member_id: target for member_id, target in sorted(targets.items()) if target != state.target(member_id)
         }
         if self._bytes_of(changed) > self.context.config.batch_bytes_max // _BATCH_SHARE:
-            self.record_cause(now, "the new assignment is too large to be written, the old one stays")
+            self.record_cause(now, "the new assignment is too large to be written, so the old one is kept")
             return
         for member_id, target in changed.items():
             self.write(
@@ -383,17 +382,17 @@ class Rebalance:
         state = self.state
         lines = [f"{len(state.members)} members, group epoch {state.epoch}, assignment of epoch {state.target_epoch}"]
         if state.members and state.epoch > state.target_epoch:
-            lines.append("a new assignment is made when the next member sends its heartbeat")
+            lines.append("a new assignment is computed on the next heartbeat")
         for member_id in state.unreconciled():
             ownership = state.ownership(member_id)
             if ownership.epoch == LEFT_EPOCH:
-                lines.append(f"member {member_id} left for a while, its partitions wait for it")
+                lines.append(f"member {member_id} left temporarily and keeps its partitions")
             elif ownership.state is MemberState.UNREVOKED_PARTITIONS:
-                lines.append(f"member {member_id} has to give up {self._named(ownership.revoking)}")
+                lines.append(f"member {member_id} must revoke {self._named(ownership.revoking)}")
             elif ownership.state is MemberState.UNRELEASED_PARTITIONS:
                 lines.append(f"member {member_id} waits for {self._waited_for(member_id, ownership)}")
             else:
-                lines.append(f"member {member_id} has not heard of the assignment of epoch {state.target_epoch}")
+                lines.append(f"member {member_id} has not received the assignment of epoch {state.target_epoch}")
         return [*lines, *(happening.text for happening in self.history)]
 
     def _waited_for(self, member_id: str, ownership: Ownership) -> str:
@@ -403,7 +402,7 @@ class Rebalance:
                 owner = self.state.owner(topic_id, partition)
                 if owner not in (None, member_id):
                     waits.append(f"{self._named({topic_id: (partition,)})} of {owner}")
-        return ", ".join(waits) or "partitions that are free by now"
+        return ", ".join(waits) or "partitions that have since been released"
 
     def _named(self, assignment: Assignment) -> str:
         topics = self.context.image.topics

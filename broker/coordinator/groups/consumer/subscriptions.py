@@ -14,7 +14,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
 
-#: In characters. A pattern is part of a record key, where a string has at most 32767 bytes.
+#: The longest pattern, in characters. A pattern is part of a record key, where a string has at most 32767 bytes.
 PATTERN_LENGTH_MAX: Final = 8000
 #: The limit for a pattern's instructions times the characters of all topic names: a tenth of a second at worst.
 _COST_MAX: Final = 200_000_000
@@ -40,10 +40,10 @@ class TopicPattern:
         if self._compiled.programsize * sum(map(len, image.topic_ids)) > _COST_MAX:
             raise _invalid(self.text, "too complex for the number of topics in this cluster")
         if sum(map(len, self.matching(image))) > matching_bytes_max:
-            raise _invalid(self.text, "matches more topics than can be kept")
+            raise _invalid(self.text, "matches too many topics")
 
     def matching(self, image: MetadataImage) -> tuple[str, ...]:
-        """The topics that match, sorted."""
+        """Return the topics that match, sorted."""
         matches = self._compiled.fullmatch
         return tuple(sorted(name for name in image.topic_ids if matches(name) is not None))
 
@@ -62,7 +62,7 @@ def partition_counts(topic_ids: Collection[Uuid], image: MetadataImage) -> dict[
 def metadata_hash(names: Iterable[str], image: MetadataImage) -> int:
     """Return an int64 hash of the ids and partition counts of the existing topics in `names`, or 0 for none.
 
-    Differs from Kafka: the hash function is another, and racks are left out, as no assignor uses them.
+    Differs from Kafka: it uses a different hash function, and omits racks because no assignor uses them.
     """
     digest = blake2b(digest_size=8)
     found = False
@@ -75,7 +75,7 @@ def metadata_hash(names: Iterable[str], image: MetadataImage) -> int:
 
 
 def resolve(patterns: Mapping[str, TopicPattern], image: MetadataImage) -> dict[str, tuple[str, ...]]:
-    """The topics that each pattern matches, patterns in order of their text."""
+    """Return the topics that each pattern matches, sorted by pattern."""
     return {text: patterns[text].matching(image) for text in sorted(patterns)}
 
 
