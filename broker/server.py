@@ -12,7 +12,7 @@ from dataclasses import replace
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
-from broker.api.guards.gate import gate_of
+from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.metadata.controller_link import (
     BrokerIdentity,
@@ -50,7 +50,7 @@ from cluster.storage import ROOM_BYTES
 log = logging.getLogger(__name__)
 
 #: How long a starting broker waits to be unfenced. It can do nothing without a quorum, so it keeps waiting.
-ADMISSION_TIMEOUT_MS = 24 * 3600 * 1000
+UNFENCE_TIMEOUT_MS = 24 * 3600 * 1000
 CONTROLLED_SHUTDOWN_MS = 10_000
 CONNECTIONS_GRACE_MS = 2000
 #: How long a broker with a full disk waits for a controlled shutdown before it checks for free space again.
@@ -100,7 +100,7 @@ class BrokerServer:
         self._fail_stop = fail_stop
         self._await_room = await_room
         #: Whether this broker is handing over its leaderships because its disk is full.
-        self._is_handing_over = False
+        self._is_handing_over_leaderships = False
         self._link_settings = LinkSettings(
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
@@ -109,7 +109,7 @@ class BrokerServer:
         self._throttles = Throttles(config.node_id)
         self._client_quotas = ClientQuotas()
         #: None when no authorizer is configured.
-        self._gate = gate_of(self._properties, clock)
+        self._access = access_control_of(self._properties, clock)
         connection_limits = ConnectionLimits(
             request_bytes=self._properties.integer("socket.request.max.bytes"),
             queued_bytes=self._properties.integer("queued.max.request.bytes"),
@@ -122,7 +122,7 @@ class BrokerServer:
             self._live, self._client_quotas, files_max - min(FILES_RESERVED, files_max // 2)
         )
         self._connections = Connections(limits=limits, connection_quotas=connection_quotas, clock=clock)
-        self._logins = SaslSetup(
+        self._sasl = SaslSetup(
             properties=config.properties,
             limits=connection_limits,
             images=self._images,
@@ -140,7 +140,7 @@ class BrokerServer:
                 spawner=spawner,
                 client_quotas=self._client_quotas,
                 secure_port=None if secure_port is None else secure_port(listener),
-                authenticator=self._logins.authenticator(listener),
+                authenticator=self._sasl.authenticator(listener),
             )
             for listener in config.listeners
         ]
@@ -161,7 +161,7 @@ class BrokerServer:
         advertised = [await self._bind(listener) for listener in self._listeners]
         node_endpoint = await self._node_endpoint(advertised)
         # Read the OAuth keys before registering: a broker that leads partitions must be able to admit clients.
-        await self._logins.start(self._spawner)
+        await self._sasl.start(self._spawner)
         cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
             raise StartRefused(
@@ -194,7 +194,7 @@ class BrokerServer:
         self._assemble(logs, identity)
         assert self._link is not None, "_assemble creates the link"
         self._link.start()
-        await self._link.wait_unfenced(ADMISSION_TIMEOUT_MS)
+        await self._link.wait_unfenced(UNFENCE_TIMEOUT_MS)
         self._connections.start()
         for listener in self._listeners:
             await listener.start()
@@ -203,8 +203,13 @@ class BrokerServer:
     async def stop(self) -> None:
         """Hand over the leaderships, close the connections and flush the logs. Works at any point during `start`."""
         link, replicas, logs = self._link, self._replicas, self._logs
-        wanted = self._properties.boolean("controlled.shutdown.enable")
-        if link is not None and wanted and not link.is_fenced and not await link.shut_down(CONTROLLED_SHUTDOWN_MS):
+        is_controlled = self._properties.boolean("controlled.shutdown.enable")
+        if (
+            link is not None
+            and is_controlled
+            and not link.is_fenced
+            and not await link.shut_down(CONTROLLED_SHUTDOWN_MS)
+        ):
             log.warning("controlled shutdown timed out; this broker stops without handing over all leaderships")
         for listener in self._listeners:
             await listener.stop()
@@ -287,7 +292,7 @@ class BrokerServer:
             rng=self._rng,
             spawner=self._spawner,
             table=self._table,
-            gate=self._gate,
+            access=self._access,
         )
         LeaderStreams(
             net=self._net,
@@ -312,11 +317,11 @@ class BrokerServer:
             clock=clock,
             spawner=self._spawner,
             unsent_bytes=lambda: self._connections.unsent_bytes,
-            more=coordinators.handlers,
+            extra_handlers=coordinators.handlers,
             failover=failover,
             txn_verifier=coordinators.txn_verifier,
             client_quotas=self._client_quotas,
-            gate=self._gate,
+            access=self._access,
             read_stores=self._read_stores,
         )
         isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
@@ -348,8 +353,8 @@ class BrokerServer:
 
         An older image may still name this broker as leader in an epoch that is older than its log.
         """
-        if self._gate is not None:
-            self._gate.follow(image)
+        if self._access is not None:
+            self._access.follow(image)
         broker = image.brokers.get(identity.broker_id)
         if broker is not None and broker.incarnation_id == identity.incarnation_id:
             if image.founding_id is not None and logs.meta.founding_id is None:
@@ -373,12 +378,12 @@ class BrokerServer:
         self._replicas.on_storage_error(error)
 
     def _on_disk_full(self, error: OSError) -> None:
-        if not self._is_handing_over:
-            self._is_handing_over = True
+        if not self._is_handing_over_leaderships:
+            self._is_handing_over_leaderships = True
             log.error("the disk of the log directory is full: appends are refused until there is space (%s)", error)
-            self._spawner.spawn(self._leave_full_disk(), "full-disk")
+            self._spawner.spawn(self._shut_down_for_full_disk(), "full-disk")
 
-    async def _leave_full_disk(self) -> None:
+    async def _shut_down_for_full_disk(self) -> None:
         """Hand over the leaderships, then end the process. Partitions that no other broker can lead stay readable here
         until the disk has free space.
 

@@ -9,7 +9,7 @@ from broker.api.discovery.find_coordinator import CoordinatorsApi
 from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
-from broker.api.guards.gate import Gate
+from broker.api.guards.access import AccessControl
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
@@ -18,7 +18,7 @@ from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.coordinator.internal_topics import InternalTopic, offsets_topic, transactions_topic
 from broker.coordinator.runtime import Replicas
 from broker.coordinator.transactions.coordinator import transaction_coordinator
-from broker.coordinator.transactions.markers import Markers
+from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
 from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier
 from broker.metadata.commands import Controller
@@ -36,7 +36,7 @@ from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 class BrokerCoordinators:
     """The two coordinators of a broker, and their request handlers.
 
-    `table` returns this broker's APIs, some of which other brokers call. `gate` authorizes clients.
+    `table` returns this broker's APIs, some of which other brokers call. `access` authorizes clients.
     """
 
     def __init__(
@@ -50,7 +50,7 @@ class BrokerCoordinators:
         rng: Rng,
         spawner: Spawner,
         table: Callable[[], ApiTable],
-        gate: Gate | None,
+        access: AccessControl | None,
     ) -> None:
         properties = config.properties
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
@@ -62,10 +62,12 @@ class BrokerCoordinators:
             replicas=replicas,
             clock=clock,
             spawner=spawner,
-            context=GroupContext(_group_config(properties), rng, may_know=None if gate is None else gate.may_know),
+            context=GroupContext(
+                _group_config(properties), rng, may_describe_topic=None if access is None else access.may_describe_topic
+            ),
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
-        markers = Markers(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
+        markers = MarkerSender(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
         self._transactions = markers.coordinator = transaction_coordinator(
             replicas=replicas,
             clock=clock,
@@ -73,16 +75,16 @@ class BrokerCoordinators:
             context=TransactionContext(_transaction_config(properties), producer_ids.fresh, markers),
         )
 
-        def internal_topic(wanted: NewTopic) -> InternalTopic:
+        def internal_topic(spec: NewTopic) -> InternalTopic:
             topic = InternalTopic(
-                wanted=wanted,
+                spec=spec,
                 broker_id=config.node_id,
                 controller=controller,
                 clock=clock,
                 spawner=spawner,
                 nodes_expected=len(config.voters),
             )
-            spawner.spawn(topic.keep_replicated(), f"replicas of {wanted.name}")
+            spawner.spawn(topic.keep_replicated(), f"replicas of {spec.name}")
             return topic
 
         offsets = internal_topic(offsets_topic(CONSUMER_OFFSETS, properties))

@@ -19,7 +19,7 @@ class StorageErrors(Protocol):
     def on_storage_error(self, error: OSError) -> None: ...
 
 
-def reading(storage: StorageErrors, partition: Partition, action: Callable[[], ResultT]) -> ResultT:
+def read_or_fail(storage: StorageErrors, partition: Partition, action: Callable[[], ResultT]) -> ResultT:
     """Return the result of `action`, which reads the log of `partition`.
 
     Raises the KafkaErrors of `action`, and KAFKA_STORAGE_ERROR.

@@ -9,7 +9,7 @@ from broker.security.authorizer import bits_of
 from cluster.security.acls import OPERATIONS, AclResourceType
 
 #: The value of the field when the client did not request it.
-NOT_ASKED: Final = -(1 << 31)
+OPERATIONS_NOT_REQUESTED: Final = -(1 << 31)
 TOPIC_OPERATIONS: Final = bits_of(OPERATIONS[AclResourceType.TOPIC])
 GROUP_OPERATIONS: Final = bits_of(OPERATIONS[AclResourceType.GROUP])
 CLUSTER_OPERATIONS: Final = bits_of(OPERATIONS[AclResourceType.CLUSTER])

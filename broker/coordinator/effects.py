@@ -63,9 +63,9 @@ def size_bytes(records: Iterable[Record]) -> int:
 class Waiter(Protocol):
     """A request that waits for its response. Exactly one of the two methods is called, once."""
 
-    def answer(self, response: Any) -> None: ...
+    def respond(self, response: Any) -> None: ...
 
-    def refuse(self, code: ErrorCode) -> None:
+    def fail(self, code: ErrorCode) -> None:
         """Respond with the error `code`."""
         ...
 
@@ -86,4 +86,4 @@ class Effects:
     transaction: Producer | None = None
     replies: list[Reply] = field(default_factory=list)
     #: Lines for the broker's log, such as why a group starts to rebalance.
-    news: list[str] = field(default_factory=list)
+    log_lines: list[str] = field(default_factory=list)

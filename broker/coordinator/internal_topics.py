@@ -33,8 +33,8 @@ STARTUP_WAIT_MS: Final = 10_000
 #: How often to check whether a topic lacks replicas.
 REPLICATION_CHECK_MS: Final = 5000
 #: The timeout of the reassignment command, and the number of partitions in it.
-MOVE_TIMEOUT_MS: Final = 5000
-MOVED_MAX: Final = 1000
+REASSIGNMENT_TIMEOUT_MS: Final = 5000
+REASSIGNMENTS_MAX: Final = 1000
 
 
 def offsets_topic(name: str, properties: BrokerProperties) -> NewTopic:
@@ -73,34 +73,34 @@ class InternalTopic:
     def __init__(
         self,
         *,
-        wanted: NewTopic,
+        spec: NewTopic,
         broker_id: int,
         controller: Controller,
         clock: Clock,
         spawner: Spawner,
         nodes_expected: int,
     ) -> None:
-        self._wanted = wanted
+        self._spec = spec
         self._broker_id = broker_id
         self._controller = controller
         self._clock = clock
         self._nodes_expected = nodes_expected
-        self._gathering_until_ms = clock.now_ms() + STARTUP_WAIT_MS
+        self._startup_deadline_ms = clock.now_ms() + STARTUP_WAIT_MS
         self._creation = SingleFlight(
-            spawner=spawner, name=f"creation of {wanted.name}", work=self._create, otherwise=None
+            spawner=spawner, name=f"creation of {spec.name}", work=self._create, otherwise=None
         )
 
     async def create(self) -> None:
         """Return when the creation has succeeded or failed. The caller checks the image for the result."""
-        if self._wanted.name in self._controller.image.topic_ids:
+        if self._spec.name in self._controller.image.topic_ids:
             return
         await self._creation.result()
 
     async def _create(self) -> None:
-        replicas = self._replicas()
+        replicas = self._replication_factor()
         if replicas is None:
             return
-        topic = replace(self._wanted, replication_factor=replicas)
+        topic = replace(self._spec, replication_factor=replicas)
         try:
             created = await self._controller.submit(CreateTopics(topics=(topic,)), CREATE_TIMEOUT_MS, wait_applied=True)
         except KafkaError as error:
@@ -110,14 +110,14 @@ class InternalTopic:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
                 log.warning("cannot create %s: %s", topic.name, result.error_message)
 
-    def _replicas(self) -> int | None:
+    def _replication_factor(self) -> int | None:
         """Return the replication factor, capped at the active brokers, or None while more brokers are expected."""
-        wanted = self._wanted.replication_factor
+        spec = self._spec.replication_factor
         # Differs from Kafka, which does not create the topic until there are enough brokers.
         live = sum(broker.active for broker in self._controller.image.brokers.values())
-        if live < min(wanted, self._nodes_expected) and self._clock.now_ms() < self._gathering_until_ms:
+        if live < min(spec, self._nodes_expected) and self._clock.now_ms() < self._startup_deadline_ms:
             return None
-        return max(min(wanted, live), 1)
+        return max(min(spec, live), 1)
 
     async def keep_replicated(self) -> None:
         """Add missing replicas whenever there are brokers for them. Never returns."""
@@ -127,32 +127,32 @@ class InternalTopic:
 
     async def replicate(self) -> None:
         """Check the topic once. Only the leader of its first partition acts."""
-        image, name = self._controller.image, self._wanted.name
+        image, name = self._controller.image, self._spec.name
         topic = image.topic(name)
         if topic is None or topic.partitions[0].leader != self._broker_id:
             return
-        moves = missing_replicas(image, name, self._wanted.replication_factor)[:MOVED_MAX]
-        if not moves:
+        reassignments = missing_replicas(image, name, self._spec.replication_factor)[:REASSIGNMENTS_MAX]
+        if not reassignments:
             return
         log.info(
             "adding replicas to %d partitions of %s: they have fewer than the configured %d, and more brokers joined",
-            len(moves), name, self._wanted.replication_factor,
+            len(reassignments), name, self._spec.replication_factor,
         )  # fmt: skip
         try:
-            command = AlterPartitionReassignments(partitions=moves)
-            moved = await self._controller.submit(command, MOVE_TIMEOUT_MS, wait_applied=True)
+            command = AlterPartitionReassignments(partitions=reassignments)
+            result = await self._controller.submit(command, REASSIGNMENT_TIMEOUT_MS, wait_applied=True)
         except KafkaError as error:
             log.warning("cannot add replicas to %s yet: %s", name, error)
             return
-        refused = [item for item in moved.partitions if item.error_code != ErrorCode.NONE]
-        if refused:
+        failed = [item for item in result.partitions if item.error_code != ErrorCode.NONE]
+        if failed:
             log.warning(
-                "cannot add replicas to %d partitions of %s yet: %s", len(refused), name, refused[0].error_message
+                "cannot add replicas to %d partitions of %s yet: %s", len(failed), name, failed[0].error_message
             )
 
 
-def missing_replicas(image: MetadataImage, name: str, wanted: int) -> tuple[PartitionReassignment, ...]:
-    """Return the reassignments that bring a topic's partitions up to `wanted` replicas, as far as brokers allow.
+def missing_replicas(image: MetadataImage, name: str, spec: int) -> tuple[PartitionReassignment, ...]:
+    """Return the reassignments that bring a topic's partitions up to `spec` replicas, as far as brokers allow.
 
     Existing replicas stay. New ones prefer other racks, and then the brokers with the fewest replicas of the topic.
     Partitions that are being reassigned are skipped.
@@ -162,21 +162,21 @@ def missing_replicas(image: MetadataImage, name: str, wanted: int) -> tuple[Part
         return ()
     active = sorted(broker_id for broker_id, broker in image.brokers.items() if broker.active)
     load = Counter(replica for partition in topic.partitions for replica in partition.replicas)
-    moves = []
+    reassignments = []
     for number, partition in enumerate(topic.partitions):
         if partition.adding_replicas or partition.removing_replicas:
             continue
-        replicas = _with_more(image, partition, wanted, active, load)
+        replicas = _with_added_replicas(image, partition, spec, active, load)
         if len(replicas) > len(partition.replicas):
-            moves.append(PartitionReassignment(topic=name, partition=number, replicas=replicas))
-    return tuple(moves)
+            reassignments.append(PartitionReassignment(topic=name, partition=number, replicas=replicas))
+    return tuple(reassignments)
 
 
-def _with_more(
-    image: MetadataImage, partition: PartitionImage, wanted: int, active: list[int], load: Counter[int]
+def _with_added_replicas(
+    image: MetadataImage, partition: PartitionImage, spec: int, active: list[int], load: Counter[int]
 ) -> tuple[int, ...]:
     replicas = partition.replicas
-    while len(replicas) < wanted:
+    while len(replicas) < spec:
         racks = {image.brokers[replica].rack for replica in replicas if replica in image.brokers}
         free = [broker_id for broker_id in active if broker_id not in replicas]
         if not free:

@@ -20,7 +20,7 @@ from cluster.records.varint import decode_varint
 from cluster.seams import Buffer
 
 
-class LogFold:
+class CompactedLog:
     """The records that compacting the log would keep, without tombstones."""
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ class LogFold:
             try:
                 self._add_batch(batches, position, header)
             except IndexError:
-                raise _damaged(header, "a record is truncated") from None
+                raise _corrupt_batch(header, "a record is truncated") from None
             self.record_count += header.record_count
 
     def _end_transaction(self, batches: bytes, position: int, header: BatchHeader) -> None:
@@ -62,12 +62,12 @@ class LogFold:
             end = self._add_records(payload, 0, header)
             expected = len(payload)
         if end != expected:
-            raise _damaged(header, f"its records end at byte {end}, not {expected}")
+            raise _corrupt_batch(header, f"its records end at byte {end}, not {expected}")
 
     def _add_records(self, payload: Buffer, position: int, header: BatchHeader) -> int:
         """Add the records and return the position after the last. Raises KafkaError and IndexError."""
         transaction = _producer_of(header) if header.is_transactional else None
-        anything_waits = bool(self.open)
+        has_open_transactions = bool(self.open)
         for _ in range(header.record_count):
             length, position = decode_varint(payload, position)
             end = position + length
@@ -77,14 +77,14 @@ class LogFold:
             key_length, key_at = decode_varint(payload, position)
             value_length, value_at = decode_varint(payload, key_at + max(key_length, 0))
             if key_length < 0 or value_at + max(value_length, 0) > end:
-                raise _damaged(header, "a record has no key, or its fields exceed its length")
+                raise _corrupt_batch(header, "a record has no key, or its fields exceed its length")
             key = bytes(payload[key_at : key_at + key_length])
             value = None if value_length < 0 else bytes(payload[value_at : value_at + value_length])
             if transaction is not None:
                 self.open.write(transaction, key, value)
             else:
-                if anything_waits:
-                    self.open.overtake(key)
+                if has_open_transactions:
+                    self.open.supersede(key)
                 self._put(key, value)
             position = end
         return position
@@ -113,7 +113,7 @@ def replay(batches: bytes, shard: Shard) -> None:
         transaction = _producer_of(header) if header.is_transactional else None
         for record in decode_records(batches, header, position):
             if record.key is None:
-                raise _damaged(header, "a record has no key")
+                raise _corrupt_batch(header, "a record has no key")
             shard.replay(record.key, record.value, transaction)
 
 
@@ -130,5 +130,5 @@ def _ended_transaction(batches: bytes, position: int, header: BatchHeader) -> tu
     return None if marker is None else (_producer_of(header), marker.control_type is ControlType.COMMIT)
 
 
-def _damaged(header: BatchHeader, reason: str) -> KafkaError:
+def _corrupt_batch(header: BatchHeader, reason: str) -> KafkaError:
     return KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset}: {reason}")

@@ -19,7 +19,7 @@ def partition_for(key: str, partition_count: int) -> int:
     return 0 if value == 1 << 31 else value % partition_count
 
 
-def home_of_key(image: MetadataImage, topic: str, key: str) -> PartitionImage | None:
+def partition_image_of_key(image: MetadataImage, topic: str, key: str) -> PartitionImage | None:
     """Return the partition of the internal `topic` for `key`, or None if the topic does not exist yet."""
     found = image.topic(topic)
     if found is None or not found.partitions:
@@ -29,5 +29,5 @@ def home_of_key(image: MetadataImage, topic: str, key: str) -> PartitionImage | 
 
 def leader_of_key(image: MetadataImage, topic: str, key: str) -> int | None:
     """Return the broker that coordinates `key`, or None if there is none now."""
-    home = home_of_key(image, topic, key)
-    return None if home is None or home.leader == NO_LEADER else home.leader
+    state_partition = partition_image_of_key(image, topic, key)
+    return None if state_partition is None or state_partition.leader == NO_LEADER else state_partition.leader

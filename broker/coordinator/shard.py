@@ -44,8 +44,8 @@ class Shard(Protocol):
 
     def on_time(self, now: Now) -> Iterator[Effects]: ...
 
-    def on_image(self, now: Now, gone: Collection[str]) -> Iterator[Effects]:
-        """Handle a change of topics in the context's image. `gone` names the deleted topics."""
+    def on_image(self, now: Now, deleted_topics: Collection[str]) -> Iterator[Effects]:
+        """Handle a change of topics in the context's image. `deleted_topics` names the deleted topics."""
         ...
 
 

@@ -20,11 +20,11 @@ from broker.quotas.client_quotas import ClientBuckets
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import (
-    Answer,
-    BurstRefused,
+    BurstRejected,
     CloseConnection,
+    DeferredResponse,
     Encoded,
-    Later,
+    HandlerResult,
     RawToken,
     RequestContext,
     SaslHandler,
@@ -87,7 +87,7 @@ class ConnectionOwner(Protocol):
 
     def on_close(self, connection: "ClientConnection") -> None: ...
 
-    def on_unsent(self, change: int) -> None:
+    def add_unsent_bytes(self, change: int) -> None:
         """Add `change` to the bytes that are buffered for clients that are not reading their responses."""
         ...
 
@@ -102,7 +102,7 @@ class ConnectionLogin(SaslHandler, Protocol):
     #: Whether incoming frames are raw SASL tokens without a request header (SaslHandshake version 0).
     takes_raw_tokens: bool
 
-    def on_raw_token(self, token: bytes) -> RawToken | Later[Any]: ...
+    def on_raw_token(self, token: bytes) -> RawToken | DeferredResponse[Any]: ...
 
     def on_close(self) -> None:
         """Called when the connection has closed."""
@@ -118,7 +118,7 @@ class _Slot:
         "buffers",
         "burst",
         "correlation_id",
-        "later",
+        "deferred",
         "requests",
         "size",
         "version",
@@ -145,11 +145,11 @@ class _Slot:
         #: The encoded response; None until it is ready. A deque if part of it is still in a file.
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: The pending response, which is cancelled if the connection closes first.
-        self.later: Later[Any] | Task | None = None
+        self.deferred: DeferredResponse[Any] | Task | None = None
 
     def deliver(self, response: Response | Encoded) -> None:
         """Take the handler's response."""
-        self.later = None
+        self.deferred = None
         self._connection.on_response(self, response)
 
 
@@ -196,18 +196,18 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._context: RequestContext | None = None
         self._received = ReceiveBuffer(IDLE_SIZE)
         #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
-        self._long_frames = False
+        self._saw_large_frame = False
         self._slots: deque[_Slot] = deque()
         #: Totals over `_slots`.
         self._queued_bytes = 0
         self._queued_requests = 0
         #: How many requests of a rejected burst remain to be served one by one.
-        self._refused_requests = 0
+        self._unmerged_requests = 0
         self._reading_paused = False
         self._writing_paused = False
         #: The bytes in the transport's buffer when it paused writing; 0 while it is not paused.
         self._unsent_bytes = 0
-        #: Responses that are ready to be encoded. While there are any, `_on_send_due` is scheduled.
+        #: Responses that are ready to be encoded. While there are any, `_send_delivered` is scheduled.
         self._delivered: list[tuple[_Slot, Response | Encoded]] = []
         #: Whether the connection is closed, or will close once the queued responses are sent.
         self._closing = False
@@ -264,11 +264,11 @@ class ClientConnection(asyncio.BufferedProtocol):
             # Break the reference cycle between the connection and its SASL session.
             self._login = self._context = None
         for slot in slots:
-            match slot.later:
+            match slot.deferred:
                 case None:
                     pass
-                case Later() as later:
-                    later.abandon()
+                case DeferredResponse() as deferred:
+                    deferred.abandon()
                 case task:
                     task.cancel()
         if self._files is not None:
@@ -307,9 +307,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         is_idle = self._clock.now_ms() - self.last_active_ms >= _IDLE_MS
         size = IDLE_SIZE if is_idle else RECEIVE_SIZE
         received = self._received
-        if not self._long_frames and received.end == 0 and len(received.view) > size:
+        if not self._saw_large_frame and received.end == 0 and len(received.view) > size:
             received.resize(size)
-        self._long_frames = False
+        self._saw_large_frame = False
 
     def require_login(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
         """Allow only the login APIs until `admit` is called. `reason` is logged if the client uses another API."""
@@ -387,15 +387,15 @@ class ClientConnection(asyncio.BufferedProtocol):
                 else:
                     position += self._dispatch(view[frame.start : frame.end], position)
         except (FrameError, DecodeError, CloseConnection) as error:
-            self._refuse(str(error))
+            self._close_with_error(str(error))
         except Exception:
             log.exception("%r: a request failed unexpectedly", self)
-            self._refuse("a request failed")
+            self._close_with_error("a request failed")
         if self._closing:
             received.end = 0
             return False
         received.keep(position, need)
-        self._long_frames |= need > RECEIVE_SIZE
+        self._saw_large_frame |= need > RECEIVE_SIZE
         return position < end and need == 0
 
     def _pause_reading(self) -> None:
@@ -437,11 +437,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         ):
             return taken
         if buckets is None:
-            answer = route.handle(request, context)
+            result = route.handle(request, context)
         else:
-            answer = self._handle_within_quotas(route, request, context, len(frame), buckets)
-        if answer is not None:
-            self._expect(self._append_slot(correlation_id, version, len(frame), buckets), route, answer)
+            result = self._handle_within_quotas(route, request, context, len(frame), buckets)
+        if result is not None:
+            self._fill_when_ready(self._append_slot(correlation_id, version, len(frame), buckets), route, result)
         return size
 
     def _try_burst(
@@ -454,61 +454,61 @@ class ClientConnection(asyncio.BufferedProtocol):
         buckets: ClientBuckets | None,
     ) -> int:
         """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
-        if self._refused_requests:
-            self._refused_requests -= 1
+        if self._unmerged_requests:
+            self._unmerged_requests -= 1
             return 0
         if not isinstance(first, ProduceRequest):
             return 0
         limits, version = self._limits, context.api_version
         size_max = limits.queued_bytes - self._queued_bytes
-        began_ms = self._clock.now_ms()
+        started_ms = self._clock.now_ms()
         if buckets is not None and buckets.produce is not None:
             # End the burst at the quota. The request that exceeds it is served alone, and throttles later requests.
-            size_max = int(min(size_max, buckets.produce.left(began_ms)))
+            size_max = int(min(size_max, buckets.produce.left(started_ms)))
         received = self._received.view[position : min(self._received.end, position + size_max)]
-        room = limits.requests - self._queued_requests
-        found = find_burst(received, first, version, body_offset, limits.request_bytes, room)
+        requests_left = limits.requests - self._queued_requests
+        found = find_burst(received, first, version, body_offset, limits.request_bytes, requests_left)
         if found is None:
             return 0
         burst, request = found
         count = len(burst.correlation_ids)
         try:
-            answer = route.handle(request, context)
-        except BurstRefused:
-            self._refused_requests = count - 1
+            result = route.handle(request, context)
+        except BurstRejected:
+            self._unmerged_requests = count - 1
             return 0
         finally:
             if buckets is not None:
-                self._count_work(buckets, began_ms)
+                self._charge_request_time(buckets, started_ms)
         if buckets is not None:
-            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, buckets, began_ms)
-        if answer is not None:
-            self._expect(self._append_slot(0, version, burst.size, buckets, burst), route, answer)
+            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, buckets, started_ms)
+        if result is not None:
+            self._fill_when_ready(self._append_slot(0, version, burst.size, buckets, burst), route, result)
         return burst.size
 
-    def _expect(self, slot: _Slot, route: Route, answer: Answer[Any]) -> None:
+    def _fill_when_ready(self, slot: _Slot, route: Route, result: HandlerResult[Any]) -> None:
         """Fill `slot` with the handler's response, now or when it is ready."""
-        assert answer is not None, "a request without a response has no slot"
-        if isinstance(answer, Later):
-            slot.later = answer
-            answer.deliver_to(slot.deliver)
-        elif isinstance(answer, Coroutine):
-            slot.later = self._spawner.spawn(self._await_answer(slot, answer), f"{route.api.name} of {self!r}")
+        assert result is not None, "a request without a response has no slot"
+        if isinstance(result, DeferredResponse):
+            slot.deferred = result
+            result.deliver_to(slot.deliver)
+        elif isinstance(result, Coroutine):
+            slot.deferred = self._spawner.spawn(self._await_response(slot, result), f"{route.api.name} of {self!r}")
         else:
-            self._fill(slot, answer)
+            self._fill(slot, result)
 
     def _handle_within_quotas(
         self, route: Route, request: Request[Any], context: RequestContext, size: int, buckets: ClientBuckets
-    ) -> Answer[Any]:
-        began_ms = self._clock.now_ms()
-        answer = self._request_throttle.on_request(request, size, buckets, began_ms) or route.handle(request, context)
-        self._count_work(buckets, began_ms)
-        return answer
+    ) -> HandlerResult[Any]:
+        started_ms = self._clock.now_ms()
+        result = self._request_throttle.on_request(request, size, buckets, started_ms) or route.handle(request, context)
+        self._charge_request_time(buckets, started_ms)
+        return result
 
-    def _count_work(self, buckets: ClientBuckets, began_ms: int) -> None:
-        """Charge the time since `began_ms` to the client, and throttle it if it has exceeded a quota."""
+    def _charge_request_time(self, buckets: ClientBuckets, started_ms: int) -> None:
+        """Charge the time since `started_ms` to the client, and throttle it if it has exceeded a quota."""
         now_ms = self._clock.now_ms()
-        self._request_throttle.on_work(now_ms - began_ms, buckets, now_ms)
+        self._request_throttle.on_request_time(now_ms - started_ms, buckets, now_ms)
         self._throttle()
 
     def _has_to_wait(self, frame: memoryview) -> bool:
@@ -533,20 +533,20 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _take_token(self, frame: memoryview) -> None:
         assert self._login is not None, "only SASL listeners take raw tokens"
-        answer = self._login.on_raw_token(bytes(frame))
+        result = self._login.on_raw_token(bytes(frame))
         slot = self._append_slot(0, 0, len(frame))
-        if isinstance(answer, Later):
-            slot.later = answer
-            answer.deliver_to(slot.deliver)
+        if isinstance(result, DeferredResponse):
+            slot.deferred = result
+            result.deliver_to(slot.deliver)
         else:
-            self._fill(slot, answer)
+            self._fill(slot, result)
 
-    async def _await_answer(self, slot: _Slot, answer: Coroutine[Any, Any, Response | Encoded]) -> None:
+    async def _await_response(self, slot: _Slot, result: Coroutine[Any, Any, Response | Encoded]) -> None:
         try:
-            response = await answer
+            response = await result
         except Exception:
             log.exception("%r: a request failed unexpectedly", self)
-            self._refuse("a request failed")
+            self._close_with_error("a request failed")
             return
         slot.deliver(response)
 
@@ -587,7 +587,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         slot.size += size
         self._queued_bytes += size
 
-    def _refuse(self, reason: str) -> None:
+    def _close_with_error(self, reason: str) -> None:
         """Close the connection because of a bad request. Responses that are ready are still sent."""
         if not self._closing:
             self._closing = True
@@ -608,16 +608,16 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._delivered.append((slot, response))
         if len(self._delivered) == 1:
             assert self._loop is not None
-            self._loop.call_soon(self._on_send_due)
+            self._loop.call_soon(self._send_delivered)
 
-    def _on_send_due(self) -> None:
+    def _send_delivered(self) -> None:
         delivered, self._delivered = self._delivered, []
         try:
             for slot, response in delivered:
                 self._fill(slot, response)
         except EncodeError:
             log.exception("%r: a response cannot be encoded", self)
-            self._refuse("a request failed")
+            self._close_with_error("a request failed")
             return
         self._send_ready()
         if self._reading_paused and not self._blocked:
@@ -663,7 +663,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self.abort()
 
     def _set_unsent(self, size: int) -> None:
-        self._owner.on_unsent(size - self._unsent_bytes)
+        self._owner.add_unsent_bytes(size - self._unsent_bytes)
         self._unsent_bytes = size
 
     def _close_when_empty(self) -> None:

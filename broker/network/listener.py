@@ -63,7 +63,7 @@ class Connections:
         self._open: dict[ClientConnection, ConnectionSource] = {}
         #: Clients that a port has accepted but not yet handed over. They already count against the limits.
         self._handshakes: Counter[ConnectionSource] = Counter()
-        self._complaints = RateLimitedLog(log, clock)
+        self._warnings = RateLimitedLog(log, clock)
         #: The bytes of responses that are buffered because their clients are not reading them.
         self.unsent_bytes = 0
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
@@ -92,11 +92,11 @@ class Connections:
     # Callbacks of ports.
 
     def has_room(self, listener: str, host: str) -> bool:
-        return not self._connection_quotas.refusal(ConnectionSource(listener, host), self._clock.now_ms())
+        return not self._connection_quotas.rejection_reason(ConnectionSource(listener, host), self._clock.now_ms())
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
         source = ConnectionSource(listener, host)
-        if not self._enter(client, source):
+        if not self._try_admit(client, source):
             return False
         self._handshakes[source] += 1
         return True
@@ -104,7 +104,7 @@ class Connections:
     def on_handshake_failure(self, listener: str, host: str) -> None:
         source = ConnectionSource(listener, host)
         if self._end_handshake(source):
-            self._connection_quotas.leave(source)
+            self._connection_quotas.remove(source)
 
     def _end_handshake(self, source: ConnectionSource) -> bool:
         """Remove one pending handshake of `source`, or return False if there is none. The quotas still count it."""
@@ -114,21 +114,21 @@ class Connections:
             del self._handshakes[source]
         return pending > 0
 
-    def _enter(self, client: str, source: ConnectionSource) -> bool:
+    def _try_admit(self, client: str, source: ConnectionSource) -> bool:
         """Count one more client against the limits. Returns False if one of them is reached."""
         now_ms = self._clock.now_ms()
-        refusal = self._connection_quotas.refusal(source, now_ms)
-        if refusal:
-            self.complain(f"{client}: connection rejected: {refusal}")
+        rejection_reason = self._connection_quotas.rejection_reason(source, now_ms)
+        if rejection_reason:
+            self.complain(f"{client}: connection rejected: {rejection_reason}")
             return False
-        self._connection_quotas.enter(source, now_ms)
+        self._connection_quotas.add(source, now_ms)
         return True
 
     # Callbacks of connections.
 
     def on_open(self, connection: ClientConnection) -> bool:
         source = ConnectionSource(connection.listener, connection.host)
-        if not self._end_handshake(source) and not self._enter(repr(connection), source):
+        if not self._end_handshake(source) and not self._try_admit(repr(connection), source):
             return False
         self._open[connection] = source
         return True
@@ -136,13 +136,13 @@ class Connections:
     def on_close(self, connection: ClientConnection) -> None:
         source = self._open.pop(connection, None)
         if source is not None:
-            self._connection_quotas.leave(source)
+            self._connection_quotas.remove(source)
 
-    def on_unsent(self, change: int) -> None:
+    def add_unsent_bytes(self, change: int) -> None:
         self.unsent_bytes += change
 
     def complain(self, text: str) -> None:
-        self._complaints.complain(text)
+        self._warnings.complain(text)
 
     def _sweep(self) -> None:
         idle_since_ms = self._clock.now_ms() - self._limits.max_idle_ms
@@ -176,7 +176,9 @@ class ClientListener:
         assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
         assert (listener.sasl is None) == (authenticator is None), "a SASL listener needs an authenticator"
         self._secure_port = secure_port
-        self._receive: Receive | None = self._identify if authenticator is None and listener.tls is not None else None
+        self._receive: Receive | None = (
+            self._authenticate_by_certificate if authenticator is None and listener.tls is not None else None
+        )
         if authenticator is not None:
             self._receive = lambda connection, _: authenticator.receive(connection)
         self._listener = listener
@@ -223,7 +225,7 @@ class ClientListener:
             self._server.close()
             self._server = None
 
-    def _identify(self, connection: ClientConnection, transport: asyncio.Transport) -> None:
+    def _authenticate_by_certificate(self, connection: ClientConnection, transport: asyncio.Transport) -> None:
         """Authenticate the client by its TLS certificate, if it presented one."""
         assert self._secure_port is not None, "only TLS listeners have client certificates"
         principal = self._secure_port.principal(transport)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
 
 from broker.network.connection import ConnectionLimits
-from broker.requests.responses import Answer, Later, RawToken
-from broker.security.login import Challenge, LoggedIn, Login, Mechanism, Refused, Step, Undecided
+from broker.requests.responses import DeferredResponse, HandlerResult, RawToken
+from broker.security.login import Challenge, LoggedIn, Login, LoginFailure, Mechanism, Step, Undecided
 from broker.security.login_backoff import LoginBackoff
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
@@ -21,7 +21,7 @@ LOGIN_MS_MAX: Final = 60_000
 UNDECIDED_RETRY_MS: Final = 100
 UNDECIDED_MS_MAX: Final = 10_000
 #: Returned instead of a response: try again after UNDECIDED_RETRY_MS.
-_NOT_YET: Final = object()
+_RETRY_LATER: Final = object()
 
 
 class Connection(Protocol):
@@ -51,7 +51,7 @@ class SaslAuthenticator:
         mechanisms: Mapping[str, Mechanism],
         limits: ConnectionLimits,
         backoff: LoginBackoff,
-        failure_ms: int,
+        failure_delay_ms: int,
         clock: Clock,
     ) -> None:
         self.protocol = protocol
@@ -59,7 +59,7 @@ class SaslAuthenticator:
         self.limits = limits
         self.backoff = backoff
         #: connection.failed.authentication.delay.ms.
-        self.failure_ms = failure_ms
+        self.failure_delay_ms = failure_delay_ms
         self.clock = clock
 
     def receive(self, connection: Connection) -> None:
@@ -86,29 +86,29 @@ class SaslSession:
 
     # Requests.
 
-    def on_handshake(self, mechanism: str, version: int) -> Answer[SaslHandshakeResponse]:
-        refused = self._login.on_handshake(mechanism)
-        if refused is None and version == 0 and self._login.principal is not None:
-            refused = Refused("", "SaslHandshake v0 cannot re-authenticate", ErrorCode.ILLEGAL_SASL_STATE)
+    def on_handshake(self, mechanism: str, version: int) -> HandlerResult[SaslHandshakeResponse]:
+        failure = self._login.on_handshake(mechanism)
+        if failure is None and version == 0 and self._login.principal is not None:
+            failure = LoginFailure("", "SaslHandshake v0 cannot re-authenticate", ErrorCode.ILLEGAL_SASL_STATE)
         response = SaslHandshakeResponse(mechanisms=list(self._authenticator.mechanisms))
-        if refused is None:
+        if failure is None:
             self.takes_raw_tokens = version == 0
             return response
-        response.error_code = refused.code
-        return self._fail(refused, lambda: response)
+        response.error_code = failure.code
+        return self._fail(failure, lambda: response)
 
-    def on_authenticate(self, token: bytes) -> Answer[SaslAuthenticateResponse]:
+    def on_authenticate(self, token: bytes) -> HandlerResult[SaslAuthenticateResponse]:
         if self._login.is_idle:
             return SaslAuthenticateResponse(
                 error_code=ErrorCode.ILLEGAL_SASL_STATE,
                 error_message="already authenticated: re-authentication must start with SaslHandshake",
             )
-        answer: Answer[SaslAuthenticateResponse] = self._respond_to_token(token, _response)
-        return answer
+        result: HandlerResult[SaslAuthenticateResponse] = self._respond_to_token(token, _response)
+        return result
 
-    def on_raw_token(self, token: bytes) -> RawToken | Later[Any]:
-        answer: RawToken | Later[Any] = self._respond_to_token(token, _bare_response)
-        return answer
+    def on_raw_token(self, token: bytes) -> RawToken | DeferredResponse[Any]:
+        result: RawToken | DeferredResponse[Any] = self._respond_to_token(token, _raw_token_response)
+        return result
 
     def _respond_to_token(self, token: bytes, response_to: Callable[[Step], Any]) -> Any:
         """Return the response to a token. It is delayed if the token is undecided or the address has to back off."""
@@ -116,43 +116,45 @@ class SaslSession:
         wait_ms = authenticator.backoff.wait_ms(host, authenticator.clock.now_ms())
         if not wait_ms:
             step = self._step(token)
-            if isinstance(step, Refused):
+            if isinstance(step, LoginFailure):
                 return self._fail(step, lambda: self._failure_response(response_to(step)))
             if not isinstance(step, Undecided):
                 return response_to(step)
             wait_ms = UNDECIDED_RETRY_MS
         deadline_ms = authenticator.clock.now_ms() + wait_ms + UNDECIDED_MS_MAX
         return _Delayed(
-            authenticator.clock, wait_ms, lambda: self._finish_late(response_to, self._step(token), deadline_ms)
+            authenticator.clock, wait_ms, lambda: self._delayed_response(response_to, self._step(token), deadline_ms)
         )
 
     def _step(self, token: bytes) -> Step | Undecided:
         authenticator, host = self._authenticator, self._connection.host
         step = self._login.on_token(token, authenticator.clock.wall_ms())
-        if isinstance(step, Refused):
+        if isinstance(step, LoginFailure):
             authenticator.backoff.on_failure(host, authenticator.clock.now_ms())
         if isinstance(step, LoggedIn):
             self.takes_raw_tokens = False
             self._connection.admit(step.principal)
-            self._set_timer(step.session_ms, self._on_session_end)
+            self._set_timer(step.session_ms, self._on_session_expired)
         return step
 
     # Failures.
 
-    def _fail(self, refused: Refused, response: Callable[[], Any]) -> Later[Any]:
+    def _fail(self, failure: LoginFailure, response: Callable[[], Any]) -> DeferredResponse[Any]:
         """Send the failure after the configured delay, and then close the connection."""
-        self._connection.complain(f"login failed: {refused.reason}")
-        return _Delayed(self._authenticator.clock, self._authenticator.failure_ms, response, self._connection.finish)
+        self._connection.complain(f"login failed: {failure.reason}")
+        return _Delayed(
+            self._authenticator.clock, self._authenticator.failure_delay_ms, response, self._connection.finish
+        )
 
-    def _finish_late(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
+    def _delayed_response(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
         """Return the response to a token that was delayed already. A failure is not delayed a second time."""
         if isinstance(step, Undecided):
             if self._authenticator.clock.now_ms() < deadline_ms:
-                return _NOT_YET
+                return _RETRY_LATER
             self._connection.complain(f"connection closed during the login: {step.reason}")
             self._connection.abort()
             return None
-        if isinstance(step, Refused):
+        if isinstance(step, LoginFailure):
             self._connection.complain(f"login failed: {step.reason}")
             self._connection.finish()
             return self._failure_response(response_to(step))
@@ -176,29 +178,29 @@ class SaslSession:
         self._connection.complain(f"connection closed: the client did not log in within {LOGIN_MS_MAX // 1000} s")
         self._connection.finish()
 
-    def _on_session_end(self) -> None:
+    def _on_session_expired(self) -> None:
         """Expire the session. As in Kafka, the connection stays open until a request other than a login arrives."""
         self._timer = None
         self._connection.require_login("the session has expired and the client has not re-authenticated", self)
 
 
-class _Delayed(Later[Any]):
-    """A response that `make` builds after a delay. `begun` is called when the connection starts waiting for it."""
+class _Delayed(DeferredResponse[Any]):
+    """A response that `make` builds after a delay. `on_start` is called when the connection starts waiting for it."""
 
     def __init__(
-        self, clock: Clock, delay_ms: int, make: Callable[[], Any], begun: Callable[[], None] | None = None
+        self, clock: Clock, delay_ms: int, make: Callable[[], Any], on_start: Callable[[], None] | None = None
     ) -> None:
         super().__init__()
         self._clock = clock
         self._delay_ms = delay_ms
         self._make = make
-        self._begun = begun
+        self._on_start = on_start
         self._timer: Timer | None = None
 
     def deliver_to(self, deliver: Callable[[Any], None]) -> None:
         super().deliver_to(deliver)
-        if self._begun is not None:
-            self._begun()
+        if self._on_start is not None:
+            self._on_start()
         self._timer = self._clock.call_later_ms(self._delay_ms, self._on_time)
 
     def abandon(self) -> None:
@@ -207,7 +209,7 @@ class _Delayed(Later[Any]):
 
     def _on_time(self) -> None:
         response = self._make()
-        if response is _NOT_YET:
+        if response is _RETRY_LATER:
             self._timer = self._clock.call_later_ms(UNDECIDED_RETRY_MS, self._on_time)
         elif response is not None:
             self.complete(response)
@@ -219,9 +221,9 @@ def _response(step: Step) -> SaslAuthenticateResponse:
             return SaslAuthenticateResponse(error_message="", auth_bytes=step.data)
         case LoggedIn():
             return SaslAuthenticateResponse(error_message="", auth_bytes=step.data, session_lifetime_ms=step.session_ms)
-        case Refused():
-            return SaslAuthenticateResponse(error_code=step.code, error_message=step.told)
+        case LoginFailure():
+            return SaslAuthenticateResponse(error_code=step.code, error_message=step.client_message)
 
 
-def _bare_response(step: Step) -> RawToken | None:
-    return None if isinstance(step, Refused) else RawToken(step.data)
+def _raw_token_response(step: Step) -> RawToken | None:
+    return None if isinstance(step, LoginFailure) else RawToken(step.data)

@@ -65,7 +65,7 @@ class SaslSetup:
                 requests=1,
             ),
             backoff=self._backoff,
-            failure_ms=self._properties.integer(_DELAY),
+            failure_delay_ms=self._properties.integer(_DELAY),
             clock=self._clock,
         )
 

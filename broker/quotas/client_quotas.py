@@ -40,7 +40,7 @@ class ClientBuckets:
     produce: TokenBucket | None = None
     fetch: TokenBucket | None = None
     #: Request time, in percent of the event loop's time.
-    work: TokenBucket | None = None
+    request_time: TokenBucket | None = None
     #: Partitions created and deleted.
     mutations: TokenBucket | None = None
 
@@ -80,11 +80,11 @@ class ClientQuotas:
         return ClientBuckets(
             produce=self._bucket(PRODUCER_BYTE_RATE, user, client_id, now_ms),
             fetch=self._bucket(CONSUMER_BYTE_RATE, user, client_id, now_ms),
-            work=self._bucket(REQUEST_PERCENTAGE, user, client_id, now_ms),
+            request_time=self._bucket(REQUEST_PERCENTAGE, user, client_id, now_ms),
             mutations=self._bucket(CONTROLLER_MUTATION_RATE, user, client_id, now_ms, MUTATION_BURST_MS),
         )
 
-    def connections_a_second(self, address: str) -> float | None:
+    def connection_rate_limit(self, address: str) -> float | None:
         """Return the connection creation rate allowed for an address; None if it is unlimited."""
         for part in (QuotaPart(kind=IP, name=address), QuotaPart(kind=IP, is_default=True)):
             limit = self.limits.get(QuotaEntity(parts=(part,)), {}).get(CONNECTION_CREATION_RATE)
@@ -126,9 +126,9 @@ def _candidates(user: str | None, client_id: str | None) -> Iterator[tuple[tuple
         [] if name is None else [QuotaPart(kind=kind, name=name), QuotaPart(kind=kind, is_default=True)]
         for kind, name in ((USER, user), (CLIENT_ID, client_id))
     )
-    for of_user in users:
-        for of_client in clients:
-            yield (of_client, of_user), (user, client_id)
-        yield (of_user,), (user, None)
-    for of_client in clients:
-        yield (of_client,), (None, client_id)
+    for user_part in users:
+        for client_part in clients:
+            yield (client_part, user_part), (user, client_id)
+        yield (user_part,), (user, None)
+    for client_part in clients:
+        yield (client_part,), (None, client_id)

@@ -18,7 +18,7 @@ from cluster.config.values import INT_MAX
 #: One second's worth of connections may arrive at once.
 _BURST_MS: Final = 1000
 #: Above this many token buckets, the buckets of idle addresses are dropped.
-_ADDRESSES_MANY: Final = 10_000
+_BUCKETS_PRUNE_AT: Final = 10_000
 
 
 class ConnectionSource(NamedTuple):
@@ -42,33 +42,33 @@ class ConnectionQuotas:
         self._by_listener: Counter[str] = Counter()
         self._by_host: Counter[str] = Counter()
         #: The buckets for creation rates: in total (""), per listener and per address.
-        self._rates: dict[str, TokenBucket] = {}
+        self._buckets: dict[str, TokenBucket] = {}
 
-    def refusal(self, source: ConnectionSource, now_ms: int) -> str:
+    def rejection_reason(self, source: ConnectionSource, now_ms: int) -> str:
         """Return why another connection is not allowed now; "" if it is."""
         if self._total >= min(self._properties.integer("max.connections"), self._sockets_max):
             return f"{self._total} connections are open, no more are allowed"
-        own_max = self._listener_limit(source.listener, "max.connections")
-        if own_max is not None and self._by_listener[source.listener] >= own_max:
-            return f"{own_max} connections are open on this listener, no more are allowed"
-        from_host = self._by_host[source.host]
-        if from_host and from_host >= self._host_max(source.host):
-            return f"{from_host} connections from this address are open, no more are allowed"
-        for bucket in self._rates_of(source, now_ms):
+        listener_max = self._listener_limit(source.listener, "max.connections")
+        if listener_max is not None and self._by_listener[source.listener] >= listener_max:
+            return f"{listener_max} connections are open on this listener, no more are allowed"
+        host_count = self._by_host[source.host]
+        if host_count and host_count >= self._host_max(source.host):
+            return f"{host_count} connections from this address are open, no more are allowed"
+        for bucket in self._buckets_of(source, now_ms):
             if bucket is None or bucket.deficit_ms(now_ms) > 0:
                 return "the connection creation rate limit is exceeded"
         return ""
 
-    def enter(self, source: ConnectionSource, now_ms: int) -> None:
+    def add(self, source: ConnectionSource, now_ms: int) -> None:
         """Count a new connection."""
         self._total += 1
         self._by_listener[source.listener] += 1
         self._by_host[source.host] += 1
-        for bucket in self._rates_of(source, now_ms):
+        for bucket in self._buckets_of(source, now_ms):
             if bucket is not None:
                 bucket.use(1, now_ms)
 
-    def leave(self, source: ConnectionSource) -> None:
+    def remove(self, source: ConnectionSource) -> None:
         """Stop counting a closed connection."""
         self._total -= 1
         for counter, name in ((self._by_listener, source.listener), (self._by_host, source.host)):
@@ -85,22 +85,24 @@ class ConnectionQuotas:
         overrides = connection_overrides(self._properties.string("max.connections.per.ip.overrides") or "")
         return overrides.get(host, self._properties.integer("max.connections.per.ip"))
 
-    def _rates_of(self, source: ConnectionSource, now_ms: int) -> list[TokenBucket | None]:
+    def _buckets_of(self, source: ConnectionSource, now_ms: int) -> list[TokenBucket | None]:
         """Return a bucket for each rate limit that applies. None stands for a limit of zero."""
         limits = (
             ("", self._properties.integer("max.connection.creation.rate")),
             (f"on {source.listener}", self._listener_limit(source.listener, "max.connection.creation.rate")),
-            (f"from {source.host}", self._client_quotas.connections_a_second(source.host)),
+            (f"from {source.host}", self._client_quotas.connection_rate_limit(source.host)),
         )
-        return [self._rate(name, limit, now_ms) for name, limit in limits if limit is not None and limit < INT_MAX]
+        return [
+            self._bucket_for(name, limit, now_ms) for name, limit in limits if limit is not None and limit < INT_MAX
+        ]
 
-    def _rate(self, name: str, limit: float, now_ms: int) -> TokenBucket | None:
+    def _bucket_for(self, name: str, limit: float, now_ms: int) -> TokenBucket | None:
         if limit <= 0:
             return None
-        bucket = self._rates.get(name)
+        bucket = self._buckets.get(name)
         if bucket is None:
-            if len(self._rates) >= _ADDRESSES_MANY:
-                self._rates = {known: bucket for known, bucket in self._rates.items() if not bucket.is_full(now_ms)}
-            bucket = self._rates[name] = TokenBucket(limit, _BURST_MS)
+            if len(self._buckets) >= _BUCKETS_PRUNE_AT:
+                self._buckets = {key: bucket for key, bucket in self._buckets.items() if not bucket.is_full(now_ms)}
+            bucket = self._buckets[name] = TokenBucket(limit, _BURST_MS)
         bucket.rate = limit
         return bucket

@@ -33,14 +33,14 @@ class MutationQuota:
             return list(items), []
         now_ms = self._clock.now_ms()
         admitted: list[T] = []
-        refused: list[T] = []
+        rejected: list[T] = []
         for item in items:
             if strict and bucket.deficit_ms(now_ms) > 0:
-                refused.append(item)
+                rejected.append(item)
             else:
                 admitted.append(item)
                 bucket.use(partitions(item), now_ms)
-        return admitted, refused
+        return admitted, rejected
 
     def throttle_time_ms(self, context: RequestContext) -> int:
         """Return how long the client is throttled."""

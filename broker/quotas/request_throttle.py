@@ -18,9 +18,9 @@ from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.schema import Request, Response
 
 #: A deficit that takes no longer than this to refill does not hold up the next request.
-SLACK_MS: Final = 100
+DEFICIT_TOLERANCE_MS: Final = 100
 #: The longest delay of a produce request. Clients time out after 30 s.
-WRITE_WAIT_MS_MAX: Final = 15_000
+PRODUCE_DELAY_MS_MAX: Final = 15_000
 
 
 class RequestThrottle:
@@ -32,7 +32,7 @@ class RequestThrottle:
         self._context: RequestContext | None = None
         self._buckets: ClientBuckets = UNLIMITED
         #: When the next produce request began to wait; None if none is waiting.
-        self._waits_since_ms: float | None = None
+        self._waiting_since_ms: float | None = None
         #: No request is dispatched before this time.
         self.throttled_until_ms = 0.0
 
@@ -49,12 +49,12 @@ class RequestThrottle:
         if api_key != PRODUCE.key or bucket is None:
             return False
         deficit_ms = bucket.deficit_ms(now_ms)
-        since_ms = now_ms if self._waits_since_ms is None else self._waits_since_ms
-        if deficit_ms <= SLACK_MS or now_ms - since_ms >= WRITE_WAIT_MS_MAX:
-            self._waits_since_ms = None
+        since_ms = now_ms if self._waiting_since_ms is None else self._waiting_since_ms
+        if deficit_ms <= DEFICIT_TOLERANCE_MS or now_ms - since_ms >= PRODUCE_DELAY_MS_MAX:
+            self._waiting_since_ms = None
             return False
-        self._waits_since_ms = since_ms
-        self.throttle_for(min(deficit_ms - SLACK_MS, since_ms + WRITE_WAIT_MS_MAX - now_ms), now_ms)
+        self._waiting_since_ms = since_ms
+        self.throttle_for(min(deficit_ms - DEFICIT_TOLERANCE_MS, since_ms + PRODUCE_DELAY_MS_MAX - now_ms), now_ms)
         return True
 
     def on_request(
@@ -64,7 +64,7 @@ class RequestThrottle:
         if request.api is PRODUCE:
             self.on_write(size, buckets, now_ms)
         elif isinstance(request, FetchRequest) and buckets.fetch is not None:
-            if _is_used_up(buckets.fetch, now_ms):
+            if _is_exceeded(buckets.fetch, now_ms):
                 return FetchResponse()
             # Limit a fetch to one second's quota. The response still holds whole batches.
             request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
@@ -79,7 +79,7 @@ class RequestThrottle:
         """Drop the fetched records if the quota is exceeded, and set the response's throttle time."""
         bucket = buckets.fetch
         if bucket is not None and isinstance(response, FetchResponse):
-            if _is_used_up(bucket, now_ms):
+            if _is_exceeded(bucket, now_ms):
                 response.responses = []
                 self.throttle_for(bucket.deficit_ms(now_ms), now_ms)
             else:
@@ -89,10 +89,10 @@ class RequestThrottle:
             self.throttle_for(handler_throttle_ms, now_ms)
             response.throttle_time_ms = self.throttle_time_ms(now_ms)  # type: ignore[attr-defined]
 
-    def on_work(self, duration_ms: float, buckets: ClientBuckets, now_ms: float) -> None:
+    def on_request_time(self, duration_ms: float, buckets: ClientBuckets, now_ms: float) -> None:
         """Charge the time that the event loop spent on a request."""
-        if buckets.work is not None and duration_ms > 0:
-            self.throttle_for(buckets.work.use(duration_ms / 10, now_ms), now_ms)
+        if buckets.request_time is not None and duration_ms > 0:
+            self.throttle_for(buckets.request_time.use(duration_ms / 10, now_ms), now_ms)
 
     def throttle_for(self, pause_ms: float, now_ms: float) -> None:
         self.throttled_until_ms = max(self.throttled_until_ms, now_ms + pause_ms)
@@ -102,8 +102,8 @@ class RequestThrottle:
         return max(0, math.ceil(self.throttled_until_ms - now_ms))
 
 
-def _is_used_up(bucket: TokenBucket, now_ms: float) -> bool:
-    return bucket.deficit_ms(now_ms) > SLACK_MS
+def _is_exceeded(bucket: TokenBucket, now_ms: float) -> bool:
+    return bucket.deficit_ms(now_ms) > DEFICIT_TOLERANCE_MS
 
 
 def _records_size(response: FetchResponse) -> int:

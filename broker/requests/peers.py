@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import ApiTable
-from broker.requests.responses import RequestContext, settled
+from broker.requests.responses import RequestContext, await_response
 from cluster.seams import Net, Unavailable
 from cluster.security.principals import node
 from cluster.wire.codec import decode_message, encode_message
@@ -21,9 +21,9 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 ASK: Final = "broker.Broker/Ask"
 #: The APIs that a broker serves to other brokers.
-_SERVED: Final = frozenset({ADD_PARTITIONS_TO_TXN.key, WRITE_TXN_MARKERS.key})
+_SERVED_APIS: Final = frozenset({ADD_PARTITIONS_TO_TXN.key, WRITE_TXN_MARKERS.key})
 #: The API key and version, which precede the request.
-_HEAD: Final = struct.Struct("!HH")
+_HEADER: Final = struct.Struct("!HH")
 
 
 class Peers:
@@ -36,7 +36,7 @@ class Peers:
         self._table = table
         net.serve_call(ASK, self._serve)
 
-    async def ask(self, broker_id: int, request: Request[ResponseT], version: int, timeout_ms: int) -> ResponseT:
+    async def send(self, broker_id: int, request: Request[ResponseT], version: int, timeout_ms: int) -> ResponseT:
         """Send a request to a broker, which may be this one, and return the response. Raises Unavailable."""
         api = request.api
         if broker_id == self._broker_id:
@@ -45,20 +45,20 @@ class Peers:
         broker = self._images.image.brokers.get(broker_id)
         if broker is None:
             raise Unavailable(f"broker {broker_id} is not registered")
-        encoded_request = _HEAD.pack(api.key, version) + encode_message(request, version)
-        answer = await self._net.call(broker.node_endpoint, ASK, encoded_request, timeout_ms)
-        response: ResponseT = decode_message(api.response, version, answer)  # type: ignore[assignment]
+        encoded_request = _HEADER.pack(api.key, version) + encode_message(request, version)
+        encoded_response = await self._net.call(broker.node_endpoint, ASK, encoded_request, timeout_ms)
+        response: ResponseT = decode_message(api.response, version, encoded_response)  # type: ignore[assignment]
         return response
 
     async def _serve(self, caller: str, encoded_request: bytes) -> bytes:
         """Serve another broker's request. A bad request raises an exception, which the caller sees as Unavailable."""
-        key, version = _HEAD.unpack_from(encoded_request)
+        key, version = _HEADER.unpack_from(encoded_request)
         assert caller.startswith("broker-"), f"{caller} is not a broker"
-        assert key in _SERVED, f"API {key} is not served between brokers"
+        assert key in _SERVED_APIS, f"API {key} is not served between brokers"
         api = self._table()[key].api
-        request = decode_message(api.request, version, encoded_request, _HEAD.size)
+        request = decode_message(api.request, version, encoded_request, _HEADER.size)
         return encode_message(await self._handle(caller, api, request, version), version)
 
     async def _handle(self, caller: str, api: Api, request: Request[Any], version: int) -> Any:
         context = RequestContext(version, caller, listener="", client_address=caller, principal=node(caller))
-        return await settled(self._table()[api.key].handle(request, context))
+        return await await_response(self._table()[api.key].handle(request, context))

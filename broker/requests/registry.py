@@ -7,11 +7,11 @@ ApiVersions advertises the table, so a broker advertises exactly what it serves.
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, NamedTuple, TypeVar
 
-from broker.requests.responses import Answer, Encoded, RequestContext
+from broker.requests.responses import Encoded, HandlerResult, RequestContext
 from cluster.value_class import value_class
 from cluster.wire.schema import Api, Request, parse_versions
 
-Handle = Callable[[Any, RequestContext], Answer[Any]]
+Handle = Callable[[Any, RequestContext], HandlerResult[Any]]
 MethodT = TypeVar("MethodT", bound=Callable[..., object])
 
 
@@ -52,7 +52,7 @@ class Route:
 
 
 #: What `serves` recorded, by method. Methods of compiled classes cannot hold attributes.
-_MARKS: Final[dict[Callable[..., object], ServedApi]] = {}
+_SERVED_BY_METHOD: Final[dict[Callable[..., object], ServedApi]] = {}
 
 
 def serves(api: Api, versions: str, *, advertised_from: int | None = None) -> Callable[[MethodT], MethodT]:
@@ -63,7 +63,7 @@ def serves(api: Api, versions: str, *, advertised_from: int | None = None) -> Ca
     lowest = served[0] if advertised_from is None else advertised_from
 
     def mark(method: MethodT) -> MethodT:
-        _MARKS[method] = ServedApi(api, served, lowest)
+        _SERVED_BY_METHOD[method] = ServedApi(api, served, lowest)
         return method
 
     return mark
@@ -73,8 +73,8 @@ def served_apis(handler: type) -> Iterator[tuple[str, ServedApi]]:
     """Yield the name and the `ServedApi` of each handler method of a class."""
     for name in dir(handler):
         method = getattr(handler, name)
-        if callable(method) and method in _MARKS:
-            yield name, _MARKS[method]
+        if callable(method) and method in _SERVED_BY_METHOD:
+            yield name, _SERVED_BY_METHOD[method]
 
 
 class ApiTable(dict[int, Route]):

@@ -19,17 +19,17 @@ class RequestBatcher(Generic[ItemT]):
         self._name = name
         self._send = send
         #: The pending items by broker. A broker has an entry exactly while its send task exists.
-        self._waiting: dict[int, list[ItemT]] = {}
+        self._pending: dict[int, list[ItemT]] = {}
 
     def add(self, broker_id: int, item: ItemT) -> None:
-        if broker_id in self._waiting:
-            self._waiting[broker_id].append(item)
+        if broker_id in self._pending:
+            self._pending[broker_id].append(item)
         else:
-            self._waiting[broker_id] = [item]
+            self._pending[broker_id] = [item]
             self._spawner.spawn(self._send_all(broker_id), f"{self._name} {broker_id}")
 
     async def _send_all(self, broker_id: int) -> None:
-        while items := self._waiting[broker_id]:
-            self._waiting[broker_id] = []
+        while items := self._pending[broker_id]:
+            self._pending[broker_id] = []
             await self._send(broker_id, items)
-        del self._waiting[broker_id]
+        del self._pending[broker_id]

@@ -24,9 +24,9 @@ _CORRELATION_ID_SIZE: Final = 4
 class SaslHandler(Protocol):
     """The SASL session of a connection, as the SASL handlers use it."""
 
-    def on_handshake(self, mechanism: str, version: int) -> "Answer[SaslHandshakeResponse]": ...
+    def on_handshake(self, mechanism: str, version: int) -> "HandlerResult[SaslHandshakeResponse]": ...
 
-    def on_authenticate(self, token: bytes) -> "Answer[SaslAuthenticateResponse]": ...
+    def on_authenticate(self, token: bytes) -> "HandlerResult[SaslAuthenticateResponse]": ...
 
 
 class RequestContext(NamedTuple):
@@ -71,7 +71,7 @@ def encoded(response: Response, version: int) -> Encoded:
     return Encoded(b"".join(encode_response(response, version, 0))[_PREFIX.size :])
 
 
-class Later(Generic[ResponseT]):
+class DeferredResponse(Generic[ResponseT]):
     """A deferred response. After the handler has returned it, its owner calls `complete` once, on the event loop.
 
     A subclass that holds resources overrides `abandon`.
@@ -95,26 +95,28 @@ class Later(Generic[ResponseT]):
 
 
 #: What a handler returns. None means that the request gets no response.
-Answer: TypeAlias = ResponseT | Encoded | Later[ResponseT] | Coroutine[Any, Any, ResponseT | Encoded] | None
+HandlerResult: TypeAlias = (
+    ResponseT | Encoded | DeferredResponse[ResponseT] | Coroutine[Any, Any, ResponseT | Encoded] | None
+)
 
 
-async def settled(answer: Answer[ResponseT]) -> ResponseT:
+async def await_response(result: HandlerResult[ResponseT]) -> ResponseT:
     """Wait for a handler's response. The handler must return one, and not an `Encoded` one."""
-    if isinstance(answer, Coroutine):
-        answer = await answer
-    if isinstance(answer, Later):
-        outcome: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+    if isinstance(result, Coroutine):
+        result = await result
+    if isinstance(result, DeferredResponse):
+        future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
         def deliver(response: Response | Encoded) -> None:
             # The waiting task may have been cancelled.
-            if not outcome.done():
-                outcome.set_result(response)
+            if not future.done():
+                future.set_result(response)
 
-        answer.deliver_to(deliver)
-        answer = await outcome
-    assert answer is not None, "the handler must return a response"
-    assert not isinstance(answer, Encoded), "the handler must not return an encoded response"
-    response: ResponseT = answer  # type: ignore[assignment]
+        result.deliver_to(deliver)
+        result = await future
+    assert result is not None, "the handler must return a response"
+    assert not isinstance(result, Encoded), "the handler must not return an encoded response"
+    response: ResponseT = result  # type: ignore[assignment]
     return response
 
 
@@ -126,5 +128,5 @@ class BurstBatches(bytearray):
     """The records field of a merged Produce request: the batches of all requests in a burst. See `bursts`."""
 
 
-class BurstRefused(Exception):
+class BurstRejected(Exception):
     """Raised by a handler that has appended none of a burst's batches. The requests are then served one by one."""

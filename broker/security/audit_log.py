@@ -13,7 +13,7 @@ from cluster.security.acls import AclOperation, AclResourceType
 #: The documented name of this logger is `broker.refusals`.
 log = logging.getLogger(__name__.removesuffix("security.audit_log") + "refusals")
 
-SPAN_MS: Final = 10_000
+INTERVAL_MS: Final = 10_000
 #: The most lines per interval: for one client, and in total.
 CLIENT_LINES_MAX: Final = 10
 LINES_MAX: Final = 100
@@ -33,11 +33,11 @@ class AuditLog:
         #: The number of lines suppressed since the last logged one.
         self._suppressed = 0
 
-    def tell(self, principal: str, host: str, operation: AclOperation, kind: AclResourceType, name: str) -> None:
+    def log_denial(self, principal: str, host: str, operation: AclOperation, kind: AclResourceType, name: str) -> None:
         """Log that `principal` was denied an operation."""
         now_ms = self._clock.now_ms()
         if now_ms >= self._until_ms:
-            self._until_ms = now_ms + SPAN_MS
+            self._until_ms = now_ms + INTERVAL_MS
             self._logged.clear()
             self._lines_by_client.clear()
         line = (

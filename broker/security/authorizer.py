@@ -24,7 +24,7 @@ from cluster.security.principals import EVERYBODY, is_node
 
 #: The cache limits: the number of subjects, and the number of results for all subjects together.
 SUBJECTS_MAX: Final = 10_000
-REMEMBERED_MAX: Final = 100_000
+CACHED_RESULTS_MAX: Final = 100_000
 #: Results for longer names are not cached. No topic has such a name.
 _NAME_CHARS_MAX: Final = 249
 
@@ -39,7 +39,7 @@ def bits_of(operations: Iterable[AclOperation]) -> int:
     return sum(1 << operation for operation in operations)
 
 
-EVERYTHING: Final = bits_of(AclOperation)
+ALL_OPERATIONS: Final = bits_of(AclOperation)
 _ALL: Final = 1 << AclOperation.ALL
 _DESCRIBE: Final = 1 << AclOperation.DESCRIBE
 _DESCRIBE_CONFIGS: Final = 1 << AclOperation.DESCRIBE_CONFIGS
@@ -48,7 +48,7 @@ _IMPLY_DESCRIBE_CONFIGS: Final = 1 << AclOperation.ALTER_CONFIGS
 #: ACLs are merged into one integer: the allowed operations in the low bits, the denied ones above them.
 _DENIED_SHIFT: Final = 16
 _MASK: Final = (1 << _DENIED_SHIFT) - 1
-assert EVERYTHING <= _MASK
+assert ALL_OPERATIONS <= _MASK
 
 
 class AccessRules(NamedTuple):
@@ -56,7 +56,7 @@ class AccessRules(NamedTuple):
 
     super_users: frozenset[str] = frozenset()
     #: Whether every operation is allowed on a resource that no ACL matches.
-    open_by_default: bool = False
+    allow_if_no_acl: bool = False
 
 
 def access_rules(properties: BrokerProperties) -> AccessRules | None:
@@ -75,8 +75,8 @@ class Authorizer:
         self._by_principal: defaultdict[str, list[Acl]] = defaultdict(list)
         for acl in acls:
             self._by_principal[acl.principal].append(acl)
-        self._hosts: dict[str, _Hosts] = {}
-        self._all_entries: _Entries | None = None
+        self._hosts: dict[str, _AclsByHost] = {}
+        self._all_entries: _AclIndex | None = None
         #: The cached subjects by principal and host. `subject` adds missing ones.
         self.subjects: Final[dict[tuple[str, str], Subject]] = {}
         self._cached_results = 0
@@ -86,45 +86,45 @@ class Authorizer:
         subject = self.subjects.get((principal, host))
         if subject is None:
             if len(self.subjects) >= SUBJECTS_MAX:
-                self._forget()
+                self._clear_cache()
             subject = self.subjects[principal, host] = self._make_subject(principal, host)
         return subject
 
     def _make_subject(self, principal: str, host: str) -> "Subject":
         if is_node(principal) or principal in self._rules.super_users:
-            return Subject(self, (), may_do_everything=True)
+            return Subject(self, (), is_super_user=True)
         address = address_of(host)
         entries = [self._hosts_of(each).entries_for(host, address) for each in (principal, EVERYBODY)]
         return Subject(self, tuple(each for found in entries for each in found))
 
-    def _hosts_of(self, principal: str) -> "_Hosts":
+    def _hosts_of(self, principal: str) -> "_AclsByHost":
         """Return the ACLs that name exactly this principal."""
         acls = self._by_principal.get(principal)
         if acls is None:
             return _NO_ACLS
         if principal not in self._hosts:
-            self._hosts[principal] = _Hosts(acls)
+            self._hosts[principal] = _AclsByHost(acls)
         return self._hosts[principal]
 
     # Methods for `Subject`.
 
-    def is_open(self, resource: Resource) -> bool:
+    def is_allowed_by_default(self, resource: Resource) -> bool:
         """Return whether everyone may use the resource because no ACL matches it."""
-        if not self._rules.open_by_default:
+        if not self._rules.allow_if_no_acl:
             return False
         if self._all_entries is None:
-            self._all_entries = _Entries(self._acls)
-        return not self._all_entries.covering(*resource)
+            self._all_entries = _AclIndex(self._acls)
+        return not self._all_entries.matching_bits(*resource)
 
-    def on_remembered(self) -> None:
+    def on_result_cached(self) -> None:
         """Count one more cached result, and clear the cache when it is full."""
         self._cached_results += 1
-        if self._cached_results >= REMEMBERED_MAX:
-            self._forget()
+        if self._cached_results >= CACHED_RESULTS_MAX:
+            self._clear_cache()
 
-    def _forget(self) -> None:
+    def _clear_cache(self) -> None:
         for subject in self.subjects.values():
-            subject.forget()
+            subject.clear_cache()
         self.subjects.clear()
         self._cached_results = 0
 
@@ -132,75 +132,75 @@ class Authorizer:
 class Subject:
     """The permissions of one principal at one address."""
 
-    __slots__ = ("_authorizer", "_entries", "_known", "_may_do_everything", "_somewhere", "readable", "writable")
+    __slots__ = ("_allowed", "_allowed_on_any", "_authorizer", "_entries", "_is_super_user", "readable", "writable")
 
     def __init__(
-        self, authorizer: Authorizer, entries: Collection["_Entries"], *, may_do_everything: bool = False
+        self, authorizer: Authorizer, entries: Collection["_AclIndex"], *, is_super_user: bool = False
     ) -> None:
         self._authorizer = authorizer
         self._entries = entries
-        self._may_do_everything = may_do_everything
+        self._is_super_user = is_super_user
         #: The cached bit field of allowed operations for each resource.
-        self._known: dict[Resource, int] = {}
-        self._somewhere: dict[tuple[AclOperation, AclResourceType], bool] = {}
+        self._allowed: dict[Resource, int] = {}
+        self._allowed_on_any: dict[tuple[AclOperation, AclResourceType], bool] = {}
         #: The topics, by name or id, that are known to be readable and writable. Fetch and Produce check these sets
         #: first, because a call to `may` is too slow for them.
         self.readable: set[str | Uuid] = set()
         self.writable: set[str | Uuid] = set()
 
     def may(self, operation: AclOperation, resource: Resource) -> bool:
-        allowed = self._known.get(resource)
+        allowed = self._allowed.get(resource)
         if allowed is None:
             allowed = self.operations(resource)
         return allowed >> operation & 1 == 1
 
     def operations(self, resource: Resource) -> int:
         """Return the allowed operations as a bit field, including those that do not apply to this resource type."""
-        if self._may_do_everything:
-            return EVERYTHING
-        allowed = self._known.get(resource)
+        if self._is_super_user:
+            return ALL_OPERATIONS
+        allowed = self._allowed.get(resource)
         if allowed is None:
-            allowed = self._decide(resource)
+            allowed = self._evaluate(resource)
             if len(resource[1]) <= _NAME_CHARS_MAX:
-                self._known[resource] = allowed
-                self._authorizer.on_remembered()
+                self._allowed[resource] = allowed
+                self._authorizer.on_result_cached()
         return allowed
 
-    def _decide(self, resource: Resource) -> int:
+    def _evaluate(self, resource: Resource) -> int:
         merged = 0
         for entries in self._entries:
-            merged |= entries.covering(*resource)
+            merged |= entries.matching_bits(*resource)
         if not merged:
-            return EVERYTHING if self._authorizer.is_open(resource) else 0
+            return ALL_OPERATIONS if self._authorizer.is_allowed_by_default(resource) else 0
         allowed, denied = merged & _MASK, merged >> _DENIED_SHIFT
         if denied & _ALL:
             return 0
         if allowed & _ALL:
-            allowed = EVERYTHING
+            allowed = ALL_OPERATIONS
         if allowed & _IMPLY_DESCRIBE:
             allowed |= _DESCRIBE
         if allowed & _IMPLY_DESCRIBE_CONFIGS:
             allowed |= _DESCRIBE_CONFIGS
         return allowed & ~denied
 
-    def may_somewhere(self, operation: AclOperation, kind: AclResourceType) -> bool:
+    def may_on_any_resource(self, operation: AclOperation, kind: AclResourceType) -> bool:
         """Return whether the ACLs allow the operation on any possible resource of this type.
 
         ACLs for other operations that imply this one do not count.
         """
-        known = self._somewhere.get((operation, kind))
-        if known is None:
-            known = self._somewhere[operation, kind] = self._find_somewhere(operation, kind)
-        return known
+        cached = self._allowed_on_any.get((operation, kind))
+        if cached is None:
+            cached = self._allowed_on_any[operation, kind] = self._evaluate_on_any(operation, kind)
+        return cached
 
-    def _find_somewhere(self, operation: AclOperation, kind: AclResourceType) -> bool:
+    def _evaluate_on_any(self, operation: AclOperation, kind: AclResourceType) -> bool:
         # Only wildcard ACLs match the empty name. Differs from Kafka, which checks a topic called "hardcode", so that
         # an ACL for the prefix "h" can change its result.
         if self.may(operation, (kind, "")):
             return True
         bits = 1 << operation | _ALL
         denied = bits << _DENIED_SHIFT
-        if any(entries.covering(kind, "") & denied for entries in self._entries):
+        if any(entries.matching_bits(kind, "") & denied for entries in self._entries):
             return False
         return any(
             not any(each.denies_all_of(kind, name, prefixed, denied) for each in self._entries)
@@ -209,13 +209,13 @@ class Subject:
             if merged & bits
         )
 
-    def remember(self, topics: set[str | Uuid], topic: str | Uuid) -> None:
+    def cache_topic(self, topics: set[str | Uuid], topic: str | Uuid) -> None:
         """Add `topic` to `readable` or to `writable`."""
         topics.add(topic)
-        self._authorizer.on_remembered()
+        self._authorizer.on_result_cached()
 
-    def forget(self) -> None:
-        self._known.clear()
+    def clear_cache(self) -> None:
+        self._allowed.clear()
         self.readable.clear()
         self.writable.clear()
 
@@ -232,7 +232,7 @@ class _Patterns:
         self.lengths: set[int] = set()
 
 
-class _Entries:
+class _AclIndex:
     """A set of ACLs, indexed by resource. Their principals and hosts are ignored."""
 
     __slots__ = ("_patterns",)
@@ -252,7 +252,7 @@ class _Entries:
             else:
                 patterns.literal[acl.resource_name] |= merged
 
-    def covering(self, kind: AclResourceType, name: str) -> int:
+    def matching_bits(self, kind: AclResourceType, name: str) -> int:
         """Return the merged bits of the ACLs that match a resource; 0 if no ACL matches."""
         patterns = self._patterns.get(kind)
         if patterns is None:
@@ -283,31 +283,31 @@ class _Entries:
         )
 
 
-class _Hosts:
+class _AclsByHost:
     """The ACLs of one principal, indexed by host."""
 
-    __slots__ = ("_anywhere", "_at", "_in")
+    __slots__ = ("_any_host", "_by_address", "_by_range")
 
     def __init__(self, acls: Iterable[Acl]) -> None:
         by_host: defaultdict[str, list[Acl]] = defaultdict(list)
         for acl in acls:
             by_host[acl.host].append(acl)
-        self._anywhere = [_Entries(by_host.pop(WILDCARD))] if WILDCARD in by_host else []
-        self._at: defaultdict[Address | str, list[_Entries]] = defaultdict(list)
-        self._in: list[tuple[Range, _Entries]] = []
+        self._any_host = [_AclIndex(by_host.pop(WILDCARD))] if WILDCARD in by_host else []
+        self._by_address: defaultdict[Address | str, list[_AclIndex]] = defaultdict(list)
+        self._by_range: list[tuple[Range, _AclIndex]] = []
         for host, found in by_host.items():
             addresses = range_of(host)
             if addresses is None:
-                self._at[address_of(host) or host].append(_Entries(found))
+                self._by_address[address_of(host) or host].append(_AclIndex(found))
             else:
-                self._in.append((addresses, _Entries(found)))
+                self._by_range.append((addresses, _AclIndex(found)))
 
-    def entries_for(self, host: str, address: Address | None) -> list[_Entries]:
+    def entries_for(self, host: str, address: Address | None) -> list[_AclIndex]:
         """Return the ACLs that apply to a client at `host`. `address` is the parsed host, if it is an IP address."""
-        found = [*self._anywhere, *self._at.get(address or host, ())]
+        found = [*self._any_host, *self._by_address.get(address or host, ())]
         if address is not None:
-            found += [entries for addresses, entries in self._in if address in addresses]
+            found += [entries for addresses, entries in self._by_range if address in addresses]
         return found
 
 
-_NO_ACLS: Final = _Hosts(())
+_NO_ACLS: Final = _AclsByHost(())

@@ -43,8 +43,8 @@ class KeySet:
 
     def watch(self) -> Callable[[], bool]:
         """Return a function that reports whether a fetch started after this call has succeeded."""
-        begun = self._fetches
-        return lambda: self._latest_success > begun
+        fetches_before = self._fetches
+        return lambda: self._latest_success > fetches_before
 
     async def wait_for_keys(self) -> None:
         """Wait until `run` has fetched the keys for the first time."""
@@ -55,14 +55,14 @@ class KeySet:
         settings = self._settings
         backoff_ms = settings.retry_ms
         while True:
-            if await self._read():
+            if await self._refresh():
                 backoff_ms = settings.retry_ms
                 await self._wait_until_refresh_due()
             else:
                 await self._clock.sleep_ms(backoff_ms)
                 backoff_ms = min(2 * backoff_ms, max(settings.retry_ms, settings.retry_ms_max))
 
-    async def _read(self) -> bool:
+    async def _refresh(self) -> bool:
         """Fetch the keys once, and return whether that succeeded."""
         url = self._settings.url
         self._refresh_due.clear()

@@ -17,7 +17,9 @@ from cluster.security.principals import user
 from cluster.value_class import value_class
 
 #: Kafka's error message for invalid credentials. The name of the mechanism is appended.
-WRONG: Final = "Authentication failed during authentication due to invalid credentials with SASL mechanism "
+INVALID_CREDENTIALS: Final = (
+    "Authentication failed during authentication due to invalid credentials with SASL mechanism "
+)
 
 
 @value_class(frozen=True, slots=True)
@@ -28,7 +30,7 @@ class Challenge:
 
 
 @value_class(frozen=True, slots=True)
-class Proven:
+class Authenticated:
     """The client has authenticated as `name`."""
 
     name: str
@@ -39,11 +41,11 @@ class Proven:
 
 
 @value_class(frozen=True, slots=True)
-class Refused:
+class LoginFailure:
     """The authentication failed, or the token is malformed."""
 
     #: The message for the client. It must not reveal whether a user exists.
-    told: str
+    client_message: str
     #: The message for the log. It has no secrets and no unknown user names, which may be mistyped passwords.
     reason: str
     code: ErrorCode = ErrorCode.SASL_AUTHENTICATION_FAILED
@@ -60,7 +62,7 @@ class Undecided:
 class Exchange(Protocol):
     """The server's side of one login with one mechanism."""
 
-    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused | Undecided:
+    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Authenticated | LoginFailure | Undecided:
         """Process the client's next token. It is not called again after returning Proven or Refused."""
         ...
 
@@ -75,7 +77,7 @@ class LoggedIn:
     session_ms: int
 
 
-Step: TypeAlias = Challenge | LoggedIn | Refused
+Step: TypeAlias = Challenge | LoggedIn | LoginFailure
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -95,9 +97,9 @@ class Login:
     mechanisms: Mapping[str, Mechanism]
     #: The authenticated principal, and the mechanism that it used.
     principal: str | None = None
-    _proven_by: str = ""
+    _authenticated_with: str = ""
     #: The mechanism of the latest handshake.
-    _name: str = ""
+    _mechanism_name: str = ""
     _exchange: Exchange | None = field(default=None, repr=False)
 
     @property
@@ -105,7 +107,7 @@ class Login:
         """Whether the client is authenticated and no re-authentication is in progress."""
         return self.principal is not None and self._exchange is None
 
-    def on_handshake(self, name: str) -> Refused | None:
+    def on_handshake(self, name: str) -> LoginFailure | None:
         """Start a login with the mechanism `name`. Returns the failure, if any."""
         if self._exchange is not None:
             self._exchange = None
@@ -113,8 +115,8 @@ class Login:
         mechanism = self.mechanisms.get(name)
         if mechanism is None:
             reason = f"mechanism {name[:40]!r} is not enabled; the enabled mechanisms are {', '.join(self.mechanisms)}"
-            return Refused(reason, reason, ErrorCode.UNSUPPORTED_SASL_MECHANISM)
-        self._name = name
+            return LoginFailure(reason, reason, ErrorCode.UNSUPPORTED_SASL_MECHANISM)
+        self._mechanism_name = name
         self._exchange = mechanism.begin()
         return None
 
@@ -123,33 +125,33 @@ class Login:
         exchange = self._exchange
         if exchange is None:
             return _illegal_state("received a SASL token before SaslHandshake")
-        if self.principal is not None and self._name != self._proven_by:
+        if self.principal is not None and self._mechanism_name != self._authenticated_with:
             self._exchange = None
             # As in Kafka, reject the changed mechanism here and not in the handshake, because clients take a failed
             # handshake to mean an unsupported mechanism.
             reason = (
-                f"SASL mechanism '{self._name}' requested by client is not supported for re-authentication of "
-                f"mechanism '{self._proven_by}'"
+                f"SASL mechanism '{self._mechanism_name}' requested by client is not supported for "
+                f"re-authentication of mechanism '{self._authenticated_with}'"
             )
-            return Refused(reason, reason)
+            return LoginFailure(reason, reason)
         outcome = exchange.on_token(token, wall_ms)
         if isinstance(outcome, Challenge | Undecided):
             return outcome
         self._exchange = None
-        return outcome if isinstance(outcome, Refused) else self._on_proof(outcome, wall_ms)
+        return outcome if isinstance(outcome, LoginFailure) else self._on_authenticated(outcome, wall_ms)
 
-    def _on_proof(self, proof: Proven, wall_ms: int) -> LoggedIn | Refused:
-        principal = user(proof.name)
+    def _on_authenticated(self, identity: Authenticated, wall_ms: int) -> LoggedIn | LoginFailure:
+        principal = user(identity.name)
         if self.principal not in (None, principal):
             reason = "Cannot change principals during re-authentication"
-            return Refused(reason, f"{reason}, from {self.principal} to {principal}")
+            return LoginFailure(reason, f"{reason}, from {self.principal} to {principal}")
         self.principal = principal
-        self._proven_by = self._name
-        limits = [limit for limit in (self.mechanisms[self._name].session_ms_max,) if limit > 0]
-        if proof.expires_ms is not None:
-            limits.append(max(1, proof.expires_ms - wall_ms))
-        return LoggedIn(principal, proof.data, min(limits, default=0))
+        self._authenticated_with = self._mechanism_name
+        limits = [limit for limit in (self.mechanisms[self._mechanism_name].session_ms_max,) if limit > 0]
+        if identity.expires_ms is not None:
+            limits.append(max(1, identity.expires_ms - wall_ms))
+        return LoggedIn(principal, identity.data, min(limits, default=0))
 
 
-def _illegal_state(reason: str) -> Refused:
-    return Refused(reason, reason, ErrorCode.ILLEGAL_SASL_STATE)
+def _illegal_state(reason: str) -> LoginFailure:
+    return LoginFailure(reason, reason, ErrorCode.ILLEGAL_SASL_STATE)

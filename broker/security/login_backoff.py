@@ -12,7 +12,7 @@ from typing import Final
 #: The failures of an address, in quick succession, that cause no delay.
 FREE_FAILURES: Final = 20
 #: The longest delay, as a multiple of `interval_ms`.
-WAIT_MAX: Final = 10
+DELAY_INTERVALS_MAX: Final = 10
 #: The most addresses that are tracked. The address whose last failure is oldest is dropped first.
 ADDRESSES_MAX: Final = 10_000
 #: IPv6 addresses are grouped by this prefix length, which is what one subscriber usually has.
@@ -35,7 +35,7 @@ class LoginBackoff:
         until_ms = self._until_ms.get(_address_key(host)) if self._until_ms else None
         if until_ms is None:
             return 0
-        free_ms, most_ms = FREE_FAILURES * self._interval_ms, WAIT_MAX * self._interval_ms
+        free_ms, most_ms = FREE_FAILURES * self._interval_ms, DELAY_INTERVALS_MAX * self._interval_ms
         return max(0, min(until_ms - now_ms - free_ms, most_ms))
 
     def on_failure(self, host: str, now_ms: int) -> None:
@@ -46,7 +46,7 @@ class LoginBackoff:
         if len(self._until_ms) >= ADDRESSES_MAX:
             del self._until_ms[next(iter(self._until_ms))]
         # Cap the penalty, so that it ends soon after the failures stop.
-        self._until_ms[key] = min(until_ms, now_ms + 2 * (FREE_FAILURES + WAIT_MAX) * self._interval_ms)
+        self._until_ms[key] = min(until_ms, now_ms + 2 * (FREE_FAILURES + DELAY_INTERVALS_MAX) * self._interval_ms)
 
 
 def _address_key(host: str) -> str:

@@ -6,7 +6,7 @@ from typing import Protocol
 
 from broker.security.login import Exchange, Mechanism
 from broker.security.plain import PlainExchange
-from broker.security.scram import CredentialForm, Credentials, ScramExchange
+from broker.security.scram import CredentialParams, Credentials, ScramExchange
 from cluster.config.sasl import PLAIN, MechanismSettings, SaslSettings, TokenSettings
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
@@ -31,7 +31,7 @@ class MetadataCredentials:
         self._images = images
         self._secret = secret
         #: The most common salt size and iteration count for each mechanism, computed from `_counted`.
-        self._forms: dict[ScramMechanism, CredentialForm] = {}
+        self._common_params: dict[ScramMechanism, CredentialParams] = {}
         self._counted: Mapping[tuple[str, ScramMechanism], ScramCredential] = {}
 
     def scram_credential(self, user: str, mechanism: ScramMechanism) -> ScramCredential | None:
@@ -41,19 +41,21 @@ class MetadataCredentials:
         # This random id is created when the cluster is bootstrapped. All nodes know it, and no client does.
         return self._images().image.founding_id or self._secret
 
-    def usual_form(self, mechanism: ScramMechanism) -> CredentialForm:
-        known = self._images().image.scram_credentials
-        if known is not self._counted:
-            self._counted = known
-            self._forms.clear()
-        if mechanism not in self._forms:
-            forms = Counter(
-                CredentialForm(len(each.salt), each.iterations)
-                for (_, kind), each in known.items()
+    def most_common_params(self, mechanism: ScramMechanism) -> CredentialParams:
+        credentials = self._images().image.scram_credentials
+        if credentials is not self._counted:
+            self._counted = credentials
+            self._common_params.clear()
+        if mechanism not in self._common_params:
+            counts = Counter(
+                CredentialParams(len(each.salt), each.iterations)
+                for (_, kind), each in credentials.items()
                 if kind is mechanism
             )
-            self._forms[mechanism] = max(forms, key=lambda form: (forms[form], form), default=CredentialForm())
-        return self._forms[mechanism]
+            self._common_params[mechanism] = max(
+                counts, key=lambda params: (counts[params], params), default=CredentialParams()
+            )
+        return self._common_params[mechanism]
 
 
 def build_mechanisms(
@@ -65,15 +67,16 @@ def build_mechanisms(
 ) -> dict[str, Mechanism]:
     """Return the mechanisms by name. `token_exchange` builds the validator for OAUTHBEARER, if that is enabled."""
 
-    def begin(name: str, own: MechanismSettings) -> Callable[[], Exchange]:
+    def begin(name: str, mechanism_settings: MechanismSettings) -> Callable[[], Exchange]:
         if name == PLAIN:
-            return lambda: PlainExchange(own.users)
+            return lambda: PlainExchange(mechanism_settings.users)
         if name in _SCRAM:
             return lambda: ScramExchange(_SCRAM[name], credentials, new_nonce)
-        assert own.tokens is not None, "OAUTHBEARER has token settings"
-        return token_exchange(own.tokens)
+        assert mechanism_settings.tokens is not None, "OAUTHBEARER has token settings"
+        return token_exchange(mechanism_settings.tokens)
 
     mechanisms: Mapping[str, MechanismSettings] = settings.mechanisms
     return {
-        name: Mechanism(begin=begin(name, own), session_ms_max=own.session_ms_max) for name, own in mechanisms.items()
+        name: Mechanism(begin=begin(name, mechanism_settings), session_ms_max=mechanism_settings.session_ms_max)
+        for name, mechanism_settings in mechanisms.items()
     }

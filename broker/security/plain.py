@@ -4,9 +4,9 @@ import hashlib
 import hmac
 from collections.abc import Mapping
 
-from broker.security.login import Proven, Refused
+from broker.security.login import Authenticated, LoginFailure
 
-_WRONG = "Authentication failed: Invalid username or password"
+_INVALID_CREDENTIALS = "Authentication failed: Invalid username or password"
 
 
 class PlainExchange:
@@ -15,32 +15,32 @@ class PlainExchange:
     def __init__(self, users: Mapping[str, str]) -> None:
         self._users = users
 
-    def on_token(self, token: bytes, wall_ms: int) -> Proven | Refused:
+    def on_token(self, token: bytes, wall_ms: int) -> Authenticated | LoginFailure:
         try:
             parts = token.decode().split("\0")
         except UnicodeDecodeError:
             return _malformed("the token is not valid UTF-8")
         if len(parts) != 3:
             return _malformed(f"the token has {len(parts)} parts, not 3")
-        acts_as, name, password = parts
+        authorization_id, name, password = parts
         if not name or not password:
             return _malformed("the name is empty" if not name else "the password is empty")
         expected = self._users.get(name)
         # Compare digests of equal length, even for an unknown user, so that the timing reveals nothing.
-        is_right = hmac.compare_digest(_digest(password), _digest(expected or ""))
+        is_correct = hmac.compare_digest(_digest(password), _digest(expected or ""))
         if expected is None:
-            return Refused(_WRONG, "there is no such user")
-        if not is_right:
-            return Refused(_WRONG, f"wrong password for user {name!r}")
-        if acts_as not in ("", name):
+            return LoginFailure(_INVALID_CREDENTIALS, "there is no such user")
+        if not is_correct:
+            return LoginFailure(_INVALID_CREDENTIALS, f"wrong password for user {name!r}")
+        if authorization_id not in ("", name):
             reason = "Authentication failed: Client requested an authorization id that is different from username"
-            return Refused(reason, f"user {name!r} requested another user's authorization id")
-        return Proven(name)
+            return LoginFailure(reason, f"user {name!r} requested another user's authorization id")
+        return Authenticated(name)
 
 
 def _digest(text: str) -> bytes:
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).digest()
 
 
-def _malformed(reason: str) -> Refused:
-    return Refused(f"Invalid SASL/PLAIN response: {reason}", reason)
+def _malformed(reason: str) -> LoginFailure:
+    return LoginFailure(f"Invalid SASL/PLAIN response: {reason}", reason)

@@ -12,22 +12,22 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
-from broker.security.login import WRONG, Challenge, Proven, Refused
+from broker.security.login import INVALID_CREDENTIALS, Authenticated, Challenge, LoginFailure
 from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, keyed
 
 _NONCE: Final = r"r=(?P<nonce>[!-+\--~]+)"
 #: The first message: n or y (no channel binding), an authorization id, the name, the client's nonce, extensions.
-_FIRST: Final = re.compile(
+_CLIENT_FIRST: Final = re.compile(
     rf"(?P<header>[ny],(?:a=(?P<acts_as>[^,]+))?,)(?P<bare>n=(?P<name>[^,]+),{_NONCE}(?P<more>,.*)?)", re.DOTALL
 )
 _BASE64: Final = "[A-Za-z0-9+/=]"
-_FINAL: Final = re.compile(
+_CLIENT_FINAL: Final = re.compile(
     rf"(?P<unproven>c=(?P<binding>{_BASE64}*),{_NONCE}(?:,.*)?),p=(?P<proof>{_BASE64}+)", re.DOTALL
 )
 #: The escapes for a comma and an equals sign in a name.
 _ESCAPES: Final = {"=2C": ",", "=3D": "="}
 #: The extension that marks a login by delegation token. This server has no such tokens.
-_BY_TOKEN: Final = ",tokenauth=true"
+_TOKEN_EXTENSION: Final = ",tokenauth=true"
 
 
 class Credentials(Protocol):
@@ -39,12 +39,12 @@ class Credentials(Protocol):
         """Return the key from which decoy salts are derived. It is the same on all brokers and unknown to clients."""
         ...
 
-    def usual_form(self, mechanism: ScramMechanism) -> "CredentialForm":
+    def most_common_params(self, mechanism: ScramMechanism) -> "CredentialParams":
         """Return the salt size and iteration count that most users have."""
         ...
 
 
-class CredentialForm(NamedTuple):
+class CredentialParams(NamedTuple):
     """The parameters of a credential that a client can see and that are not random."""
 
     salt_size: int = 16
@@ -58,9 +58,9 @@ class ScramExchange:
         self._mechanism = mechanism
         self._credentials = credentials
         self._new_nonce = new_nonce
-        self._wrong = f"{WRONG}{mechanism.sasl_name}"
-        self._name = ""
-        self._acts_as = ""
+        self._failure_message = f"{INVALID_CREDENTIALS}{mechanism.sasl_name}"
+        self._user_name = ""
+        self._authorization_id = ""
         self._exists = False
         #: None until the first message has named the user.
         self._credential: ScramCredential | None = None
@@ -69,21 +69,21 @@ class ScramExchange:
         #: The start of RFC 5802's AuthMessage: the messages so far, over which the proof is computed.
         self._transcript = ""
 
-    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused:
+    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Authenticated | LoginFailure:
         try:
             text = token.decode()
         except UnicodeDecodeError:
-            return self._refused("a message is not valid UTF-8")
+            return self._failure("a message is not valid UTF-8")
         return self._on_first(text) if self._credential is None else self._on_final(text, self._credential)
 
-    def _on_first(self, text: str) -> Challenge | Refused:
-        match = _FIRST.fullmatch(text)
-        name = None if match is None else _name(match["name"])
+    def _on_first(self, text: str) -> Challenge | LoginFailure:
+        match = _CLIENT_FIRST.fullmatch(text)
+        name = None if match is None else _user_name(match["name"])
         if match is None or name is None:
-            return self._refused("the first message is malformed")
-        self._name, self._acts_as = name, _name(match["acts_as"] or "") or ""
+            return self._failure("the first message is malformed")
+        self._user_name, self._authorization_id = name, _user_name(match["acts_as"] or "") or ""
         found = None
-        if _BY_TOKEN not in (match["more"] or "").lower():
+        if _TOKEN_EXTENSION not in (match["more"] or "").lower():
             found = self._credentials.scram_credential(name, self._mechanism)
         self._exists = found is not None
         credential = self._credential = found or self._decoy(name)
@@ -93,35 +93,35 @@ class ScramExchange:
         self._transcript = f"{match['bare']},{challenge}"
         return Challenge(challenge.encode())
 
-    def _on_final(self, text: str, credential: ScramCredential) -> Proven | Refused:
-        match = _FINAL.fullmatch(text)
+    def _on_final(self, text: str, credential: ScramCredential) -> Authenticated | LoginFailure:
+        match = _CLIENT_FINAL.fullmatch(text)
         if match is None:
-            return self._refused("the last message is malformed")
+            return self._failure("the last message is malformed")
         try:
             binding, proof = (base64.b64decode(match[part], validate=True) for part in ("binding", "proof"))
         except binascii.Error:
-            return self._refused("the last message is malformed")
+            return self._failure("the last message is malformed")
         repeated = match["nonce"].removesuffix(self._nonce)
         if repeated and repeated != match["nonce"] and self._nonce.startswith(repeated):
             # Apache Kafka rejects this too, since 4.0.
-            return self._refused("the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client")
+            return self._failure("the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client")
         if match["nonce"] != self._nonce or binding != self._binding:
-            return self._refused("the last message belongs to another login")
+            return self._failure("the last message belongs to another login")
         auth_message = f"{self._transcript},{match['unproven']}".encode()
         signature = keyed(self._mechanism, credential.stored_key, auth_message)
         if len(proof) != len(signature):
-            return self._refused("the proof has the wrong length")
+            return self._failure("the proof has the wrong length")
         client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
         stored_key = hashlib.new(self._mechanism.hash_name, client_key).digest()
-        is_right = hmac.compare_digest(stored_key, credential.stored_key)
+        is_correct = hmac.compare_digest(stored_key, credential.stored_key)
         if not self._exists:
-            return self._refused("there is no such user")
-        if not is_right:
-            return self._refused(f"wrong password for user {self._name!r}")
-        if self._acts_as not in ("", self._name):
-            return self._refused(f"user {self._name!r} requested another user's authorization id")
+            return self._failure("there is no such user")
+        if not is_correct:
+            return self._failure(f"wrong password for user {self._user_name!r}")
+        if self._authorization_id not in ("", self._user_name):
+            return self._failure(f"user {self._user_name!r} requested another user's authorization id")
         verifier = keyed(self._mechanism, credential.server_key, auth_message)
-        return Proven(self._name, b"v=" + base64.b64encode(verifier))
+        return Authenticated(self._user_name, b"v=" + base64.b64encode(verifier))
 
     def _decoy(self, name: str) -> ScramCredential:
         """Return the fake credential for an unknown user."""
@@ -129,19 +129,19 @@ class ScramExchange:
         def secret(purpose: str) -> bytes:
             return keyed(self._mechanism, self._credentials.decoy_key(), f"{purpose} {name}".encode())
 
-        form = self._credentials.usual_form(self._mechanism)
+        params = self._credentials.most_common_params(self._mechanism)
         return ScramCredential(
-            salt=secret("salt")[: form.salt_size],
+            salt=secret("salt")[: params.salt_size],
             stored_key=secret("stored"),
             server_key=secret("server"),
-            iterations=form.iterations,
+            iterations=params.iterations,
         )
 
-    def _refused(self, reason: str) -> Refused:
-        return Refused(self._wrong, reason)
+    def _failure(self, reason: str) -> LoginFailure:
+        return LoginFailure(self._failure_message, reason)
 
 
-def _name(escaped: str) -> str | None:
+def _user_name(escaped: str) -> str | None:
     """Return the unescaped name; None if it contains an unescaped equals sign."""
     found = re.sub("=2C|=3D", lambda match: _ESCAPES[match[0]], escaped)
     return None if "=" in re.sub("=2C|=3D", "", escaped) else found

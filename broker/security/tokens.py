@@ -12,15 +12,15 @@ from typing import Any, Final, NamedTuple, Protocol
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
 
-from broker.security.login import Proven
-from broker.security.oauthbearer import TokenRefused, UnknownKey
+from broker.security.login import Authenticated
+from broker.security.oauthbearer import InvalidToken, UnknownKey
 from cluster.config.sasl import TokenSettings
 
 #: The signature algorithms that are allowed for each kind of key.
 _RSA: Final = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 _CURVES: Final = {"secp256r1": ("ES256",), "secp384r1": ("ES384",), "secp521r1": ("ES512",), "secp256k1": ("ES256K",)}
 #: The most keys to try for a token that has no key id.
-_TRIED_MAX: Final = 8
+_KEYS_TRIED_MAX: Final = 8
 
 
 class VerificationKey(NamedTuple):
@@ -82,37 +82,37 @@ class SignedTokens:
         self._settings = settings
         self._keys = keys
 
-    def validate(self, token: str, wall_ms: int) -> Proven:
+    def validate(self, token: str, wall_ms: int) -> Authenticated:
         settings = self._settings
-        claims = _claims(self._verified(token))
+        claims = _claims(self._verified_payload(token))
         _check_times(claims, wall_ms, settings.clock_skew_ms, needs_issued_at=True)
         if settings.issuer is not None and claims.get("iss") != settings.issuer:
-            raise TokenRefused("the issuer (iss) does not match sasl.oauthbearer.expected.issuer")
+            raise InvalidToken("the issuer (iss) does not match sasl.oauthbearer.expected.issuer")
         audiences = claims.get("aud", [])
         audiences = audiences if isinstance(audiences, list) else [audiences]
         if (audiences or settings.audiences) and not any(each in settings.audiences for each in audiences):
-            raise TokenRefused("the audience (aud) does not match sasl.oauthbearer.expected.audience")
+            raise InvalidToken("the audience (aud) does not match sasl.oauthbearer.expected.audience")
         _scope(claims, settings.scope_claim)
-        return Proven(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
+        return Authenticated(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
 
-    def _verified(self, token: str) -> bytes:
+    def _verified_payload(self, token: str) -> bytes:
         """Verify the token's signature and return its payload."""
         try:
             header = jwt.get_unverified_header(token)
         except jwt.PyJWTError:
-            raise TokenRefused("the token is not a signed JWT") from None
+            raise InvalidToken("the token is not a signed JWT") from None
         algorithm, key_id = str(header.get("alg")), header.get("kid")
-        named = list(self._keys.find(key_id))
-        candidates = [key for key in named if algorithm in key.algorithms]
+        keys_with_id = list(self._keys.find(key_id))
+        candidates = [key for key in keys_with_id if algorithm in key.algorithms]
         if not candidates:
-            refusal = TokenRefused if named else UnknownKey
-            raise refusal(f"the signing key is unknown (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
-        for key in candidates[:_TRIED_MAX]:
+            error_class = InvalidToken if keys_with_id else UnknownKey
+            raise error_class(f"the signing key is unknown (kid {str(key_id)[:40]!r}, alg {algorithm[:10]!r})")
+        for key in candidates[:_KEYS_TRIED_MAX]:
             try:
                 return bytes(jwt.PyJWS().decode(token, key.key, algorithms=[algorithm]))
             except jwt.PyJWTError:
                 pass
-        raise TokenRefused("the signature is invalid")
+        raise InvalidToken("the signature is invalid")
 
 
 class UnsignedTokens:
@@ -121,22 +121,22 @@ class UnsignedTokens:
     def __init__(self, settings: TokenSettings) -> None:
         self._settings = settings
 
-    def validate(self, token: str, wall_ms: int) -> Proven:
+    def validate(self, token: str, wall_ms: int) -> Authenticated:
         settings = self._settings
         try:
             found = jwt.PyJWS().decode_complete(token, options={"verify_signature": False})
         except jwt.PyJWTError:
-            raise TokenRefused("the token is not a JWT") from None
+            raise InvalidToken("the token is not a JWT") from None
         if found["header"].get("alg") != "none" or found["signature"]:
-            raise TokenRefused("the token is signed, but no JWKS endpoint is configured")
+            raise InvalidToken("the token is signed, but no JWKS endpoint is configured")
         claims = _claims(found["payload"])
         _check_times(claims, wall_ms, settings.clock_skew_ms, needs_issued_at=False)
-        if (_ms(claims, "iat") or 0) > wall_ms + settings.clock_skew_ms:
-            raise TokenRefused("the token was issued in the future")
+        if (_time_claim_ms(claims, "iat") or 0) > wall_ms + settings.clock_skew_ms:
+            raise InvalidToken("the token was issued in the future")
         missing = settings.required_scope - _scope(claims, settings.scope_claim)
         if missing:
-            raise TokenRefused("the token lacks a required scope", scope=" ".join(sorted(settings.required_scope)))
-        return Proven(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
+            raise InvalidToken("the token lacks a required scope", scope=" ".join(sorted(settings.required_scope)))
+        return Authenticated(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))
 
 
 def _claims(payload: bytes) -> Mapping[str, Any]:
@@ -145,36 +145,40 @@ def _claims(payload: bytes) -> Mapping[str, Any]:
     except (ValueError, RecursionError):
         claims = None
     if not isinstance(claims, dict):
-        raise TokenRefused("the claims are not a JSON object")
+        raise InvalidToken("the claims are not a JSON object")
     return claims
 
 
 def _check_times(claims: Mapping[str, Any], wall_ms: int, skew_ms: int, *, needs_issued_at: bool) -> None:
-    expiry_ms, issued_ms, begins_ms = _expiry_ms(claims), _ms(claims, "iat"), _ms(claims, "nbf")
+    expiry_ms, issued_ms, not_before_ms = (
+        _expiry_ms(claims),
+        _time_claim_ms(claims, "iat"),
+        _time_claim_ms(claims, "nbf"),
+    )
     if issued_ms is None and needs_issued_at:
-        raise TokenRefused("the issue time (iat) is missing")
+        raise InvalidToken("the issue time (iat) is missing")
     if expiry_ms <= wall_ms - skew_ms:
-        raise TokenRefused("the token has expired")
-    if begins_ms is not None and begins_ms > wall_ms + skew_ms:
-        raise TokenRefused("the token is not valid yet (nbf)")
+        raise InvalidToken("the token has expired")
+    if not_before_ms is not None and not_before_ms > wall_ms + skew_ms:
+        raise InvalidToken("the token is not valid yet (nbf)")
     if issued_ms is not None and issued_ms > expiry_ms:
-        raise TokenRefused("the token expired before it was issued")
+        raise InvalidToken("the token expired before it was issued")
 
 
 def _expiry_ms(claims: Mapping[str, Any]) -> int:
-    found = _ms(claims, "exp")
+    found = _time_claim_ms(claims, "exp")
     if found is None:
-        raise TokenRefused("the expiration time (exp) is missing")
+        raise InvalidToken("the expiration time (exp) is missing")
     return found
 
 
-def _ms(claims: Mapping[str, Any], name: str) -> int | None:
+def _time_claim_ms(claims: Mapping[str, Any], name: str) -> int | None:
     """Return a time claim in milliseconds. Tokens give it in seconds, possibly with a fraction."""
     value = claims.get(name)
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < _SECONDS_MAX:
-        raise TokenRefused(f"the claim {name} is not a valid time")
+        raise InvalidToken(f"the claim {name} is not a valid time")
     return int(value * 1000)
 
 
@@ -185,7 +189,7 @@ _SECONDS_MAX: Final = 10**12
 def _name(claims: Mapping[str, Any], claim: str) -> str:
     name = claims.get(claim)
     if not isinstance(name, str) or not name.strip():
-        raise TokenRefused(f"the user name ({claim}) is missing")
+        raise InvalidToken(f"the user name ({claim}) is missing")
     return name.strip()
 
 
@@ -194,5 +198,5 @@ def _scope(claims: Mapping[str, Any], claim: str) -> frozenset[str]:
     value = claims.get(claim)
     words = value.split() if isinstance(value, str) else [] if value is None else value
     if not isinstance(words, list) or not all(isinstance(word, str) and word.strip() for word in words):
-        raise TokenRefused(f"the scope ({claim}) is neither a string nor a list of strings")
+        raise InvalidToken(f"the scope ({claim}) is neither a string nor a list of strings")
     return frozenset(words)

@@ -128,7 +128,7 @@ class NodeAuth:
             return True
         image = self.image()
         # Before the metadata arrives there are no ACLs, which must not be treated as "allow everyone".
-        rules = self._rules if image.cluster_id else self._rules._replace(open_by_default=False)
+        rules = self._rules if image.cluster_id else self._rules._replace(allow_if_no_acl=False)
         subject = Authorizer(image.acls, rules).subject(principal, host)
         return subject.may(AclOperation.CLUSTER_ACTION, CLUSTER)
 

@@ -9,7 +9,7 @@ import secrets
 from collections.abc import Callable
 
 from broker.security import plain, scram
-from broker.security.login import Challenge, Exchange, Proven, Refused
+from broker.security.login import Authenticated, Challenge, Exchange, LoginFailure
 from broker.security.login_backoff import LoginBackoff
 from client.security import mechanisms
 from cluster.config.node_links import NodeLogin
@@ -78,11 +78,11 @@ class NodeSasl:
             token = await stream.recv()
             await asyncio.sleep(self._backoff.wait_ms(host, self._clock.now_ms()) / 1000)
             step = exchange.on_token(token, self._clock.wall_ms())
-            if isinstance(step, Refused):
+            if isinstance(step, LoginFailure):
                 self._backoff.on_failure(host, self._clock.now_ms())
                 await asyncio.sleep(self._failure_delay_ms / 1000)
-                raise LoginFailed(step.told) from LoginFailed(step.reason)
-            if isinstance(step, Proven):
+                raise LoginFailed(step.client_message) from LoginFailed(step.reason)
+            if isinstance(step, Authenticated):
                 on_authenticated(user(step.name))
                 await stream.send(step.data)
                 return
@@ -141,8 +141,8 @@ class _KnownUsers:
     def decoy_key(self) -> bytes:
         return self._decoy_key
 
-    def usual_form(self, mechanism: ScramMechanism) -> scram.CredentialForm:
-        return scram.CredentialForm()
+    def most_common_params(self, mechanism: ScramMechanism) -> scram.CredentialParams:
+        return scram.CredentialParams()
 
 
 def _nonce() -> str:

@@ -25,7 +25,9 @@ def test_listeners_open_when_the_keys_are_read(tmp_path):
     command = [sys.executable, "-m", "blumfeld", "serve", "--no-environment", *(f"--set={each}" for each in settings)]
     with TokenIssuer() as issuer, log.open("w") as output, subprocess.Popen(command, stderr=output) as node:
         try:
-            wait_for(lambda: log.read_text().count("OAUTHBEARER logins are not possible yet") > 3 or None, "four attempts")
+            wait_for(
+                lambda: log.read_text().count("OAUTHBEARER logins are not possible yet") > 3 or None, "four attempts"
+            )
             with pytest.raises(ConnectionRefusedError):
                 socket.create_connection(("127.0.0.1", port))
             keys.write_text(json.dumps({"keys": [issuer.public_key]}))

@@ -169,19 +169,19 @@ def test_the_same_entries_allow_the_same(clusters: Clusters) -> None:
         administrator.quietly(DeleteAclsRequest(filters=[DeleteAclsFilter(**any_entry)]), 3)
         create(administrator, entries)
         administrator.until(DescribeAclsRequest(**any_entry), partial(has_entries, len(entries)), 3)
-        authorizer = Authorizer(entries, AccessRules(open_by_default=True))
+        authorizer = Authorizer(entries, AccessRules(allow_if_no_acl=True))
         for host, talk in users.items():
             subject = authorizer.subject(ANONYMOUS, host)
             for answered in talk.quietly(wanted, 12).topics:
                 topic = AclResourceType.TOPIC, answered.name
-                may_know = answered.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
-                assert may_know is subject.may(AclOperation.DESCRIBE, topic), (seed, host, topic)
-                if may_know:
+                may_describe_topic = answered.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
+                assert may_describe_topic is subject.may(AclOperation.DESCRIBE, topic), (seed, host, topic)
+                if may_describe_topic:
                     allowed = subject.operations(topic) & TOPIC_OPERATIONS
                     assert allowed == answered.topic_authorized_operations, (seed, host, topic)
             producer = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000)
             may_write = talk.quietly(producer, 4).error_code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-            assert may_write is subject.may_somewhere(AclOperation.WRITE, AclResourceType.TOPIC), (seed, host)
+            assert may_write is subject.may_on_any_resource(AclOperation.WRITE, AclResourceType.TOPIC), (seed, host)
 
 
 def has_entries(count: int, answer: DescribeAclsResponse) -> bool:

@@ -15,7 +15,7 @@ from typing import Any, Final
 import pytest
 
 from broker.api.produce.bursts import Burst
-from broker.api.produce.refused_batches import ProducerPartition, RefusedBatches
+from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
 from broker.api.produce.verification_queue import VerificationQueue
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.groups.classic.group import ClassicGroup
@@ -26,8 +26,8 @@ from broker.coordinator.groups.offsets import CommittedOffset, OffsetRef, Offset
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.runtime import _NO_PRODUCER, Coordinator
 from broker.coordinator.transactions import shard
-from broker.coordinator.transactions.markers import Markers
-from broker.coordinator.transactions.shard import Decided, TransactionShard
+from broker.coordinator.transactions.markers import MarkerSender
+from broker.coordinator.transactions.shard import Decision, TransactionShard
 from broker.coordinator.transactions.transaction import State, Transaction
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import FlushPlan, PartitionLog
@@ -275,18 +275,18 @@ def repeated_batches_are_appended_again(patch: Patch) -> None:
 
 
 def batches_overtake_a_refused_one(patch: Patch) -> None:
-    patch.setattr(RefusedBatches, "check", lambda *_arguments: None)
+    patch.setattr(RejectedBatches, "check", lambda *_arguments: None)
 
 
 def nobody_waits_for_a_refused_batch_that_is_written(patch: Patch) -> None:
-    right = RefusedBatches.check
+    right = RejectedBatches.check
 
-    def check(self: RefusedBatches, way: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
+    def check(self: RejectedBatches, way: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
         known = self._first.get(way)
         if known is None or next_sequence in (None, known.sequence):
             right(self, way, header, next_sequence)
 
-    patch.setattr(RefusedBatches, "check", check)
+    patch.setattr(RejectedBatches, "check", check)
 
 
 # Controllers.
@@ -340,7 +340,7 @@ def commits_are_taken_of_any_generation(patch: Patch) -> None:
         self: ClassicGroup, _caller: Any, member_id: str, instance_id: str | None, _: int, _commits: Any, **_more: Any
     ) -> None:
         if self.members:
-            self.members.known(member_id, instance_id)
+            self.members.lookup(member_id, instance_id)
 
     patch.setattr(ClassicGroup, "check_commit", check_commit)
 
@@ -386,9 +386,9 @@ def answers_of_coordinators_do_not_wait_for_the_isr(patch: Patch) -> None:
             if effects.records:
                 self._append(led, effects.records, effects.transaction or _NO_PRODUCER)
             for reply in effects.replies:
-                reply.waiter.answer(reply.response)
+                reply.waiter.respond(reply.response)
 
-    patch.setattr(Coordinator, "_carry_out", carry_out)
+    patch.setattr(Coordinator, "_apply_effects", carry_out)
 
 
 def sessions_end_while_an_assignment_waits(patch: Patch) -> None:
@@ -405,16 +405,16 @@ def decisions_die_with_their_coordinator(patch: Patch) -> None:
 
     right = TransactionShard.on_loaded
     patch.setattr(TransactionShard, "on_loaded", on_loaded)
-    patch.setattr("broker.coordinator.transactions.shard._REMINDER_MS", 1 << 40)
+    patch.setattr("broker.coordinator.transactions.shard._RESEND_MS", 1 << 40)
 
 
 def one_partition_is_not_told_how_a_transaction_ends(patch: Patch) -> None:
-    right = Markers.answer
+    right = MarkerSender.respond
 
-    def answer(self: Markers, decided: Decided) -> None:
+    def respond(self: MarkerSender, decided: Decision) -> None:
         right(self, decided._replace(partitions=decided.partitions[:-1]))
 
-    patch.setattr(Markers, "answer", answer)
+    patch.setattr(MarkerSender, "respond", respond)
 
 
 def a_new_producer_keeps_the_epoch_of_the_old_one(patch: Patch) -> None:
@@ -429,7 +429,7 @@ def a_new_producer_keeps_the_epoch_of_the_old_one(patch: Patch) -> None:
 
 
 def nobody_asks_whether_a_partition_is_in_the_transaction(patch: Patch) -> None:
-    patch.setattr(VerificationQueue, "is_settled", lambda *_arguments: True)
+    patch.setattr(VerificationQueue, "can_append", lambda *_arguments: True)
     right = ProducerStates.check
     patch.setattr(ProducerStates, "check", lambda self, header, **_more: right(self, header, transaction_verified=True))
 
@@ -455,15 +455,15 @@ def open_transactions_are_forgotten_by_a_restart(patch: Patch) -> None:
 
 
 def offsets_count_before_their_transaction_is_committed(patch: Patch) -> None:
-    def put_open(self: OffsetStore, _producer: Producer, ref: OffsetRef, committed: CommittedOffset | None) -> None:
+    def put_pending(self: OffsetStore, _producer: Producer, ref: OffsetRef, committed: CommittedOffset | None) -> None:
         if committed is not None:
             self.put(ref, committed)
 
-    patch.setattr(OffsetStore, "put_open", put_open)
+    patch.setattr(OffsetStore, "put_pending", put_pending)
 
 
 def unstable_offsets_are_told(patch: Patch) -> None:
-    patch.setattr(OffsetStore, "is_open", lambda _self, _ref: False)
+    patch.setattr(OffsetStore, "has_pending", lambda _self, _ref: False)
 
 
 def transactions_may_stay_open_for_ever(patch: Patch) -> None:
@@ -548,7 +548,7 @@ MUTANTS: Final = (
     Mutant(repeated_batches_are_appended_again, ("S15", "duplicate")),
     Mutant(batches_overtake_a_refused_one, ("S15", "lost-write")),
     Mutant(
-        nobody_waits_for_a_refused_batch_that_is_written, test="tests/unit/broker/api/produce/test_refused_batches.py"
+        nobody_waits_for_a_refused_batch_that_is_written, test="tests/unit/broker/api/produce/test_rejected_batches.py"
     ),
     Mutant(changes_of_the_isr_are_not_compared, test="tests/unit/controller/test_isr.py"),
     Mutant(

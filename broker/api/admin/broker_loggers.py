@@ -36,11 +36,11 @@ def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool
 
     A logger whose level is deleted inherits that of its nearest parent.
     """
-    known = _loggers()
+    loggers = _loggers()
     for name, operation, level in changes:
         if operation not in (ConfigOperation.SET, ConfigOperation.DELETE):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "a logger's level supports only SET and DELETE")
-        if name not in known:
+        if name not in loggers:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Logger {name[:200]} does not exist!")
         if operation == ConfigOperation.DELETE and name == ROOT:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the level of the root logger cannot be deleted")
@@ -51,7 +51,7 @@ def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool
     if validate_only:
         return
     for name, operation, level in changes:
-        known[name].setLevel(
+        loggers[name].setLevel(
             LEVELS[level] if operation == ConfigOperation.SET and level is not None else logging.NOTSET
         )
 

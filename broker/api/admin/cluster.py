@@ -10,7 +10,7 @@ without partitions means all of them, and its response omits those that need no 
 from collections.abc import Iterable
 from typing import Final
 
-from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED
+from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED
 from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, live_brokers
 from broker.metadata.commands import Controller, decided
 from broker.requests.registry import serves
@@ -48,11 +48,11 @@ class ClusterApi:
     @serves(DESCRIBE_CLUSTER, "0-2")
     def describe_cluster(self, request: DescribeClusterRequest, context: RequestContext) -> DescribeClusterResponse:
         if request.endpoint_type != BROKERS:
-            known = request.endpoint_type == CONTROLLERS
+            is_known_type = request.endpoint_type == CONTROLLERS
             return DescribeClusterResponse(
-                error_code=ErrorCode.MISMATCHED_ENDPOINT_TYPE if known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
+                error_code=ErrorCode.MISMATCHED_ENDPOINT_TYPE if is_known_type else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
                 error_message="this endpoint is a broker"
-                if known
+                if is_known_type
                 else f"unknown endpoint type {request.endpoint_type}",
             )
         image = self._images.image
@@ -66,7 +66,7 @@ class ClusterApi:
                 for b in sorted([*brokers, *fenced])
             ],
             cluster_authorized_operations=(
-                CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else NOT_ASKED
+                CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else OPERATIONS_NOT_REQUESTED
             ),
         )
 
@@ -83,7 +83,7 @@ class ElectionsApi:
             for number in topic.partitions
         )
         if request.election_type not in frozenset(ElectionType):
-            return _all_refused(partitions, ErrorCode.INVALID_REQUEST, "unknown election type")
+            return _all_failed(partitions, ErrorCode.INVALID_REQUEST, "unknown election type")
         command = ElectLeaders(
             election=ElectionType(request.election_type),
             partitions=partitions,
@@ -92,7 +92,7 @@ class ElectionsApi:
         )
         result = await decided(self._controller, command, request.timeout_ms)
         if isinstance(result, CommandFailed):
-            return _all_refused(partitions, result.error_code, result.message)
+            return _all_failed(partitions, result.error_code, result.message)
         by_topic: dict[str, list[PartitionResult]] = {}
         for elected in result.partitions:
             by_topic.setdefault(elected.topic, []).append(
@@ -121,7 +121,7 @@ class UnregisterBrokerApi:
         return UnregisterBrokerResponse()
 
 
-def _all_refused(partitions: Iterable[TopicPartition], code: ErrorCode, message: str) -> ElectLeadersResponse:
+def _all_failed(partitions: Iterable[TopicPartition], code: ErrorCode, message: str) -> ElectLeadersResponse:
     by_topic: dict[str, list[PartitionResult]] = {}
     for topic, number in partitions:
         result = PartitionResult(partition_id=number, error_code=code, error_message=message)

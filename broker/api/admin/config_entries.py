@@ -20,7 +20,7 @@ from cluster.metadata.records import ResourceType
 from cluster.value_class import value_class
 
 #: Keys in coarser units, which apply when the key in milliseconds is unset.
-_COARSER: Final = {
+_COARSER_UNIT_KEYS: Final = {
     "log.retention.ms": ("log.retention.minutes", "log.retention.hours"),
     "log.roll.ms": ("log.roll.hours",),
 }
@@ -78,12 +78,12 @@ class ConfigEntries:
 
     def of_topic(self, image: MetadataImage, topic: str) -> Iterator[ConfigEntry]:
         """Yield the entries of a topic, sorted by name."""
-        own = image.topic_config(topic)
+        overrides = image.topic_config(topic)
         for name in sorted(TOPIC_KEYS):
             key = TOPIC_KEYS[name]
-            synonyms = [Synonym(name, own[name], ConfigSource.TOPIC)] if name in own else []
+            synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
             if key.broker_key:
-                synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER.get(key.broker_key, ())))
+                synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER_UNIT_KEYS.get(key.broker_key, ())))
             else:
                 synonyms.append(Synonym(name, key.default, ConfigSource.DEFAULT))
             value = self._topic_configs.text(image, topic, name)
@@ -91,11 +91,11 @@ class ConfigEntries:
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the entries of this broker, sorted by name."""
-        own = image.broker_config(self._broker_id)
-        for name in sorted({*BROKER_KEYS, *own}):
+        overrides = image.broker_config(self._broker_id)
+        for name in sorted({*BROKER_KEYS, *overrides}):
             key = BROKER_KEYS.get(name)
             if key is None:
-                yield _unknown(name, ConfigSource.DYNAMIC_BROKER)
+                yield _unknown_key_entry(name, ConfigSource.DYNAMIC_BROKER)
                 continue
             synonyms = self._broker_synonyms(image, (name,))
             if name in self._aliases:
@@ -109,17 +109,17 @@ class ConfigEntries:
         for name in sorted(values):
             key = BROKER_KEYS.get(name)
             if key is None:
-                yield _unknown(name, ConfigSource.DYNAMIC_DEFAULT_BROKER)
+                yield _unknown_key_entry(name, ConfigSource.DYNAMIC_DEFAULT_BROKER)
             else:
                 synonym = Synonym(name, values[name], ConfigSource.DYNAMIC_DEFAULT_BROKER)
                 yield _entry(key, values[name], [synonym], read_only=False)
 
     def of_group(self, image: MetadataImage, group_id: str) -> Iterator[ConfigEntry]:
         """Yield the entries of a group, sorted by name. The group need not exist."""
-        own = image.configs.get((ResourceType.GROUP, group_id), {})
+        overrides = image.configs.get((ResourceType.GROUP, group_id), {})
         for name in sorted(GROUP_KEYS):
             key = GROUP_KEYS[name]
-            synonyms = [Synonym(name, own[name], ConfigSource.GROUP)] if name in own else []
+            synonyms = [Synonym(name, overrides[name], ConfigSource.GROUP)] if name in overrides else []
             if key.broker_key in BROKER_KEYS:
                 synonyms += self._broker_synonyms(image, (key.broker_key,))
             else:
@@ -128,11 +128,13 @@ class ConfigEntries:
 
     def of_client_metrics(self, image: MetadataImage, subscription: str) -> Iterator[ConfigEntry]:
         """Yield the entries of a client metrics subscription, sorted by name."""
-        own = image.configs.get((ResourceType.CLIENT_METRICS, subscription), {})
+        overrides = image.configs.get((ResourceType.CLIENT_METRICS, subscription), {})
         for name in sorted(CLIENT_METRICS_KEYS):
             key = CLIENT_METRICS_KEYS[name]
-            if name in own:
-                yield _entry(key, own[name], [Synonym(name, own[name], ConfigSource.CLIENT_METRICS)], read_only=False)
+            if name in overrides:
+                yield _entry(
+                    key, overrides[name], [Synonym(name, overrides[name], ConfigSource.CLIENT_METRICS)], read_only=False
+                )
             else:
                 yield ConfigEntry(key, key.default, ConfigSource.DEFAULT, (), read_only=False)
 
@@ -160,7 +162,7 @@ class ConfigEntries:
         return synonyms
 
 
-def _unknown(name: str, source: ConfigSource) -> ConfigEntry:
+def _unknown_key_entry(name: str, source: ConfigSource) -> ConfigEntry:
     """Return the entry for a key that this server does not know. Its value is hidden, as it may be a secret."""
     key = Key(name=name, type=ConfigType.PASSWORD, default=None, doc="Not a key of this server.", dynamic=True)
     return _entry(key, None, [Synonym(name, None, source)], read_only=False)

@@ -78,7 +78,7 @@ _LISTED_WHEN_SET: Final = (ResourceType.GROUP, ResourceType.CLIENT_METRICS)
 _SET_OR_DELETE: Final = (ConfigOperation.SET, ConfigOperation.DELETE)
 
 #: The results that this broker decides without the controller, by resource type and name.
-Refused = dict[tuple[int, str], tuple[ErrorCode, str]]
+LocalResults = dict[tuple[int, str], tuple[ErrorCode, str]]
 _FIRST_VERSION_WITH_TYPES: Final = 1
 
 
@@ -113,7 +113,7 @@ class ConfigsApi:
             return result
         keys = resource.configuration_keys
         result.configs = [
-            _described(entry, synonyms=request.include_synonyms, documentation=request.include_documentation)
+            _describe_entry(entry, synonyms=request.include_synonyms, documentation=request.include_documentation)
             for entry in entries
             if not keys or entry.key.name in keys
         ]
@@ -145,12 +145,12 @@ class ConfigsApi:
             case ResourceType.CLIENT_METRICS:
                 return self._entries.of_client_metrics(image, name)
             case other if other == BROKER_LOGGER:
-                self._check_own(name)
+                self._check_is_this_broker(name)
                 return self._entries.of_loggers()
             case other:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"resource type {other} is not supported")
 
-    def _check_own(self, broker_id: str) -> None:
+    def _check_is_this_broker(self, broker_id: str) -> None:
         if broker_id != str(self._broker_id):
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST, f"this is broker {self._broker_id}: send the request to the named broker"
@@ -158,12 +158,12 @@ class ConfigsApi:
 
     @serves(ALTER_CONFIGS, "0-2")
     async def alter_configs(self, request: AlterConfigsRequest, context: RequestContext) -> AlterConfigsResponse:
-        unusable = self._take_renewals(request.resources)
-        refused = self._refused(
+        renewal_errors = self._extract_renewals(request.resources)
+        local_results = self._validate(
             (item, dict.fromkeys(self._stored(item)) | {config.name: config.value for config in item.configs})
             for item in request.resources
         )
-        refused |= unusable
+        local_results |= renewal_errors
         command = ReplaceConfigs(
             resources=tuple(
                 ConfigReplacement(
@@ -172,19 +172,19 @@ class ConfigsApi:
                     configs=tuple(ConfigValue(key=config.name, value=config.value) for config in item.configs),
                 )
                 for item in request.resources
-                if item.resource_type in _ALTERABLE and _named(item) not in refused
+                if item.resource_type in _ALTERABLE and _resource_key(item) not in local_results
             ),
             validate_only=request.validate_only,
         )
         result = await self._alter(command)
-        return AlterConfigsResponse(responses=_altered(request.resources, result, refused))
+        return AlterConfigsResponse(responses=_alter_responses(request.resources, result, local_results))
 
     @serves(INCREMENTAL_ALTER_CONFIGS, "0-1")
     async def incremental_alter_configs(
         self, request: IncrementalAlterConfigsRequest, context: RequestContext
     ) -> IncrementalAlterConfigsResponse:
-        unusable = self._take_renewals(request.resources)
-        refused = self._refused(
+        renewal_errors = self._extract_renewals(request.resources)
+        local_results = self._validate(
             (
                 item,
                 {
@@ -195,14 +195,14 @@ class ConfigsApi:
             )
             for item in request.resources
         )
-        refused |= unusable
+        local_results |= renewal_errors
         loggers = [item for item in request.resources if item.resource_type == BROKER_LOGGER]
         for item in loggers:
-            refused[_named(item)] = self._alter_loggers(item, validate_only=request.validate_only)
+            local_results[_resource_key(item)] = self._alter_loggers(item, validate_only=request.validate_only)
         valid = [
             item
             for item in request.resources
-            if item.resource_type in _ALTERABLE and _operations_known(item) and _named(item) not in refused
+            if item.resource_type in _ALTERABLE and _operations_known(item) and _resource_key(item) not in local_results
         ]
         command = IncrementalAlterConfigs(
             resources=tuple(
@@ -223,7 +223,7 @@ class ConfigsApi:
             validate_only=request.validate_only,
         )
         result = await self._alter(command)
-        return IncrementalAlterConfigsResponse(responses=_altered(request.resources, result, refused))
+        return IncrementalAlterConfigsResponse(responses=_alter_responses(request.resources, result, local_results))
 
     async def _alter(self, command: IncrementalAlterConfigs | ReplaceConfigs) -> ConfigsAltered | CommandFailed:
         if not command.resources:
@@ -235,38 +235,40 @@ class ConfigsApi:
             return {}
         return self._controller.image.configs.get((ResourceType(item.resource_type), item.resource_name), {})
 
-    def _refused(
+    def _validate(
         self, changes: Iterable[tuple[AlterConfigsResource | IncrementalAlterConfigsResource, dict[str, str | None]]]
-    ) -> "Refused":
+    ) -> "LocalResults":
         """Return the errors for the resources whose new values this broker rejects."""
-        refused: Refused = {}
+        local_results: LocalResults = {}
         for item, values in changes:
             try:
                 check_values(self._properties, item.resource_type, self._stored(item), values)
             except KafkaError as error:
-                refused[_named(item)] = (error.code, error.message)
-        return refused
+                local_results[_resource_key(item)] = (error.code, error.message)
+        return local_results
 
-    def _take_renewals(self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]) -> "Refused":
+    def _extract_renewals(
+        self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]
+    ) -> "LocalResults":
         """Remove the keys that announce a certificate renewal. Returns the errors for unusable files."""
-        refused: Refused = {}
+        local_results: LocalResults = {}
         for item in resources:
-            if self._read_stores is None or _named(item) != (ResourceType.BROKER, str(self._broker_id)):
+            if self._read_stores is None or _resource_key(item) != (ResourceType.BROKER, str(self._broker_id)):
                 continue
             try:
                 keys = renewal_keys(
                     self._properties, {each.name: each.value for each in item.configs}, self._read_stores
                 )
             except KafkaError as error:
-                refused[_named(item)] = (error.code, error.message)
+                local_results[_resource_key(item)] = (error.code, error.message)
             else:
                 item.configs = [each for each in item.configs if each.name not in keys]  # type: ignore[assignment]
-        return refused
+        return local_results
 
     def _alter_loggers(self, item: IncrementalAlterConfigsResource, *, validate_only: bool) -> tuple[ErrorCode, str]:
         changes = [(config.name, config.config_operation, config.value) for config in item.configs]
         try:
-            self._check_own(item.resource_name)
+            self._check_is_this_broker(item.resource_name)
             broker_loggers.alter(changes, validate_only=validate_only)
         except KafkaError as error:
             return error.code, error.message
@@ -280,22 +282,24 @@ class ConfigsApi:
     ) -> ListConfigResourcesResponse:
         if not _LISTABLE.issuperset(request.resource_types):
             return ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-        wanted: Collection[int] = (ResourceType.CLIENT_METRICS,)
+        types: Collection[int] = (ResourceType.CLIENT_METRICS,)
         if context.api_version >= _FIRST_VERSION_WITH_TYPES:
-            wanted = request.resource_types or _LISTABLE
+            types = request.resource_types or _LISTABLE
         image = self._controller.image
-        named = [(int(kind), name) for kind, name in image.configs if kind in _LISTED_WHEN_SET]
-        named += ((int(ResourceType.TOPIC), name) for name in image.topic_ids)
+        resources = [(int(kind), name) for kind, name in image.configs if kind in _LISTED_WHEN_SET]
+        resources += ((int(ResourceType.TOPIC), name) for name in image.topic_ids)
         for broker in live_brokers(image, context.listener):
-            named += ((kind, str(broker.node_id)) for kind in (int(ResourceType.BROKER), BROKER_LOGGER))
+            resources += ((kind, str(broker.node_id)) for kind in (int(ResourceType.BROKER), BROKER_LOGGER))
         return ListConfigResourcesResponse(
             config_resources=[
-                ConfigResource(resource_name=name, resource_type=kind) for kind, name in sorted(named) if kind in wanted
+                ConfigResource(resource_name=name, resource_type=kind)
+                for kind, name in sorted(resources)
+                if kind in types
             ]
         )
 
 
-def _described(entry: ConfigEntry, *, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult:
+def _describe_entry(entry: ConfigEntry, *, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult:
     result = DescribeConfigsResourceResult(
         name=entry.key.name,
         value=entry.value,
@@ -320,19 +324,19 @@ def _operations_known(resource: IncrementalAlterConfigsResource) -> bool:
     return all(config.config_operation in known for config in resource.configs)
 
 
-def _named(resource: AlterConfigsResource | IncrementalAlterConfigsResource) -> tuple[int, str]:
+def _resource_key(resource: AlterConfigsResource | IncrementalAlterConfigsResource) -> tuple[int, str]:
     return resource.resource_type, resource.resource_name
 
 
-def _altered(
+def _alter_responses(
     resources: Sequence[AlterConfigsResource | IncrementalAlterConfigsResource],
     result: ConfigsAltered | CommandFailed,
-    decided_here: "Refused",
+    local_results: "LocalResults",
 ) -> list[AlterConfigsResourceResponse]:
     """Return one result for each resource, in request order. A resource without any result is invalid."""
-    answers = {}
+    results = {}
     if isinstance(result, ConfigsAltered):
-        answers = {
+        results = {
             (item.resource_type, item.resource_name): (item.error_code, item.error_message) for item in result.resources
         }
         missing = (ErrorCode.INVALID_REQUEST, "unknown resource type or config operation")
@@ -341,10 +345,10 @@ def _altered(
     responses = []
     for item in resources:
         kind = item.resource_type
-        answer = decided_here.get(_named(item))
-        if answer is None and kind in _ALTERABLE:
-            answer = answers.get((ResourceType(kind), item.resource_name))
-        code, message = answer or missing
+        outcome = local_results.get(_resource_key(item))
+        if outcome is None and kind in _ALTERABLE:
+            outcome = results.get((ResourceType(kind), item.resource_name))
+        code, message = outcome or missing
         responses.append(
             AlterConfigsResourceResponse(
                 error_code=code, error_message=message or None, resource_type=kind, resource_name=item.resource_name

@@ -96,8 +96,10 @@ class FeaturesApi:
             return "A feature version cannot be less than 0."
         if update.feature == TRANSACTION_VERSION:
             brokers = self._controller.image.brokers.values()
-            lacking = [broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM]
-            return " ".join(map(_lacks_feature, sorted(lacking, key=lambda broker: broker.broker_id)))
+            unsupported_brokers = [
+                broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM
+            ]
+            return " ".join(map(_lacks_feature, sorted(unsupported_brokers, key=lambda broker: broker.broker_id)))
         fixed = _FIXED.get(update.feature)
         if fixed is None:
             return "The cluster does not support this feature."

@@ -73,7 +73,7 @@ class LogDirsApi:
             for topic in directory.topics:
                 by_topic.setdefault(topic.name, []).extend(
                     AlterReplicaLogDirPartitionResult(
-                        partition_index=number, error_code=self._moved(directory.path, topic.name, number)
+                        partition_index=number, error_code=self._move_result(directory.path, topic.name, number)
                     )
                     for number in topic.partitions
                 )
@@ -84,7 +84,7 @@ class LogDirsApi:
             ]
         )
 
-    def _moved(self, path: str, topic: str, number: int) -> ErrorCode:
+    def _move_result(self, path: str, topic: str, number: int) -> ErrorCode:
         if path != self._log_dir:
             return ErrorCode.LOG_DIR_NOT_FOUND
         try:
@@ -97,13 +97,13 @@ class LogDirsApi:
 
     @serves(DESCRIBE_LOG_DIRS, "1-5")
     def describe_log_dirs(self, request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
-        wanted = None
+        requested = None
         if request.topics is not None:
-            wanted = {(topic.topic, number) for topic in request.topics for number in topic.partitions}
+            requested = {(topic.topic, number) for topic in request.topics for number in topic.partitions}
         by_topic: dict[str, list[DescribeLogDirsPartition]] = {}
         for partition in self._replicas.partitions():
-            if wanted is None or (partition.topic, partition.partition) in wanted:
-                by_topic.setdefault(partition.topic, []).append(_described(partition))
+            if requested is None or (partition.topic, partition.partition) in requested:
+                by_topic.setdefault(partition.topic, []).append(_describe_partition(partition))
         result = DescribeLogDirsResult(
             log_dir=self._log_dir,
             topics=[DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic)],
@@ -119,7 +119,7 @@ class LogDirsApi:
         return DescribeLogDirsResponse(results=[result])
 
 
-def _described(partition: Partition) -> DescribeLogDirsPartition:
+def _describe_partition(partition: Partition) -> DescribeLogDirsPartition:
     log = partition.log
     return DescribeLogDirsPartition(
         partition_index=partition.partition,

@@ -54,13 +54,13 @@ class QuorumApi:
     async def describe_quorum(self, request: DescribeQuorumRequest, context: RequestContext) -> DescribeQuorumResponse:
         requested = [(topic.topic_name, part.partition_index) for topic in request.topics for part in topic.partitions]
         if requested != [(METADATA_TOPIC, METADATA_PARTITION)]:
-            return DescribeQuorumResponse(topics=[_unknown(topic) for topic in request.topics])
+            return DescribeQuorumResponse(topics=[_unknown_topic(topic) for topic in request.topics])
         try:
             status = await self._controllers.quorum_status(STATUS_TIMEOUT_MS)
         except KafkaError as error:
             return DescribeQuorumResponse(error_code=error.code, error_message=error.message)
         return DescribeQuorumResponse(
-            topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_described(status)])],
+            topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_describe_quorum(status)])],
             nodes=[
                 QuorumNode(
                     node_id=voter_id,
@@ -71,7 +71,7 @@ class QuorumApi:
         )
 
 
-def _described(status: StatusResponse) -> QuorumPartitionDescription:
+def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
     return QuorumPartitionDescription(
         partition_index=METADATA_PARTITION,
         leader_id=status.node_id,
@@ -89,7 +89,7 @@ def _described(status: StatusResponse) -> QuorumPartitionDescription:
     )
 
 
-def _unknown(topic: QuorumTopic) -> QuorumTopicDescription:
+def _unknown_topic(topic: QuorumTopic) -> QuorumTopicDescription:
     return QuorumTopicDescription(
         topic_name=topic.topic_name,
         partitions=[

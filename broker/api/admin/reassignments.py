@@ -75,22 +75,22 @@ class ReassignmentsApi:
         self, request: ListPartitionReassignmentsRequest, context: RequestContext
     ) -> ListPartitionReassignmentsResponse:
         image = self._controller.image
-        wanted: dict[str, Iterable[int] | None] = dict.fromkeys(sorted(image.topic_ids))
+        requested: dict[str, Iterable[int] | None] = dict.fromkeys(sorted(image.topic_ids))
         if request.topics is not None:
-            wanted = {topic.name: topic.partition_indexes for topic in request.topics}
+            requested = {topic.name: topic.partition_indexes for topic in request.topics}
         listed = []
-        for name, numbers in wanted.items():
+        for name, numbers in requested.items():
             topic = image.topic(name)
-            moving = [] if topic is None else _moving(topic, numbers)
-            if moving:
-                listed.append(OngoingTopicReassignment(name=name, partitions=moving))
+            ongoing = [] if topic is None else _ongoing_reassignments(topic, numbers)
+            if ongoing:
+                listed.append(OngoingTopicReassignment(name=name, partitions=ongoing))
         return ListPartitionReassignmentsResponse(topics=listed)
 
 
-def _moving(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPartitionReassignment]:
+def _ongoing_reassignments(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPartitionReassignment]:
     """Return the reassignments in progress among the partitions `numbers`; None means all partitions."""
     partitions = topic.partitions
-    known = range(len(partitions))
+    existing = range(len(partitions))
     return [
         OngoingPartitionReassignment(
             partition_index=number,
@@ -98,10 +98,10 @@ def _moving(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPar
             adding_replicas=partitions[number].adding_replicas,
             removing_replicas=partitions[number].removing_replicas,
         )
-        for number in (known if numbers is None else numbers)
-        if number in known and _is_moving(partitions[number])
+        for number in (existing if numbers is None else numbers)
+        if number in existing and _is_reassigning(partitions[number])
     ]
 
 
-def _is_moving(partition: PartitionImage) -> bool:
+def _is_reassigning(partition: PartitionImage) -> bool:
     return bool(partition.adding_replicas or partition.removing_replicas)

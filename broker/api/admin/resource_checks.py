@@ -35,15 +35,15 @@ def check_values(
     elif kind == ResourceType.CLIENT_METRICS:
         _check_patterns(changes.get("match") or "")
     elif kind == ResourceType.BROKER:
-        _check_fixed(changes)
+        _check_static_keys(changes)
 
 
-def _check_fixed(changes: Mapping[str, str | None]) -> None:
+def _check_static_keys(changes: Mapping[str, str | None]) -> None:
     """Reject changes of static keys here, because the controllers' log would keep them, and some are passwords."""
     for name, value in changes.items():
         key = BROKER_KEYS.get(name)
-        is_fixed = name.lower().startswith(_LISTENER_PREFIX) if key is None else not key.dynamic
-        if is_fixed and value is not None:
+        is_static = name.lower().startswith(_LISTENER_PREFIX) if key is None else not key.dynamic
+        if is_static and value is not None:
             reason = f"{name[:200]} is read when the broker starts and cannot be changed now"
             if name.endswith("store.location"):
                 reason += ": to renew a certificate, replace the file at its present path"
@@ -59,11 +59,11 @@ def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: 
         effective[name] = properties.integer(key.broker_key) if text is None else _number(name, text)
         if changes.get(name) is None:
             continue
-        for bound, is_broken in (
+        for bound, is_violated in (
             (lowest, effective[name] < properties.integer(lowest)),
             (highest, effective[name] > properties.integer(highest)),
         ):
-            if is_broken:
+            if is_violated:
                 raise KafkaError(
                     ErrorCode.INVALID_CONFIG, f"{name}={text} violates {bound}={properties.integer(bound)}"
                 )

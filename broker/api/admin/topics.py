@@ -56,12 +56,12 @@ from cluster.wire.messages.topics import (
 _FIRST_CREATE_VERSION_WITH_CONFIGS: Final = 5
 _FIRST_CREATE_VERSION_WITH_QUOTAS: Final = 6
 _FIRST_DELETE_VERSION_WITH_QUOTAS: Final = 5
-_FIRST_EXTEND_VERSION_WITH_QUOTAS: Final = 3
+_FIRST_PARTITIONS_VERSION_WITH_QUOTAS: Final = 3
 _FIRST_DELETE_VERSION_BY_ID: Final = 6
 _FIRST_DELETE_VERSION_WITH_DISABLED: Final = 3
 
 #: The name and the id of a topic to delete. None and the zero id mean "not given".
-Reference = tuple[str | None, Uuid]
+TopicNameOrId = tuple[str | None, Uuid]
 
 
 class TopicsApi:
@@ -87,7 +87,9 @@ class TopicsApi:
         if request.validate_only:
             return await self._create(request, context)
         strict = context.api_version >= _FIRST_CREATE_VERSION_WITH_QUOTAS
-        request.topics, refused = self._quota.split(context, request.topics, self._partitions_of_new, strict=strict)
+        request.topics, throttled = self._quota.split(
+            context, request.topics, self._requested_partitions, strict=strict
+        )
         response = await self._create(request, context)
         response.topics = [
             *response.topics,
@@ -95,22 +97,22 @@ class TopicsApi:
                 CreatableTopicResult(
                     name=topic.name, error_code=ErrorCode.THROTTLING_QUOTA_EXCEEDED, error_message=QUOTA_EXCEEDED
                 )
-                for topic in refused
+                for topic in throttled
             ),
         ]
         response.throttle_time_ms = self._quota.throttle_time_ms(context)
         return response
 
-    def _partitions_of_new(self, topic: CreatableTopic) -> int:
+    def _requested_partitions(self, topic: CreatableTopic) -> int:
         return topic.num_partitions if topic.num_partitions > 0 else len(topic.assignments) or self._default_partitions
 
     async def _create(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
-        wanted = [topic for topic in request.topics if topic.name not in INTERNAL_TOPICS]
+        requested = [topic for topic in request.topics if topic.name not in INTERNAL_TOPICS]
         created: Mapping[str, CreatedTopic] = {}
         failure: CommandFailed | None = None
-        if wanted:
+        if requested:
             command = CreateTopics(
-                topics=tuple(_new_topic(topic) for topic in wanted), validate_only=request.validate_only
+                topics=tuple(_new_topic(topic) for topic in requested), validate_only=request.validate_only
             )
             result = await decided(self._controller, command, request.timeout_ms)
             if isinstance(result, CommandFailed):
@@ -120,12 +122,12 @@ class TopicsApi:
         with_configs = context.api_version >= _FIRST_CREATE_VERSION_WITH_CONFIGS
         return CreateTopicsResponse(
             topics=[
-                self._created(name, created.get(name), failure, request, with_configs)
+                self._creation_result(name, created.get(name), failure, request, with_configs)
                 for name in dict.fromkeys(topic.name for topic in request.topics)
             ]
         )
 
-    def _created(
+    def _creation_result(
         self,
         name: str,
         topic: CreatedTopic | None,
@@ -183,44 +185,46 @@ class TopicsApi:
     @serves(DELETE_TOPICS, "1-6")
     async def delete_topics(self, request: DeleteTopicsRequest, context: RequestContext) -> DeleteTopicsResponse:
         if context.api_version >= _FIRST_DELETE_VERSION_BY_ID:
-            wanted = [(state.name, state.topic_id) for state in request.topics]
+            requested = [(state.name, state.topic_id) for state in request.topics]
         else:
-            wanted = [(name, ZERO_UUID) for name in request.topic_names]
+            requested = [(name, ZERO_UUID) for name in request.topic_names]
         if not self._deletion_enabled:
-            known = context.api_version >= _FIRST_DELETE_VERSION_WITH_DISABLED
-            code = ErrorCode.TOPIC_DELETION_DISABLED if known else ErrorCode.INVALID_REQUEST
+            supports_error = context.api_version >= _FIRST_DELETE_VERSION_WITH_DISABLED
+            code = ErrorCode.TOPIC_DELETION_DISABLED if supports_error else ErrorCode.INVALID_REQUEST
             return DeleteTopicsResponse(
-                responses=_not_deleted(wanted, code, "delete.topic.enable is false on this broker")
+                responses=_deletion_errors(requested, code, "delete.topic.enable is false on this broker")
             )
-        mentions = Counter(wanted)
+        counts = Counter(requested)
         ambiguous = [
             (name, topic_id)
-            for (name, topic_id), count in mentions.items()
+            for (name, topic_id), count in counts.items()
             if count > 1 or (name is None) == (topic_id == ZERO_UUID)
         ]
-        responses = _not_deleted(ambiguous, ErrorCode.INVALID_REQUEST, "give each topic once, either by name or by id")
+        responses = _deletion_errors(
+            ambiguous, ErrorCode.INVALID_REQUEST, "give each topic once, either by name or by id"
+        )
         strict = context.api_version >= _FIRST_DELETE_VERSION_WITH_QUOTAS
-        clear = [reference for reference in mentions if reference not in ambiguous]
-        admitted, refused = self._quota.split(context, clear, self._partition_count, strict=strict)
-        responses += _not_deleted(refused, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_EXCEEDED)
+        unambiguous = [reference for reference in counts if reference not in ambiguous]
+        admitted, throttled = self._quota.split(context, unambiguous, self._partition_count, strict=strict)
+        responses += _deletion_errors(throttled, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_EXCEEDED)
         if admitted:
             responses += await self._delete(admitted, request.timeout_ms)
         return DeleteTopicsResponse(responses=responses, throttle_time_ms=self._quota.throttle_time_ms(context))
 
-    def _partition_count(self, reference: Reference) -> int:
+    def _partition_count(self, reference: TopicNameOrId) -> int:
         name, topic_id = reference
         image = self._controller.image
         topic = image.topics.get(topic_id) if name is None else image.topic(name)
         return 0 if topic is None else len(topic.partitions)
 
-    async def _delete(self, wanted: Sequence[Reference], timeout_ms: int) -> list[DeletableTopicResult]:
+    async def _delete(self, requested: Sequence[TopicNameOrId], timeout_ms: int) -> list[DeletableTopicResult]:
         references = tuple(
             TopicReference(name=name) if name is not None else TopicReference(topic_id=topic_id)
-            for name, topic_id in wanted
+            for name, topic_id in requested
         )
         result = await decided(self._controller, DeleteTopics(topics=references), timeout_ms)
         if isinstance(result, CommandFailed):
-            return _not_deleted(wanted, result.error_code, result.message)
+            return _deletion_errors(requested, result.error_code, result.message)
         return [
             DeletableTopicResult(
                 name=topic.name,
@@ -236,26 +240,26 @@ class TopicsApi:
         self, request: CreatePartitionsRequest, context: RequestContext
     ) -> CreatePartitionsResponse:
         if request.validate_only:
-            return await self._extend(request)
-        strict = context.api_version >= _FIRST_EXTEND_VERSION_WITH_QUOTAS
-        request.topics, refused = self._quota.split(context, request.topics, self._partitions_missing, strict=strict)
-        response = await self._extend(request)
+            return await self._add_partitions(request)
+        strict = context.api_version >= _FIRST_PARTITIONS_VERSION_WITH_QUOTAS
+        request.topics, throttled = self._quota.split(context, request.topics, self._added_partitions, strict=strict)
+        response = await self._add_partitions(request)
         response.results = [
             *response.results,
             *(
                 CreatePartitionsTopicResult(
                     name=topic.name, error_code=ErrorCode.THROTTLING_QUOTA_EXCEEDED, error_message=QUOTA_EXCEEDED
                 )
-                for topic in refused
+                for topic in throttled
             ),
         ]
         response.throttle_time_ms = self._quota.throttle_time_ms(context)
         return response
 
-    def _partitions_missing(self, topic: CreatePartitionsTopic) -> int:
+    def _added_partitions(self, topic: CreatePartitionsTopic) -> int:
         return max(topic.count - self._partition_count((topic.name, ZERO_UUID)), 0)
 
-    async def _extend(self, request: CreatePartitionsRequest) -> CreatePartitionsResponse:
+    async def _add_partitions(self, request: CreatePartitionsRequest) -> CreatePartitionsResponse:
         if not request.topics:
             return CreatePartitionsResponse()
         command = CreatePartitions(
@@ -311,8 +315,8 @@ def _new_topic(topic: CreatableTopic) -> NewTopic:
     )
 
 
-def _not_deleted(wanted: Sequence[Reference], code: ErrorCode, message: str) -> list[DeletableTopicResult]:
+def _deletion_errors(requested: Sequence[TopicNameOrId], code: ErrorCode, message: str) -> list[DeletableTopicResult]:
     return [
         DeletableTopicResult(name=name, topic_id=topic_id, error_code=code, error_message=message)
-        for name, topic_id in wanted
+        for name, topic_id in requested
     ]

@@ -39,13 +39,13 @@ class ApiVersionsApi:
         self._images = images
         #: The image that the cached responses were built from. They stay valid until a feature level changes.
         self._image = MetadataImage(offset=0) if images is None else images.image
-        own = [mark.advertised for _, mark in served_apis(ApiVersionsApi)]
+        own = [served.advertised for _, served in served_apis(ApiVersionsApi)]
         self._api_keys = [_api_version(item) for item in sorted([*others, *own])]
-        self._answers: dict[int, Encoded] = {}
-        refusal = ApiVersionsResponse(
+        self._responses: dict[int, Encoded] = {}
+        unsupported = ApiVersionsResponse(
             error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_api_version(item) for item in own]
         )
-        self.unsupported_version = encoded(refusal, 0)
+        self.unsupported_version = encoded(unsupported, 0)
 
     @serves(API_VERSIONS, "0-4")
     def api_versions(self, request: ApiVersionsRequest, context: RequestContext) -> Encoded:
@@ -56,11 +56,11 @@ class ApiVersionsApi:
             return encoded(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), version)
         if self._images is not None and self._images.image.features is not self._image.features:
             self._image = self._images.image
-            self._answers.clear()
-        answer = self._answers.get(version)
-        if answer is None:
-            answer = self._answers[version] = encoded(self._response(version), version)
-        return answer
+            self._responses.clear()
+        response = self._responses.get(version)
+        if response is None:
+            response = self._responses[version] = encoded(self._response(version), version)
+        return response
 
     def _response(self, version: int) -> ApiVersionsResponse:
         features = [METADATA_VERSION]

@@ -34,8 +34,8 @@ class TopicCreator:
 
     async def create(self, names: Iterable[str]) -> dict[str, ErrorCode]:
         """Create the topics in `names`, and return the error code of each one that still does not exist."""
-        wanted = tuple(dict.fromkeys(names))
-        new = tuple(name for name in wanted if name not in self._in_flight)[: CREATIONS_MAX - len(self._in_flight)]
+        requested = tuple(dict.fromkeys(names))
+        new = tuple(name for name in requested if name not in self._in_flight)[: CREATIONS_MAX - len(self._in_flight)]
         if new:
             creation = SingleFlight[Mapping[str, ErrorCode]](
                 spawner=self._spawner,
@@ -44,7 +44,7 @@ class TopicCreator:
                 otherwise=dict.fromkeys(new, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
             )
             self._in_flight |= dict.fromkeys(new, creation.begin())
-        creations = {name: self._in_flight[name] for name in wanted if name in self._in_flight}
+        creations = {name: self._in_flight[name] for name in requested if name in self._in_flight}
         codes = {name: (await await_shared(creation))[name] for name, creation in creations.items()}
         return {name: code for name, code in codes.items() if code is not ErrorCode.NONE}
 

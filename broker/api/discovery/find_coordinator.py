@@ -13,12 +13,12 @@ from typing import Final
 from broker.coordinator.routing import leader_of_key
 from broker.metadata.cluster_view import Images, address_of
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from cluster.wire.messages.groups import FIND_COORDINATOR, Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
-_FIRST_VERSION_WITH_MANY: Final = 4
+_FIRST_BATCHED_VERSION: Final = 4
 
 
 class KeyType(IntEnum):
@@ -40,7 +40,7 @@ class CoordinatorsApi:
     @serves(FIND_COORDINATOR, "0-6")
     def find_coordinator(
         self, request: FindCoordinatorRequest, context: RequestContext
-    ) -> Answer[FindCoordinatorResponse]:
+    ) -> HandlerResult[FindCoordinatorResponse]:
         topic = _TOPICS.get(request.key_type)
         if topic is not None and self._images.image.topic(topic) is None:
             return self._create_and_find(topic, request, context)
@@ -53,7 +53,7 @@ class CoordinatorsApi:
         return self._find(request, context)
 
     def _find(self, request: FindCoordinatorRequest, context: RequestContext) -> FindCoordinatorResponse:
-        if context.api_version >= _FIRST_VERSION_WITH_MANY:
+        if context.api_version >= _FIRST_BATCHED_VERSION:
             keys = request.coordinator_keys
             return FindCoordinatorResponse(
                 coordinators=[self._coordinator(request.key_type, key, context) for key in keys]
@@ -70,14 +70,14 @@ class CoordinatorsApi:
     def _coordinator(self, key_type: int, key: str, context: RequestContext) -> Coordinator:
         topic = _TOPICS.get(key_type)
         if topic is None:
-            return _absent(key, ErrorCode.INVALID_REQUEST, f"Unknown key type {key_type}.")
+            return _error_result(key, ErrorCode.INVALID_REQUEST, f"Unknown key type {key_type}.")
         image = self._images.image
         leader = leader_of_key(image, topic, key)
         address = None if leader is None else address_of(image, leader, context.listener)
         if address is None:
-            return _absent(key, ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator is not available.")
+            return _error_result(key, ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator is not available.")
         return Coordinator(key=key, node_id=address.node_id, host=address.host, port=address.port)
 
 
-def _absent(key: str, code: ErrorCode, message: str) -> Coordinator:
+def _error_result(key: str, code: ErrorCode, message: str) -> Coordinator:
     return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=code, error_message=message)

@@ -16,12 +16,12 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from broker.api.discovery.auto_create import TopicCreator
-from broker.api.operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
+from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED, TOPIC_OPERATIONS
 from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, leader_error, live_brokers
 from broker.metadata.failover import DETECTION_MS, NEW_CLIENT_DETECTION_MS, FailoverTracker
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, Encoded, RequestContext, encoded
+from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -38,16 +38,16 @@ from cluster.wire.messages.metadata import (
 )
 
 #: Limits of the response cache: entries, and bytes in total.
-CACHED_ANSWERS_MAX: Final = 256
+CACHED_RESPONSES_MAX: Final = 256
 CACHED_BYTES_MAX: Final = 8 * 1024 * 1024
 
-_FIRST_VERSION_WITH_NONE: Final = 1
+_FIRST_VERSION_WITH_NULL_TOPICS: Final = 1
 _FIRST_VERSION_WITH_LISTENER_ERROR: Final = 6
 FIRST_VERSION_BY_ID: Final = 12
 
 #: The name and id of a requested topic. The name is None for a lookup by id.
-Reference = tuple[str | None, Uuid]
-CacheKey = tuple[int, str, bool, bool, tuple[Reference, ...] | None, tuple[int, ...]]
+TopicNameOrId = tuple[str | None, Uuid]
+CacheKey = tuple[int, str, bool, bool, tuple[TopicNameOrId, ...] | None, tuple[int, ...]]
 
 
 class MetadataApi:
@@ -74,7 +74,7 @@ class MetadataApi:
         self._cached_bytes = 0
 
     @serves(METADATA, "0-13")
-    def metadata(self, request: MetadataRequest, context: RequestContext) -> Answer[MetadataResponse]:
+    def metadata(self, request: MetadataRequest, context: RequestContext) -> HandlerResult[MetadataResponse]:
         image = self._images.image
         references = _references(request, context.api_version)
         if self._creator is not None and request.allow_auto_topic_creation and references:
@@ -88,39 +88,39 @@ class MetadataApi:
             ]
             missing, _ = self._quota.split(context, missing, lambda _: self._default_partitions, strict=True)
             if missing:
-                return self._create_and_answer(self._creator, missing, request, references, context)
+                return self._create_and_respond(self._creator, missing, request, references, context)
         failover = self._failover
         if failover is None:
-            return self._answer(image, request, references, context)
+            return self._cached_response(image, request, references, context)
         if failover.is_undecided:
-            return self._answer_when_decided(failover, request, references, context)
-        answer = self._answer(image, request, references, context)
+            return self._respond_after_election(failover, request, references, context)
+        cached = self._cached_response(image, request, references, context)
         may_have_switched = failover.may_have_switched(context.client_address)
-        if failover.should_wait(context.client_address, answer.body):
-            return self._answer_during_failover(failover, DETECTION_MS, request, references, context)
+        if failover.should_wait(context.client_address, cached.body):
+            return self._respond_during_failover(failover, DETECTION_MS, request, references, context)
         if may_have_switched:
-            return self._answer_during_failover(failover, NEW_CLIENT_DETECTION_MS, request, references, context)
-        return answer
+            return self._respond_during_failover(failover, NEW_CLIENT_DETECTION_MS, request, references, context)
+        return cached
 
-    async def _answer_during_failover(
+    async def _respond_during_failover(
         self,
         failover: FailoverTracker,
         wait_ms: int,
         request: MetadataRequest,
-        references: tuple[Reference, ...] | None,
+        references: tuple[TopicNameOrId, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse | Encoded:
         """Respond to a client whose leader may have just died."""
         await failover.wait_for_failure(wait_ms)
         if failover.is_undecided:
-            return await self._answer_when_decided(failover, request, references, context)
-        return self._answer(self._images.image, request, references, context)
+            return await self._respond_after_election(failover, request, references, context)
+        return self._cached_response(self._images.image, request, references, context)
 
-    async def _answer_when_decided(
+    async def _respond_after_election(
         self,
         failover: FailoverTracker,
         request: MetadataRequest,
-        references: tuple[Reference, ...] | None,
+        references: tuple[TopicNameOrId, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse:
         while failover.is_undecided:
@@ -129,12 +129,12 @@ class MetadataApi:
             request, references
         )
 
-    async def _create_and_answer(
+    async def _create_and_respond(
         self,
         creator: TopicCreator,
         missing: Sequence[str],
         request: MetadataRequest,
-        references: tuple[Reference, ...] | None,
+        references: tuple[TopicNameOrId, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse:
         failures = await creator.create(missing)
@@ -144,11 +144,11 @@ class MetadataApi:
                 topic.error_code = failures[topic.name]
         return response
 
-    def _answer(
+    def _cached_response(
         self,
         image: MetadataImage,
         request: MetadataRequest,
-        references: tuple[Reference, ...] | None,
+        references: tuple[TopicNameOrId, ...] | None,
         context: RequestContext,
     ) -> Encoded:
         if image is not self._cached_image:
@@ -164,26 +164,26 @@ class MetadataApi:
             references,
             listed,
         )
-        answer = self._cache.get(key)
-        if answer is None:
+        cached = self._cache.get(key)
+        if cached is None:
             response = _ResponseBuilder(image, context, self._broker_id, listed).response(request, references)
-            answer = encoded(response, context.api_version)
-            size = len(answer.body)
-            if len(self._cache) < CACHED_ANSWERS_MAX and self._cached_bytes + size <= CACHED_BYTES_MAX:
-                self._cache[key] = answer
+            cached = encoded(response, context.api_version)
+            size = len(cached.body)
+            if len(self._cache) < CACHED_RESPONSES_MAX and self._cached_bytes + size <= CACHED_BYTES_MAX:
+                self._cache[key] = cached
                 self._cached_bytes += size
-        return answer
+        return cached
 
 
-def _references(request: MetadataRequest, version: int) -> tuple[Reference, ...] | None:
+def _references(request: MetadataRequest, version: int) -> tuple[TopicNameOrId, ...] | None:
     """Return the requested topics without duplicates, or None for all topics."""
     topics = request.topics
-    if topics is None or (version < _FIRST_VERSION_WITH_NONE and not topics):
+    if topics is None or (version < _FIRST_VERSION_WITH_NULL_TOPICS and not topics):
         return None
     return tuple(dict.fromkeys(_reference(topic, version) for topic in topics))
 
 
-def _reference(topic: MetadataRequestTopic, version: int) -> Reference:
+def _reference(topic: MetadataRequestTopic, version: int) -> TopicNameOrId:
     if topic.name is None and version < FIRST_VERSION_BY_ID:
         # Versions 10 and 11 have the id field but do not support it. The empty name is reported as invalid.
         return "", ZERO_UUID
@@ -205,11 +205,11 @@ class _ResponseBuilder:
         self._live = live_brokers(image, context.listener)
         self._reachable = frozenset(address.node_id for address in self._live)
 
-    def response(self, request: MetadataRequest, references: Iterable[Reference] | None) -> MetadataResponse:
+    def response(self, request: MetadataRequest, references: Iterable[TopicNameOrId] | None) -> MetadataResponse:
         image, live = self._image, self._live
-        leaving = [broker for broker in fenced_brokers(image, self._listener) if broker.node_id in self._listed]
+        still_listed = [broker for broker in fenced_brokers(image, self._listener) if broker.node_id in self._listed]
         if references is None:
-            topics = [self._known(image.topics[image.topic_ids[name]]) for name in sorted(image.topic_ids)]
+            topics = [self._existing_topic(image.topics[image.topic_ids[name]]) for name in sorted(image.topic_ids)]
         else:
             topics = [self._topic(name, topic_id) for name, topic_id in references]
         if request.include_topic_authorized_operations:
@@ -218,13 +218,13 @@ class _ResponseBuilder:
         return MetadataResponse(
             brokers=[
                 MetadataResponseBroker(node_id=b.node_id, host=b.host, port=b.port, rack=b.rack)
-                for b in sorted((*live, *leaving))
+                for b in sorted((*live, *still_listed))
             ],
             cluster_id=image.cluster_id,
             controller_id=controller_id(live, self._broker_id),
             topics=topics,
             cluster_authorized_operations=(
-                CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else NOT_ASKED
+                CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else OPERATIONS_NOT_REQUESTED
             ),
         )
 
@@ -233,15 +233,15 @@ class _ResponseBuilder:
             by_id = self._image.topics.get(topic_id)
             if by_id is None:
                 return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-            return self._known(by_id)
+            return self._existing_topic(by_id)
         topic = self._image.topic(name)
         if topic is not None:
-            return self._known(topic)
+            return self._existing_topic(topic)
         legal = is_legal_name(name)
         code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if legal else ErrorCode.INVALID_TOPIC_EXCEPTION
         return MetadataResponseTopic(error_code=code, name=name, is_internal=name in INTERNAL_TOPICS)
 
-    def _known(self, topic: TopicImage) -> MetadataResponseTopic:
+    def _existing_topic(self, topic: TopicImage) -> MetadataResponseTopic:
         return MetadataResponseTopic(
             name=topic.name,
             topic_id=topic.topic_id,
@@ -259,7 +259,7 @@ class _ResponseBuilder:
         if code is ErrorCode.LISTENER_NOT_FOUND and self._version < _FIRST_VERSION_WITH_LISTENER_ERROR:
             # Older clients do not know LISTENER_NOT_FOUND.
             code = ErrorCode.LEADER_NOT_AVAILABLE
-        if self._version < _FIRST_VERSION_WITH_NONE:
+        if self._version < _FIRST_VERSION_WITH_NULL_TOPICS:
             # The oldest clients assume that every listed replica is reachable.
             replicas = [replica for replica in replicas if replica not in offline]
             isr = [replica for replica in isr if replica not in offline]

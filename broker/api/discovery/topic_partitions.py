@@ -41,16 +41,16 @@ class TopicPartitionsApi:
         self, request: DescribeTopicPartitionsRequest, context: RequestContext
     ) -> DescribeTopicPartitionsResponse:
         image = self._images.image
-        named = {topic.name for topic in request.topics}
+        requested = {topic.name for topic in request.topics}
         cursor = request.cursor
-        if cursor is not None and (cursor.partition_index < 0 or (named and cursor.topic_name not in named)):
+        if cursor is not None and (cursor.partition_index < 0 or (requested and cursor.topic_name not in requested)):
             return DescribeTopicPartitionsResponse(
                 topics=[
                     DescribeTopicPartitionsResponseTopic(error_code=ErrorCode.INVALID_REQUEST, name=topic.name)
                     for topic in request.topics
                 ]
             )
-        names = sorted(named or image.topic_ids)
+        names = sorted(requested or image.topic_ids)
         first = 0
         if cursor is not None:
             names = [name for name in names if name >= cursor.topic_name]
@@ -64,28 +64,28 @@ def _page(
 ) -> DescribeTopicPartitionsResponse:
     """Return at most `limit` partitions of the topics in `names`, starting at partition `first` of the first topic."""
     topics: list[DescribeTopicPartitionsResponseTopic] = []
-    left = limit
+    remaining = limit
     for name in names:
-        if left == 0:
+        if remaining == 0:
             return DescribeTopicPartitionsResponse(
                 topics=topics, next_cursor=Cursor(topic_name=name, partition_index=0)
             )
         topic = image.topic(name)
         if topic is None:
-            topics.append(_missing(name))
+            topics.append(_missing_topic(name))
         else:
-            end = min(first + left, len(topic.partitions))
-            topics.append(_described(image, listener, topic, range(first, end)))
+            end = min(first + remaining, len(topic.partitions))
+            topics.append(_describe_topic(image, listener, topic, range(first, end)))
             if end < len(topic.partitions):
                 return DescribeTopicPartitionsResponse(
                     topics=topics, next_cursor=Cursor(topic_name=name, partition_index=end)
                 )
-            left -= max(end - first, 0)
+            remaining -= max(end - first, 0)
         first = 0
     return DescribeTopicPartitionsResponse(topics=topics)
 
 
-def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
+def _missing_topic(name: str) -> DescribeTopicPartitionsResponseTopic:
     legal = is_legal_name(name)
     return DescribeTopicPartitionsResponseTopic(
         error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if legal else ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -95,7 +95,7 @@ def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
     )
 
 
-def _described(
+def _describe_topic(
     image: MetadataImage, listener: str, topic: TopicImage, numbers: Iterable[int]
 ) -> DescribeTopicPartitionsResponseTopic:
     return DescribeTopicPartitionsResponseTopic(

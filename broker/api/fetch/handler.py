@@ -20,14 +20,14 @@ from collections.abc import Callable
 from typing import Final, Protocol, cast
 
 from broker.api.fetch.replica_selector import nearest_replica
-from broker.api.log_access import reading
+from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
 from broker.log.reader import ToSend
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, Later, RequestContext
+from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.compression import CompressionType
@@ -56,7 +56,7 @@ _READ_COMMITTED: Final = 1
 _FIRST_VERSION_WITH_ZSTD: Final = 10
 _FIRST_VERSION_FROM_FOLLOWERS: Final = 11
 _FIRST_VERSION_BY_ID: Final = 13
-_FIRST_VERSION_WITH_HINTS: Final = 16
+_FIRST_VERSION_WITH_LEADER_HINTS: Final = 16
 _ERRORS_WITH_HINTS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 
@@ -101,15 +101,15 @@ class FetchApi:
         self._unsent_bytes = unsent_bytes
 
     @serves(FETCH, "4-18")
-    def fetch(self, request: FetchRequest, context: RequestContext) -> Answer[FetchResponse]:
+    def fetch(self, request: FetchRequest, context: RequestContext) -> HandlerResult[FetchResponse]:
         if request.session_epoch > 0:
             return FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
-        room = max(UNSENT_BYTES_MAX - self._unsent_bytes(), SMALL_RESPONSE_BYTES)
-        fetch = _Fetch(self, request, context, min(self._max_bytes, room))
+        capacity = max(UNSENT_BYTES_MAX - self._unsent_bytes(), SMALL_RESPONSE_BYTES)
+        fetch = _Fetch(self, request, context, min(self._max_bytes, capacity))
         fetch.read_all()
-        if request.max_wait_ms <= 0 or fetch.due:
+        if request.max_wait_ms <= 0 or fetch.is_ready:
             return fetch.response()
-        fetch.park(self._clock, min(request.max_wait_ms, WAIT_MS_MAX))
+        fetch.start_waiting(self._clock, min(request.max_wait_ms, WAIT_MS_MAX))
         return fetch
 
     # Lookups and reads, used by `_Fetch`.
@@ -140,7 +140,7 @@ class FetchApi:
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
         on_failure = self._replicas.on_storage_error
-        return reading(
+        return read_or_fail(
             self._replicas,
             partition,
             lambda: records_to_send(
@@ -154,10 +154,10 @@ class FetchApi:
         Raises KafkaError.
         """
         log = partition.log
-        found = reading(self._replicas, partition, lambda: log.aborted_transactions(first_offset, end_offset))
+        found = read_or_fail(self._replicas, partition, lambda: log.aborted_transactions(first_offset, end_offset))
         return [AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset) for each in found]
 
-    def add_hints(self, response: FetchResponse, context: RequestContext) -> None:
+    def add_leader_hints(self, response: FetchResponse, context: RequestContext) -> None:
         """Add the current leader for each partition that this broker does not lead (KIP-951)."""
         image = self._images.image
         addresses: dict[int, Address] = {}
@@ -177,12 +177,22 @@ class FetchApi:
 class _PartitionFetch:
     """One partition of a fetch and the records read so far. It watches the partition while the fetch is parked."""
 
-    __slots__ = ("buffers", "data", "needs_leader", "next_offset", "parked", "partition", "request", "settled", "size")
+    __slots__ = (
+        "buffers",
+        "data",
+        "is_done",
+        "needs_leader",
+        "next_offset",
+        "partition",
+        "request",
+        "size",
+        "waiting_fetch",
+    )
 
     def __init__(self, request: FetchPartition, partition: Partition | None) -> None:
         #: The fetch that this partition belongs to, set only while it is parked. A lasting reference would form a
         #: cycle, and keep megabytes of sent records alive until the next garbage collection.
-        self.parked: _Fetch | None = None
+        self.waiting_fetch: _Fetch | None = None
         self.request = request
         self.partition = partition
         #: If the fetch arrived while this broker led the partition, fail it when this broker stops leading.
@@ -192,27 +202,27 @@ class _PartitionFetch:
         self.size = 0
         self.data = PartitionData(partition_index=request.partition, high_watermark=-1)
         #: Whether reading has ended because of an error, a divergence or a redirect to a nearer replica.
-        self.settled = False
+        self.is_done = False
 
     def on_append(self) -> None:
         """Do nothing: consumers only see records below the high watermark."""
 
     def on_high_watermark(self) -> None:
-        if self.parked is not None:
-            self.parked.on_change(self)
+        if self.waiting_fetch is not None:
+            self.waiting_fetch.on_change(self)
 
     def on_role_change(self) -> None:
-        if self.parked is not None:
-            self.parked.on_change(self)
+        if self.waiting_fetch is not None:
+            self.waiting_fetch.on_change(self)
 
     def fail(self, code: ErrorCode) -> None:
-        self.settled = True
+        self.is_done = True
         self.buffers.clear()
         self.size = 0
         self.data = PartitionData(partition_index=self.request.partition, error_code=code, high_watermark=-1)
 
 
-class _Fetch(Later[FetchResponse]):
+class _Fetch(DeferredResponse[FetchResponse]):
     """One Fetch request, with the records read so far and the bytes still missing."""
 
     __slots__ = (
@@ -222,9 +232,9 @@ class _Fetch(Later[FetchResponse]):
         "_context",
         "_loop",
         "_min_bytes",
+        "_must_respond",
         "_rack",
         "_read_committed",
-        "_settled",
         "_size",
         "_timer",
         "_topics",
@@ -240,7 +250,7 @@ class _Fetch(Later[FetchResponse]):
         self._bytes_left = min(max(request.max_bytes, 0), max_bytes)
         self._min_bytes = min(request.min_bytes, self._bytes_left)
         self._size = 0
-        self._settled = False
+        self._must_respond = False
         self._timer: Timer | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
@@ -253,19 +263,19 @@ class _Fetch(Later[FetchResponse]):
         except KafkaError as error:
             part = _PartitionFetch(request, None)
             part.fail(error.code)
-            self._settled = True
+            self._must_respond = True
             return part
         return _PartitionFetch(request, partition)
 
     @property
-    def due(self) -> bool:
+    def is_ready(self) -> bool:
         """Whether the response should be sent now."""
-        return self._settled or self._size >= self._min_bytes or not any(part for _, part in self._topics)
+        return self._must_respond or self._size >= self._min_bytes or not any(part for _, part in self._topics)
 
     def read_all(self) -> None:
         for _, partitions in self._topics:
             for part in partitions:
-                if not part.settled:
+                if not part.is_done:
                     self._read(part)
 
     def _read(self, part: _PartitionFetch) -> None:
@@ -275,8 +285,8 @@ class _Fetch(Later[FetchResponse]):
         except KafkaError as error:
             self._size -= part.size
             part.fail(error.code)
-        if part.settled:
-            self._settled = True
+        if part.is_done:
+            self._must_respond = True
 
     def _try_read(self, part: _PartitionFetch) -> None:
         partition, request, data = part.partition, part.request, part.data
@@ -295,18 +305,18 @@ class _Fetch(Later[FetchResponse]):
             )
             data.preferred_read_replica = preferred_replica
             if preferred_replica >= 0:
-                part.settled = True
+                part.is_done = True
                 return
         if request.last_fetched_epoch >= 0 and _diverges(partition, request, data):
-            part.settled = True
+            part.is_done = True
             return
         if self._read_committed:
             limit = data.last_stable_offset
         first = self._size == 0
-        room = min(self._bytes_left, max(request.partition_max_bytes, 0) - part.size)
-        if room <= 0 and not first:
+        capacity = min(self._bytes_left, max(request.partition_max_bytes, 0) - part.size)
+        if capacity <= 0 and not first:
             return
-        found = self._api.read(partition, part.next_offset, max(room, 0), limit, first)
+        found = self._api.read(partition, part.next_offset, max(capacity, 0), limit, first)
         if found is not None and found.data:
             size = len(found.data)
             part.buffers.append(found.data)
@@ -317,13 +327,13 @@ class _Fetch(Later[FetchResponse]):
 
     # Waiting.
 
-    def park(self, clock: Clock, wait_ms: int) -> None:
+    def start_waiting(self, clock: Clock, wait_ms: int) -> None:
         self._loop = asyncio.get_running_loop()
         self._timer = clock.call_later_ms(wait_ms, self._finish)
         for _, partitions in self._topics:
             for part in partitions:
                 if part.partition is not None:
-                    part.parked = self
+                    part.waiting_fetch = self
                     part.partition.watchers[part] = None
 
     def on_change(self, part: _PartitionFetch) -> None:
@@ -339,7 +349,7 @@ class _Fetch(Later[FetchResponse]):
             return
         for part in changed:
             self._read(part)
-        if self.due:
+        if self.is_ready:
             self._finish()
 
     def _finish(self) -> None:
@@ -355,7 +365,7 @@ class _Fetch(Later[FetchResponse]):
             for part in partitions:
                 if part.partition is not None:
                     part.partition.watchers.pop(part, None)
-                    part.parked = None
+                    part.waiting_fetch = None
 
     # Responding.
 
@@ -368,12 +378,12 @@ class _Fetch(Later[FetchResponse]):
                 for topic, partitions in self._topics
             ]
         )
-        if self._settled and self._context.api_version >= _FIRST_VERSION_WITH_HINTS:
-            self._api.add_hints(response, self._context)
+        if self._must_respond and self._context.api_version >= _FIRST_VERSION_WITH_LEADER_HINTS:
+            self._api.add_leader_hints(response, self._context)
         return response
 
     def _data(self, part: _PartitionFetch) -> PartitionData:
-        if self._read_committed and not part.settled:
+        if self._read_committed and not part.is_done:
             self._find_aborted(part)
         if part.buffers:
             # The list may hold file ranges as well as buffers. The encoder passes both through unchanged, and

@@ -16,7 +16,7 @@ OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so 
 from collections import Counter
 from typing import Final, Protocol
 
-from broker.api.log_access import reading
+from broker.api.log_access import read_or_fail
 from broker.log.lookup import TimestampOffset
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
@@ -45,7 +45,7 @@ LATEST_TIERED: Final = -5
 EARLIEST_PENDING_UPLOAD: Final = -6
 
 #: The first version that supports each special timestamp.
-_SPECIAL: Final = {
+_FIRST_VERSION_BY_TIMESTAMP: Final = {
     LATEST: 1,
     EARLIEST: 1,
     MAX_TIMESTAMP: 7,
@@ -55,7 +55,7 @@ _SPECIAL: Final = {
 }
 _FIRST_VERSION_WITH_NOT_AVAILABLE: Final = 5
 _READ_COMMITTED: Final = 1
-_NOTHING: Final = TimestampOffset(-1)
+_NOT_FOUND: Final = TimestampOffset(-1)
 
 
 class Replicas(Protocol):
@@ -75,14 +75,14 @@ class OffsetsApi:
     @serves(LIST_OFFSETS, "1-11")
     def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> ListOffsetsResponse:
         read_committed = request.isolation_level == _READ_COMMITTED
-        mentions = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
+        counts = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
         return ListOffsetsResponse(
             topics=[
                 ListOffsetsTopicResponse(
                     name=topic.name,
                     partitions=[
                         self._list_one(topic.name, item, read_committed, context.api_version)
-                        if mentions[topic.name, item.partition_index] == 1
+                        if counts[topic.name, item.partition_index] == 1
                         else _failed(item, ErrorCode.INVALID_REQUEST)
                         for item in topic.partitions
                     ],
@@ -94,7 +94,7 @@ class OffsetsApi:
     def _list_one(
         self, topic: str, item: ListOffsetsPartition, read_committed: bool, version: int
     ) -> ListOffsetsPartitionResponse:
-        if item.timestamp < 0 and _SPECIAL.get(item.timestamp, version + 1) > version:
+        if item.timestamp < 0 and _FIRST_VERSION_BY_TIMESTAMP.get(item.timestamp, version + 1) > version:
             return _failed(item, ErrorCode.UNSUPPORTED_VERSION)
         try:
             partition = self._replicas.partition(topic, item.partition_index)
@@ -118,22 +118,22 @@ class OffsetsApi:
         if timestamp in (EARLIEST, EARLIEST_LOCAL):
             return log.earliest_offset()
         if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
-            return _NOTHING
+            return _NOT_FOUND
         if timestamp == LATEST:
             latest = partition.latest_offset(item.current_leader_epoch)
             limit = log.last_stable_offset(latest) if read_committed else latest
             return TimestampOffset(limit, leader_epoch=role.leader_epoch)
         if timestamp == MAX_TIMESTAMP:
-            found = reading(self._replicas, partition, log.offset_of_max_timestamp)
+            found = read_or_fail(self._replicas, partition, log.offset_of_max_timestamp)
         else:
-            found = reading(self._replicas, partition, lambda: log.offset_for_timestamp(timestamp))
+            found = read_or_fail(self._replicas, partition, lambda: log.offset_for_timestamp(timestamp))
         high_watermark = partition.high_watermark
         limit = log.last_stable_offset(high_watermark) if read_committed else high_watermark
         if found is not None and found.offset < limit:
             return found
         # No record matched below the limit. That is only reliable if the high watermark is up to date, so check it.
         partition.latest_offset(item.current_leader_epoch)
-        return _NOTHING
+        return _NOT_FOUND
 
     @serves(OFFSET_FOR_LEADER_EPOCH, "2-4")
     def offset_for_leader_epoch(

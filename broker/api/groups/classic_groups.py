@@ -21,11 +21,11 @@ from functools import partial
 from typing import Final, Protocol
 
 from broker.api.groups.group_description import with_requested_fields
-from broker.api.waiting import PartCollector, PendingResponse, caller_of
+from broker.api.pending_response import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.wire.messages.groups import (
     DELETE_GROUPS,
@@ -55,10 +55,10 @@ from cluster.wire.messages.groups import (
 )
 
 #: From this version of JoinGroup on, the protocol name is nullable.
-_FIRST_VERSION_WITHOUT_NAME: Final = 7
+_FIRST_VERSION_WITH_NULL_PROTOCOL: Final = 7
 #: From this version of SyncGroup on, protocol type and name are required.
 _FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
-_FIRST_LEAVE_VERSION_WITH_MANY: Final = 3
+_FIRST_BATCHED_LEAVE_VERSION: Final = 3
 _FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND: Final = 6
 
 ListedPart = ErrorCode | Sequence[ListedGroup]
@@ -72,9 +72,9 @@ class Groups(Protocol):
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, query: GroupQuery, waiter: Waiter) -> None: ...
+    def query(self, key: str, query: GroupQuery, waiter: Waiter) -> None: ...
 
-    def ask_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None: ...
+    def query_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None: ...
 
 
 class GroupsApi:
@@ -84,50 +84,50 @@ class GroupsApi:
     # Requests from members.
 
     @serves(JOIN_GROUP, "0-9")
-    def join_group(self, request: JoinGroupRequest, context: RequestContext) -> Answer[JoinGroupResponse]:
+    def join_group(self, request: JoinGroupRequest, context: RequestContext) -> HandlerResult[JoinGroupResponse]:
         caller = caller_of(context)
-        waiting = _JoinWaiting(request.member_id, context.api_version)
-        self._submit(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiting), waiting)
-        return waiting.outcome
+        waiter = _PendingJoin(request.member_id, context.api_version)
+        self._submit(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiter), waiter)
+        return waiter.result
 
     @serves(SYNC_GROUP, "0-5")
-    def sync_group(self, request: SyncGroupRequest, context: RequestContext) -> Answer[SyncGroupResponse]:
+    def sync_group(self, request: SyncGroupRequest, context: RequestContext) -> HandlerResult[SyncGroupResponse]:
         caller = caller_of(context)
-        waiting = PendingResponse(_sync_refused)
-        named = request.protocol_type is not None and request.protocol_name is not None
-        if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not named:
-            waiting.refuse(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-            return waiting.outcome
-        self._submit(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiting), waiting)
-        return waiting.outcome
+        waiter = PendingResponse(_sync_error)
+        has_protocol = request.protocol_type is not None and request.protocol_name is not None
+        if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not has_protocol:
+            waiter.fail(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+            return waiter.result
+        self._submit(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiter), waiter)
+        return waiter.result
 
     @serves(HEARTBEAT, "0-4")
-    def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> Answer[HeartbeatResponse]:
+    def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> HandlerResult[HeartbeatResponse]:
         caller = caller_of(context)
-        waiting = PendingResponse(_heartbeat_refused)
-        self._submit(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiting), waiting)
-        return waiting.outcome
+        waiter = PendingResponse(_heartbeat_error)
+        self._submit(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiter), waiter)
+        return waiter.result
 
     @serves(LEAVE_GROUP, "0-5")
-    def leave_group(self, request: LeaveGroupRequest, context: RequestContext) -> Answer[LeaveGroupResponse]:
+    def leave_group(self, request: LeaveGroupRequest, context: RequestContext) -> HandlerResult[LeaveGroupResponse]:
         caller = caller_of(context)
-        waiting = _LeaveWaiting(context.api_version)
-        self._submit(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiting), waiting)
-        return waiting.outcome
+        waiter = _PendingLeave(context.api_version)
+        self._submit(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiter), waiter)
+        return waiter.result
 
     def _submit(self, group_id: str, event: GroupEvent, waiter: Waiter) -> None:
         """Submit a member's event. A group with members needs a non-empty id."""
         if group_id:
             self._groups.submit(group_id, event, waiter)
         else:
-            waiter.refuse(ErrorCode.INVALID_GROUP_ID)
+            waiter.fail(ErrorCode.INVALID_GROUP_ID)
 
     # Admin requests.
 
     @serves(DESCRIBE_GROUPS, "0-6")
     def describe_groups(
         self, request: DescribeGroupsRequest, context: RequestContext
-    ) -> Answer[DescribeGroupsResponse]:
+    ) -> HandlerResult[DescribeGroupsResponse]:
         def assemble(groups: Sequence[DescribedGroup]) -> DescribeGroupsResponse:
             if context.api_version < _FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND:
                 for group in groups:
@@ -141,60 +141,62 @@ class GroupsApi:
                 )
             )
 
-        whole = PendingResponse[DescribeGroupsResponse]()
-        collector = PartCollector[DescribedGroup, DescribeGroupsResponse](len(request.groups), whole, assemble)
+        pending = PendingResponse[DescribeGroupsResponse]()
+        collector = PartCollector[DescribedGroup, DescribeGroupsResponse](len(request.groups), pending, assemble)
         for index, group_id in enumerate(request.groups):
-            self._describe(group_id, collector.part(index, partial(_describe_refused, group_id)))
-        return whole.outcome
+            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
+        return pending.result
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        self._groups.ask(group_id, lambda shard: shard.describe_group(group_id, waiter), waiter)
+        self._groups.query(group_id, lambda shard: shard.describe_group(group_id, waiter), waiter)
 
     @serves(LIST_GROUPS, "0-5")
-    def list_groups(self, request: ListGroupsRequest, context: RequestContext) -> Answer[ListGroupsResponse]:
+    def list_groups(self, request: ListGroupsRequest, context: RequestContext) -> HandlerResult[ListGroupsResponse]:
         states = {state.lower() for state in request.states_filter}
         kinds = {kind.lower() for kind in request.types_filter}
         partitions = self._groups.partitions
-        whole = PendingResponse[ListGroupsResponse]()
-        collector = PartCollector[ListedPart, ListGroupsResponse](len(partitions), whole, _listed)
+        pending = PendingResponse[ListGroupsResponse]()
+        collector = PartCollector[ListedPart, ListGroupsResponse](len(partitions), pending, _merge_listings)
         for index, partition in enumerate(partitions):
-            self._list(partition, collector.part(index, _list_refused), states, kinds)
-        return whole.outcome
+            self._list(partition, collector.part(index, _list_error), states, kinds)
+        return pending.result
 
     def _list(self, partition: int, waiter: Waiter, states: set[str], kinds: set[str]) -> None:
-        self._groups.ask_partition(partition, lambda shard: shard.list_groups(waiter, states, kinds), waiter)
+        self._groups.query_partition(partition, lambda shard: shard.list_groups(waiter, states, kinds), waiter)
 
     @serves(DELETE_GROUPS, "0-2")
-    def delete_groups(self, request: DeleteGroupsRequest, context: RequestContext) -> Answer[DeleteGroupsResponse]:
+    def delete_groups(
+        self, request: DeleteGroupsRequest, context: RequestContext
+    ) -> HandlerResult[DeleteGroupsResponse]:
         names = list(dict.fromkeys(request.groups_names))
-        whole = PendingResponse[DeleteGroupsResponse]()
+        pending = PendingResponse[DeleteGroupsResponse]()
         collector = PartCollector[DeletableGroupResult, DeleteGroupsResponse](
-            len(names), whole, lambda results: DeleteGroupsResponse(results=results)
+            len(names), pending, lambda results: DeleteGroupsResponse(results=results)
         )
         for index, group_id in enumerate(names):
-            self._delete(group_id, collector.part(index, partial(_delete_refused, group_id)))
-        return whole.outcome
+            self._delete(group_id, collector.part(index, partial(_delete_error, group_id)))
+        return pending.result
 
     def _delete(self, group_id: str, waiter: Waiter) -> None:
         self._groups.submit(group_id, lambda shard, now: shard.delete_group(group_id, waiter), waiter)
 
 
-class _JoinWaiting(PendingResponse[JoinGroupResponse]):
+class _PendingJoin(PendingResponse[JoinGroupResponse]):
     """Sets the protocol name of an error response to null, or to "" in versions where it is not nullable."""
 
-    __slots__ = ("_no_name",)
+    __slots__ = ("_missing_protocol_name",)
 
     def __init__(self, member_id: str, version: int) -> None:
         super().__init__(lambda code: JoinGroupResponse(error_code=code, member_id=member_id))
-        self._no_name = None if version >= _FIRST_VERSION_WITHOUT_NAME else ""
+        self._missing_protocol_name = None if version >= _FIRST_VERSION_WITH_NULL_PROTOCOL else ""
 
-    def answer(self, response: JoinGroupResponse) -> None:
+    def respond(self, response: JoinGroupResponse) -> None:
         if response.error_code:
-            response.protocol_name = self._no_name
-        super().answer(response)
+            response.protocol_name = self._missing_protocol_name
+        super().respond(response)
 
 
-class _LeaveWaiting(PendingResponse[LeaveGroupResponse]):
+class _PendingLeave(PendingResponse[LeaveGroupResponse]):
     """Before version 3 a request names one member, whose error code becomes that of the response."""
 
     __slots__ = ("_version",)
@@ -203,33 +205,33 @@ class _LeaveWaiting(PendingResponse[LeaveGroupResponse]):
         super().__init__(lambda code: LeaveGroupResponse(error_code=code))
         self._version = version
 
-    def answer(self, response: LeaveGroupResponse) -> None:
-        if self._version < _FIRST_LEAVE_VERSION_WITH_MANY and response.members:
+    def respond(self, response: LeaveGroupResponse) -> None:
+        if self._version < _FIRST_BATCHED_LEAVE_VERSION and response.members:
             response.error_code = response.members[0].error_code
-        super().answer(response)
+        super().respond(response)
 
 
-def _sync_refused(code: ErrorCode) -> SyncGroupResponse:
+def _sync_error(code: ErrorCode) -> SyncGroupResponse:
     return SyncGroupResponse(error_code=code)
 
 
-def _heartbeat_refused(code: ErrorCode) -> HeartbeatResponse:
+def _heartbeat_error(code: ErrorCode) -> HeartbeatResponse:
     return HeartbeatResponse(error_code=ErrorCode.NONE if code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS else code)
 
 
-def _describe_refused(group_id: str, code: ErrorCode) -> DescribedGroup:
+def _describe_error(group_id: str, code: ErrorCode) -> DescribedGroup:
     return DescribedGroup(group_id=group_id, error_code=code)
 
 
-def _delete_refused(group_id: str, code: ErrorCode) -> DeletableGroupResult:
+def _delete_error(group_id: str, code: ErrorCode) -> DeletableGroupResult:
     return DeletableGroupResult(group_id=group_id, error_code=code)
 
 
-def _list_refused(code: ErrorCode) -> ListedPart:
+def _list_error(code: ErrorCode) -> ListedPart:
     return code
 
 
-def _listed(parts: Sequence[ListedPart]) -> ListGroupsResponse:
+def _merge_listings(parts: Sequence[ListedPart]) -> ListGroupsResponse:
     """Return all groups, or the first error, because a client would take a partial list to be complete."""
     groups: list[ListedGroup] = []
     for part in parts:

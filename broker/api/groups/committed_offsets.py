@@ -15,11 +15,11 @@ A response is sent only when the records that it depends on are replicated.
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from broker.api.waiting import PartCollector, PendingResponse, caller_of
+from broker.api.pending_response import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.wire.messages.offsets import (
     OFFSET_COMMIT,
@@ -50,7 +50,7 @@ class Groups(Protocol):
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, query: GroupQuery, waiter: Waiter, *, certain: bool = False) -> None: ...
+    def query(self, key: str, query: GroupQuery, waiter: Waiter, *, linearizable: bool = False) -> None: ...
 
 
 class CommittedOffsetsApi:
@@ -58,27 +58,29 @@ class CommittedOffsetsApi:
         self._groups = groups
 
     @serves(OFFSET_COMMIT, "1-10")
-    def offset_commit(self, request: OffsetCommitRequest, context: RequestContext) -> Answer[OffsetCommitResponse]:
+    def offset_commit(
+        self, request: OffsetCommitRequest, context: RequestContext
+    ) -> HandlerResult[OffsetCommitResponse]:
         caller = caller_of(context)
-        waiting = PendingResponse(lambda code: commit_refused(request, code))
+        waiter = PendingResponse(lambda code: commit_error(request, code))
         self._groups.submit(
-            request.group_id, lambda shard, now: shard.commit_offsets(now, caller, request, waiting), waiting
+            request.group_id, lambda shard, now: shard.commit_offsets(now, caller, request, waiter), waiter
         )
-        return waiting.outcome
+        return waiter.result
 
     @serves(OFFSET_FETCH, "1-10")
-    def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext) -> Answer[OffsetFetchResponse]:
+    def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext) -> HandlerResult[OffsetFetchResponse]:
         by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
         if context.api_version >= _FIRST_VERSION_WITH_GROUPS:
-            whole = PendingResponse[OffsetFetchResponse]()
+            pending = PendingResponse[OffsetFetchResponse]()
             collector = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
-                len(request.groups), whole, lambda groups: OffsetFetchResponse(groups=groups)
+                len(request.groups), pending, lambda groups: OffsetFetchResponse(groups=groups)
             )
             for index, group in enumerate(request.groups):
                 self._fetch(
-                    group, collector.part(index, _fetch_refused(group)), by_id=by_id, stable=request.require_stable
+                    group, collector.part(index, _fetch_error(group)), by_id=by_id, stable=request.require_stable
                 )
-            return whole.outcome
+            return pending.result
         topics = request.topics
         group = OffsetFetchRequestGroup(
             group_id=request.group_id,
@@ -89,33 +91,35 @@ class CommittedOffsetsApi:
                 OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics
             ],
         )
-        single = PendingResponse[OffsetFetchResponse]()
-        only = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
-            1, single, lambda groups: single_group_response(request, groups, context.api_version)
+        pending = PendingResponse[OffsetFetchResponse]()
+        collector = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
+            1, pending, lambda groups: single_group_response(request, groups, context.api_version)
         )
-        self._fetch(group, only.part(0, _fetch_refused(group)), by_id=by_id, stable=request.require_stable)
-        return single.outcome
+        self._fetch(group, collector.part(0, _fetch_error(group)), by_id=by_id, stable=request.require_stable)
+        return pending.result
 
     def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool, stable: bool) -> None:
-        self._groups.ask(
+        self._groups.query(
             group.group_id,
             lambda shard: shard.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
             waiter,
             # A transactional consumer resumes from this offset, so a stale one would make it write duplicates.
-            certain=stable,
+            linearizable=stable,
         )
 
     @serves(OFFSET_DELETE, "0")
-    def offset_delete(self, request: OffsetDeleteRequest, context: RequestContext) -> Answer[OffsetDeleteResponse]:
-        waiting = PendingResponse(lambda code: OffsetDeleteResponse(error_code=code))
+    def offset_delete(
+        self, request: OffsetDeleteRequest, context: RequestContext
+    ) -> HandlerResult[OffsetDeleteResponse]:
+        waiter = PendingResponse(lambda code: OffsetDeleteResponse(error_code=code))
         if not request.group_id:
-            waiting.refuse(ErrorCode.INVALID_GROUP_ID)
-            return waiting.outcome
-        self._groups.submit(request.group_id, lambda shard, now: shard.delete_offsets(request, waiting), waiting)
-        return waiting.outcome
+            waiter.fail(ErrorCode.INVALID_GROUP_ID)
+            return waiter.result
+        self._groups.submit(request.group_id, lambda shard, now: shard.delete_offsets(request, waiter), waiter)
+        return waiter.result
 
 
-def commit_refused(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse:
+def commit_error(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse:
     return OffsetCommitResponse(
         topics=[
             OffsetCommitResponseTopic(
@@ -131,7 +135,7 @@ def commit_refused(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommi
     )
 
 
-def _fetch_refused(group: OffsetFetchRequestGroup) -> Callable[[ErrorCode], OffsetFetchResponseGroup]:
+def _fetch_error(group: OffsetFetchRequestGroup) -> Callable[[ErrorCode], OffsetFetchResponseGroup]:
     return lambda code: OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
 
 

@@ -15,10 +15,10 @@ from typing import Final
 
 from broker.api.groups.classic_groups import Groups
 from broker.api.groups.group_description import with_requested_fields
-from broker.api.waiting import PartCollector, PendingResponse, caller_of
+from broker.api.pending_response import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.consumer_groups import (
     CONSUMER_GROUP_DESCRIBE,
@@ -31,7 +31,7 @@ from cluster.wire.messages.consumer_groups import (
 )
 
 #: From this version of ConsumerGroupHeartbeat on, members generate their own ids.
-_OWN_IDS_FROM: Final = 1
+_FIRST_VERSION_WITH_CLIENT_IDS: Final = 1
 #: Member epochs with a special meaning.
 _JOIN: Final = 0
 _LEAVE: Final = -1
@@ -48,24 +48,24 @@ class ConsumerGroupsApi:
     @serves(CONSUMER_GROUP_HEARTBEAT, "0-1")
     def heartbeat(
         self, request: ConsumerGroupHeartbeatRequest, context: RequestContext
-    ) -> Answer[ConsumerGroupHeartbeatResponse]:
+    ) -> HandlerResult[ConsumerGroupHeartbeatResponse]:
         try:
             check_heartbeat(request, context.api_version, self._assignors)
         except KafkaError as error:
             return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
         caller = caller_of(context)
-        waiting = PendingResponse(_heartbeat_refused)
+        waiter = PendingResponse(_heartbeat_error)
         self._groups.submit(
             request.group_id,
-            lambda shard, now: shard.consumer_group_heartbeat(now, caller, request, waiting),
-            waiting,
+            lambda shard, now: shard.consumer_group_heartbeat(now, caller, request, waiter),
+            waiter,
         )
-        return waiting.outcome
+        return waiter.result
 
     @serves(CONSUMER_GROUP_DESCRIBE, "0-1")
     def describe(
         self, request: ConsumerGroupDescribeRequest, context: RequestContext
-    ) -> Answer[ConsumerGroupDescribeResponse]:
+    ) -> HandlerResult[ConsumerGroupDescribeResponse]:
         def assemble(groups: Sequence[DescribedConsumerGroup]) -> ConsumerGroupDescribeResponse:
             return ConsumerGroupDescribeResponse(
                 groups=with_requested_fields(
@@ -75,19 +75,19 @@ class ConsumerGroupsApi:
                 )
             )
 
-        whole = PendingResponse[ConsumerGroupDescribeResponse]()
+        pending = PendingResponse[ConsumerGroupDescribeResponse]()
         collector = PartCollector[DescribedConsumerGroup, ConsumerGroupDescribeResponse](
-            len(request.group_ids), whole, assemble
+            len(request.group_ids), pending, assemble
         )
         for index, group_id in enumerate(request.group_ids):
-            self._describe(group_id, collector.part(index, partial(_describe_refused, group_id)))
-        return whole.outcome
+            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
+        return pending.result
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         if group_id:
-            self._groups.ask(group_id, lambda shard: shard.describe_consumer_group(group_id, waiter), waiter)
+            self._groups.query(group_id, lambda shard: shard.describe_consumer_group(group_id, waiter), waiter)
         else:
-            waiter.refuse(ErrorCode.INVALID_GROUP_ID)
+            waiter.fail(ErrorCode.INVALID_GROUP_ID)
 
 
 def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]) -> None:
@@ -97,7 +97,8 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     _require(request.instance_id is None or bool(request.instance_id.strip()), "InstanceId can't be empty.")
     _require(request.rack_id is None or bool(request.rack_id.strip()), "RackId can't be empty.")
     _require(
-        bool(request.member_id.strip()) or (version < _OWN_IDS_FROM and epoch == _JOIN), "MemberId can't be empty."
+        bool(request.member_id.strip()) or (version < _FIRST_VERSION_WITH_CLIENT_IDS and epoch == _JOIN),
+        "MemberId can't be empty.",
     )
     for name in (request.group_id, request.member_id, request.instance_id, request.rack_id):
         _require(
@@ -125,15 +126,15 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
         )
 
 
-def _require(holds: bool, otherwise: str) -> None:
-    if not holds:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, otherwise)
+def _require(condition: bool, error_message: str) -> None:
+    if not condition:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, error_message)
 
 
-def _heartbeat_refused(code: ErrorCode) -> ConsumerGroupHeartbeatResponse:
+def _heartbeat_error(code: ErrorCode) -> ConsumerGroupHeartbeatResponse:
     return ConsumerGroupHeartbeatResponse(error_code=code)
 
 
-def _describe_refused(group_id: str, code: ErrorCode) -> DescribedConsumerGroup:
+def _describe_error(group_id: str, code: ErrorCode) -> DescribedConsumerGroup:
     message = f"Group {group_id} not found." if code is ErrorCode.GROUP_ID_NOT_FOUND else None
     return DescribedConsumerGroup(group_id=group_id, error_code=code, error_message=message)

@@ -6,7 +6,7 @@ Source: KIP-430 (authorized operations). The rebalance history is an extension f
 from collections.abc import Sequence
 from typing import TypeVar
 
-from broker.api.operations import GROUP_OPERATIONS, NOT_ASKED
+from broker.api.operations import GROUP_OPERATIONS, OPERATIONS_NOT_REQUESTED
 from cluster.wire.messages.consumer_groups import DescribedConsumerGroup
 from cluster.wire.messages.groups import DescribedGroup
 
@@ -17,7 +17,7 @@ def with_requested_fields(
     groups: Sequence[DescribedT], *, include_authorized_operations: bool, include_history: bool
 ) -> Sequence[DescribedT]:
     """Clear the optional fields that were not requested, in place, and return `groups`."""
-    operations = GROUP_OPERATIONS if include_authorized_operations else NOT_ASKED
+    operations = GROUP_OPERATIONS if include_authorized_operations else OPERATIONS_NOT_REQUESTED
     for group in groups:
         if not group.error_code:
             group.authorized_operations = operations

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from broker.api.admin.configs import BROKER_LOGGER
-from broker.api.guards.forms import error_message_for, on_each
+from broker.api.guards.common import error_message_for, require_on_each
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
@@ -29,7 +29,7 @@ def _resource(_image: MetadataImage, item: Any) -> Resource | None:
     return CLUSTER if item.resource_type in _CLUSTER_RESOURCE_TYPES else None
 
 
-def _not_described(item: DescribeConfigsResource, code: ErrorCode) -> DescribeConfigsResult:
+def _describe_error(item: DescribeConfigsResource, code: ErrorCode) -> DescribeConfigsResult:
     return DescribeConfigsResult(
         error_code=code,
         error_message=error_message_for(code),
@@ -38,10 +38,12 @@ def _not_described(item: DescribeConfigsResource, code: ErrorCode) -> DescribeCo
     )
 
 
-described: Final = on_each(AclOperation.DESCRIBE_CONFIGS, _resource, "resources", "results", _not_described)
+describe_configs: Final = require_on_each(
+    AclOperation.DESCRIBE_CONFIGS, _resource, "resources", "results", _describe_error
+)
 
 
-def _not_altered(
+def _alter_error(
     item: AlterConfigsResource | IncrementalAlterConfigsResource, code: ErrorCode
 ) -> AlterConfigsResourceResponse:
     return AlterConfigsResourceResponse(
@@ -52,4 +54,4 @@ def _not_altered(
     )
 
 
-altered: Final = on_each(AclOperation.ALTER_CONFIGS, _resource, "resources", "responses", _not_altered)
+alter_configs: Final = require_on_each(AclOperation.ALTER_CONFIGS, _resource, "resources", "responses", _alter_error)

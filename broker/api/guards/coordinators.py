@@ -3,35 +3,35 @@
 from typing import Any, Final
 
 from broker.api.discovery.find_coordinator import KeyType
-from broker.api.guards.forms import Guard, error_message_for, on, on_each
-from broker.api.guards.gate import Gate
+from broker.api.guards.access import AccessControl
+from broker.api.guards.common import Guard, error_message_for, require, require_on_each
 from broker.requests.registry import Handle
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.groups import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
-_FIRST_VERSION_WITH_MANY: Final = 4
+_FIRST_BATCHED_VERSION: Final = 4
 
 
-def _not_found(_request: FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse:
+def _error_response(_request: FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse:
     return FindCoordinatorResponse(error_code=code, error_message=error_message_for(code), node_id=-1, host="", port=-1)
 
 
-def _one_not_found(key: str, code: ErrorCode) -> Coordinator:
+def _key_error(key: str, code: ErrorCode) -> Coordinator:
     return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=code, error_message=error_message_for(code))
 
 
 def _guards_of(kind: AclResourceType) -> tuple[Guard, Guard]:
     """Return the guards for a single-key request and for a batched request."""
     return (
-        on(AclOperation.DESCRIBE, kind, "key", _not_found),
-        on_each(
+        require(AclOperation.DESCRIBE, kind, "key", _error_response),
+        require_on_each(
             AclOperation.DESCRIBE,
             lambda image, key: (kind, key),
             "coordinator_keys",
             "coordinators",
-            _one_not_found,
+            _key_error,
         ),
     )
 
@@ -42,9 +42,11 @@ _GUARDS: Final = {
 }
 
 
-def found(gate: Gate, handle: Handle, request: FindCoordinatorRequest, context: RequestContext) -> Answer[Any]:
+def find_coordinator(
+    access: AccessControl, handle: Handle, request: FindCoordinatorRequest, context: RequestContext
+) -> HandlerResult[Any]:
     if request.key_type not in _GUARDS:
         return handle(request, context)
-    of_one, of_many = _GUARDS[KeyType(request.key_type)]
-    guard = of_many if context.api_version >= _FIRST_VERSION_WITH_MANY else of_one
-    return guard(gate, handle, request, context)
+    single_guard, batch_guard = _GUARDS[KeyType(request.key_type)]
+    guard = batch_guard if context.api_version >= _FIRST_BATCHED_VERSION else single_guard
+    return guard(access, handle, request, context)

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
-from broker.api.groups.committed_offsets import commit_refused, single_group_response
-from broker.api.guards.forms import changed, on, on_each, topic, topic_or_id
-from broker.api.guards.gate import Gate
+from broker.api.groups.committed_offsets import commit_error, single_group_response
+from broker.api.guards.access import AccessControl
+from broker.api.guards.common import map_response, require, require_on_each, topic, topic_or_id
 from broker.requests.registry import Handle
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.offsets import (
@@ -33,10 +33,10 @@ TopicT = TypeVar("TopicT", OffsetFetchResponseTopic, OffsetFetchResponseTopics)
 # Committing.
 
 
-committing: Final = on(AclOperation.READ, AclResourceType.GROUP, "group_id", commit_refused)
+commit_group: Final = require(AclOperation.READ, AclResourceType.GROUP, "group_id", commit_error)
 
 
-def _not_committed(item: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic:
+def _commit_error(item: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic:
     return OffsetCommitResponseTopic(
         name=item.name,
         topic_id=item.topic_id,
@@ -47,51 +47,59 @@ def _not_committed(item: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCom
     )
 
 
-committed: Final = on_each(AclOperation.READ, topic_or_id(), "topics", "topics", _not_committed)
+commit_topics: Final = require_on_each(AclOperation.READ, topic_or_id(), "topics", "topics", _commit_error)
 
 
 # Fetching.
 
 
-def _not_fetched(item: OffsetFetchRequestGroup, code: ErrorCode) -> OffsetFetchResponseGroup:
+def _fetch_error(item: OffsetFetchRequestGroup, code: ErrorCode) -> OffsetFetchResponseGroup:
     return OffsetFetchResponseGroup(group_id=item.group_id, error_code=code)
 
 
-_fetched_groups: Final = on_each(
-    AclOperation.DESCRIBE, lambda image, item: (AclResourceType.GROUP, item.group_id), "groups", "groups", _not_fetched
+_check_each_group: Final = require_on_each(
+    AclOperation.DESCRIBE, lambda image, item: (AclResourceType.GROUP, item.group_id), "groups", "groups", _fetch_error
 )
 
 
-def fetching(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: RequestContext) -> Answer[Any]:
+def fetch_group(
+    access: AccessControl, handle: Handle, request: OffsetFetchRequest, context: RequestContext
+) -> HandlerResult[Any]:
     if context.api_version >= _FIRST_FETCH_VERSION_WITH_GROUPS:
-        return _fetched_groups(gate, handle, request, context)
-    if gate.allows(context, AclOperation.DESCRIBE, (AclResourceType.GROUP, request.group_id)):
+        return _check_each_group(access, handle, request, context)
+    if access.allows(context, AclOperation.DESCRIBE, (AclResourceType.GROUP, request.group_id)):
         return handle(request, context)
-    refused = OffsetFetchResponseGroup(group_id=request.group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
-    return single_group_response(request, [refused], context.api_version)
+    denied = OffsetFetchResponseGroup(group_id=request.group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
+    return single_group_response(request, [denied], context.api_version)
 
 
-def fetched(gate: Gate, handle: Handle, request: OffsetFetchRequest, context: RequestContext) -> Answer[Any]:
+def fetch_topics(
+    access: AccessControl, handle: Handle, request: OffsetFetchRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Replace the offsets of topics that the client may not describe with an error.
 
     If the client requested all offsets, omit those topics instead.
     """
-    for_all = {item.group_id for item in request.groups if item.topics is None}
+    unfiltered_groups = {item.group_id for item in request.groups if item.topics is None}
 
     def hide(response: OffsetFetchResponse) -> None:
-        response.topics = _shown(gate, context, response.topics, named=request.topics is not None)
-        for answered in response.groups:
-            answered.topics = _shown(gate, context, answered.topics, named=answered.group_id not in for_all)
+        response.topics = _filter_topics(access, context, response.topics, explicit=request.topics is not None)
+        for entry in response.groups:
+            entry.topics = _filter_topics(
+                access, context, entry.topics, explicit=entry.group_id not in unfiltered_groups
+            )
 
-    return changed(handle(request, context), hide, request, context.api_version)
+    return map_response(handle(request, context), hide, request, context.api_version)
 
 
-def _shown(gate: Gate, context: RequestContext, topics: Sequence[TopicT], *, named: bool) -> list[TopicT]:
+def _filter_topics(
+    access: AccessControl, context: RequestContext, topics: Sequence[TopicT], *, explicit: bool
+) -> list[TopicT]:
     shown = []
     for item in topics:
         # An item without a name has an unknown topic id.
-        if item.name and not gate.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, item.name)):
-            if not named:
+        if item.name and not access.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, item.name)):
+            if not explicit:
                 continue
             item.partitions = [
                 type(partition)(
@@ -108,7 +116,7 @@ def _shown(gate: Gate, context: RequestContext, topics: Sequence[TopicT], *, nam
 # Deleting.
 
 
-def _not_deleted(item: OffsetDeleteRequestTopic, code: ErrorCode) -> OffsetDeleteResponseTopic:
+def _delete_error(item: OffsetDeleteRequestTopic, code: ErrorCode) -> OffsetDeleteResponseTopic:
     return OffsetDeleteResponseTopic(
         name=item.name,
         partitions=[
@@ -118,5 +126,7 @@ def _not_deleted(item: OffsetDeleteRequestTopic, code: ErrorCode) -> OffsetDelet
     )
 
 
-deleting: Final = on(AclOperation.DELETE, AclResourceType.GROUP, "group_id")
-deleted: Final = on_each(AclOperation.READ, topic(), "topics", "topics", _not_deleted, ask_for_none=True)
+delete_group: Final = require(AclOperation.DELETE, AclResourceType.GROUP, "group_id")
+delete_topics: Final = require_on_each(
+    AclOperation.READ, topic(), "topics", "topics", _delete_error, always_call_handler=True
+)

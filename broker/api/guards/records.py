@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
-from broker.api.guards.forms import error_message_for, guarded, on_each, topic, topic_or_id
-from broker.api.guards.gate import Gate
+from broker.api.guards.access import AccessControl
+from broker.api.guards.common import error_message_for, guarded, require_on_each, topic, topic_or_id
 from broker.requests.registry import Handle
-from broker.requests.responses import Answer, CloseConnection, RequestContext
+from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource, Subject
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -43,62 +43,72 @@ from cluster.wire.schema import Records
 _ATTRIBUTES_AT: Final = 22
 
 
-def _admitted(
-    gate: Gate, subject: Subject, operation: AclOperation, topics: set[str | Uuid], topic: str | Uuid
+def _authorize_and_cache(
+    access: AccessControl, subject: Subject, operation: AclOperation, topics: set[str | Uuid], topic: str | Uuid
 ) -> bool:
     """Return whether `operation` is allowed on a topic that is not in the cache `topics`, and cache it if so."""
-    found = topic if isinstance(topic, str) else gate.image.topics.get(topic)
+    found = topic if isinstance(topic, str) else access.image.topics.get(topic)
     if found is None:
         return False
     name = found if isinstance(found, str) else found.name
     if not subject.may(operation, (AclResourceType.TOPIC, name)):
         return False
     if is_legal_name(name):
-        subject.remember(topics, topic)
+        subject.cache_topic(topics, topic)
     return True
 
 
 # Produce.
 
 
-def producing(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
+def produce(
+    access: AccessControl, handle: Handle, request: ProduceRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Authorize Produce, with a fast path for non-transactional writes to permitted topics.
 
     The handler rejects transactional batches in a request without a transactional id.
     """
     if request.transactional_id is None and request.acks:
-        subject = gate.subjects.get((context.principal, context.host)) or gate.subject(context)
+        subject = access.subjects.get((context.principal, context.host)) or access.subject(context)
         writable = subject.writable
         for item in request.topic_data:
             topic = item.name or item.topic_id
-            if topic not in writable and not _admitted(gate, subject, AclOperation.WRITE, writable, topic):
+            if topic not in writable and not _authorize_and_cache(access, subject, AclOperation.WRITE, writable, topic):
                 break
         else:
             return handle(request, context)
-    return _produce(gate, handle, request, context)
+    return _produce_slow_path(access, handle, request, context)
 
 
-def _produce(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
-    return guarded(gate, (_without_answer, _in_transaction, _written), handle)(request, context)
+def _produce_slow_path(
+    access: AccessControl, handle: Handle, request: ProduceRequest, context: RequestContext
+) -> HandlerResult[Any]:
+    return guarded(access, (_close_if_acks_zero, _check_transactional_id, _check_topics_writable), handle)(
+        request, context
+    )
 
 
-def _without_answer(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
+def _close_if_acks_zero(
+    access: AccessControl, handle: Handle, request: ProduceRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """With acks=0, write the permitted batches and close the connection, which is all that the client can notice."""
-    answer = handle(request, context)
-    if answer is not None and request.acks == 0:
+    result = handle(request, context)
+    if result is not None and request.acks == 0:
         raise CloseConnection("a Produce request with acks=0 was not authorized")
-    return answer
+    return result
 
 
-def _in_transaction(gate: Gate, handle: Handle, request: ProduceRequest, context: RequestContext) -> Answer[Any]:
+def _check_transactional_id(
+    access: AccessControl, handle: Handle, request: ProduceRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Transactional batches require WRITE on the transactional id, and are denied if there is no id."""
     if not any(_is_transactional(data.records) for item in request.topic_data for data in item.partition_data):
         return handle(request, context)
     name = request.transactional_id
-    if name is not None and gate.allows(context, AclOperation.WRITE, (AclResourceType.TRANSACTIONAL_ID, name)):
+    if name is not None and access.allows(context, AclOperation.WRITE, (AclResourceType.TRANSACTIONAL_ID, name)):
         return handle(request, context)
     code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    return ProduceResponse(responses=[_not_produced(topic, code) for topic in request.topic_data])
+    return ProduceResponse(responses=[_produce_error(topic, code) for topic in request.topic_data])
 
 
 def _is_transactional(records: Records | None) -> bool:
@@ -106,7 +116,7 @@ def _is_transactional(records: Records | None) -> bool:
     return view is not None and len(view) > _ATTRIBUTES_AT and view[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT != 0
 
 
-def _not_produced(item: TopicProduceData, code: ErrorCode) -> TopicProduceResponse:
+def _produce_error(item: TopicProduceData, code: ErrorCode) -> TopicProduceResponse:
     return TopicProduceResponse(
         name=item.name,
         topic_id=item.topic_id,
@@ -116,106 +126,116 @@ def _not_produced(item: TopicProduceData, code: ErrorCode) -> TopicProduceRespon
     )
 
 
-_written: Final = on_each(AclOperation.WRITE, topic_or_id(), "topic_data", "responses", _not_produced)
+_check_topics_writable: Final = require_on_each(
+    AclOperation.WRITE, topic_or_id(), "topic_data", "responses", _produce_error
+)
 
 
 # Fetch.
 
 
-def fetching(gate: Gate, handle: Handle, request: FetchRequest, context: RequestContext) -> Answer[Any]:
+def fetch(access: AccessControl, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[Any]:
     """Authorize Fetch, with a fast path for consumers that read permitted topics."""
     if request.replica_id < 0 and request.replica_state is None:
-        subject = gate.subjects.get((context.principal, context.host)) or gate.subject(context)
+        subject = access.subjects.get((context.principal, context.host)) or access.subject(context)
         readable = subject.readable
         for item in request.topics:
             topic = item.topic or item.topic_id
-            if topic not in readable and not _admitted(gate, subject, AclOperation.READ, readable, topic):
+            if topic not in readable and not _authorize_and_cache(access, subject, AclOperation.READ, readable, topic):
                 break
         else:
             return handle(request, context)
-    return _fetch(gate, handle, request, context)
+    return _fetch_slow_path(access, handle, request, context)
 
 
-def _fetch(gate: Gate, handle: Handle, request: FetchRequest, context: RequestContext) -> Answer[Any]:
-    return guarded(gate, (_as_follower, _read), handle)(request, context)
+def _fetch_slow_path(
+    access: AccessControl, handle: Handle, request: FetchRequest, context: RequestContext
+) -> HandlerResult[Any]:
+    return guarded(access, (_check_follower, _check_topics_readable), handle)(request, context)
 
 
-def _as_follower(gate: Gate, handle: Handle, request: FetchRequest, context: RequestContext) -> Answer[Any]:
+def _check_follower(
+    access: AccessControl, handle: Handle, request: FetchRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """A request with a replica id requires CLUSTER_ACTION."""
     state = request.replica_state
     is_follower = request.replica_id >= 0 or (state is not None and state.replica_id >= 0)
-    if is_follower and not gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
+    if is_follower and not access.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
         code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        return FetchResponse(responses=[_not_fetched(item, code) for item in request.topics])
+        return FetchResponse(responses=[_fetch_error(item, code) for item in request.topics])
     return handle(request, context)
 
 
-def _not_fetched(item: FetchTopic, code: ErrorCode) -> FetchableTopicResponse:
+def _fetch_error(item: FetchTopic, code: ErrorCode) -> FetchableTopicResponse:
     return FetchableTopicResponse(
         topic=item.topic,
         topic_id=item.topic_id,
         partitions=[
-            PartitionData(partition_index=wanted.partition, error_code=code, high_watermark=-1, aborted_transactions=())
-            for wanted in item.partitions
+            PartitionData(
+                partition_index=partition.partition, error_code=code, high_watermark=-1, aborted_transactions=()
+            )
+            for partition in item.partitions
         ],
     )
 
 
-_read: Final = on_each(AclOperation.READ, topic_or_id("topic"), "topics", "responses", _not_fetched)
+_check_topics_readable: Final = require_on_each(
+    AclOperation.READ, topic_or_id("topic"), "topics", "responses", _fetch_error
+)
 
 
 # Offset lookups.
 
 
-def _not_listed(item: ListOffsetsTopic, code: ErrorCode) -> ListOffsetsTopicResponse:
+def _list_error(item: ListOffsetsTopic, code: ErrorCode) -> ListOffsetsTopicResponse:
     return ListOffsetsTopicResponse(
         name=item.name,
         partitions=[
-            ListOffsetsPartitionResponse(partition_index=wanted.partition_index, error_code=code)
-            for wanted in item.partitions
+            ListOffsetsPartitionResponse(partition_index=partition.partition_index, error_code=code)
+            for partition in item.partitions
         ],
     )
 
 
-offsets_listed: Final = on_each(AclOperation.DESCRIBE, topic(), "topics", "topics", _not_listed)
+list_offsets: Final = require_on_each(AclOperation.DESCRIBE, topic(), "topics", "topics", _list_error)
 
 
-def _no_end_of_epoch(item: OffsetForLeaderTopic, code: ErrorCode) -> OffsetForLeaderTopicResult:
+def _epoch_error(item: OffsetForLeaderTopic, code: ErrorCode) -> OffsetForLeaderTopicResult:
     return OffsetForLeaderTopicResult(
         topic=item.topic,
-        partitions=[EpochEndOffset(error_code=code, partition=wanted.partition) for wanted in item.partitions],
+        partitions=[EpochEndOffset(error_code=code, partition=partition.partition) for partition in item.partitions],
     )
 
 
-_ends_of_epochs: Final = on_each(AclOperation.DESCRIBE, topic("topic"), "topics", "topics", _no_end_of_epoch)
+_check_epoch_topics: Final = require_on_each(AclOperation.DESCRIBE, topic("topic"), "topics", "topics", _epoch_error)
 
 
-def ends_of_epochs(
-    gate: Gate, handle: Handle, request: OffsetForLeaderEpochRequest, context: RequestContext
-) -> Answer[Any]:
+def offset_for_leader_epoch(
+    access: AccessControl, handle: Handle, request: OffsetForLeaderEpochRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Clients with CLUSTER_ACTION need no permission on the topics."""
-    if gate.subject(context).may(AclOperation.CLUSTER_ACTION, CLUSTER):
+    if access.subject(context).may(AclOperation.CLUSTER_ACTION, CLUSTER):
         return handle(request, context)
-    return _ends_of_epochs(gate, handle, request, context)
+    return _check_epoch_topics(access, handle, request, context)
 
 
 # Deleting records and describing producers.
 
 
-def _not_deleted(item: DeleteRecordsTopic, code: ErrorCode) -> DeleteRecordsTopicResult:
+def _delete_error(item: DeleteRecordsTopic, code: ErrorCode) -> DeleteRecordsTopicResult:
     return DeleteRecordsTopicResult(
         name=item.name,
         partitions=[
-            DeleteRecordsPartitionResult(partition_index=wanted.partition_index, low_watermark=-1, error_code=code)
-            for wanted in item.partitions
+            DeleteRecordsPartitionResult(partition_index=partition.partition_index, low_watermark=-1, error_code=code)
+            for partition in item.partitions
         ],
     )
 
 
-deleted: Final = on_each(AclOperation.DELETE, topic(), "topics", "topics", _not_deleted)
+delete_records: Final = require_on_each(AclOperation.DELETE, topic(), "topics", "topics", _delete_error)
 
 
-def _no_producers(item: DescribeProducersTopic, code: ErrorCode) -> DescribeProducersTopicResponse:
+def _describe_producers_error(item: DescribeProducersTopic, code: ErrorCode) -> DescribeProducersTopicResponse:
     return DescribeProducersTopicResponse(
         name=item.name,
         partitions=[
@@ -231,4 +251,6 @@ def _legal_topic(image: MetadataImage, item: DescribeProducersTopic) -> Resource
     return (AclResourceType.TOPIC, item.name) if is_legal_name(item.name) else None
 
 
-producers_described: Final = on_each(AclOperation.READ, _legal_topic, "topics", "topics", _no_producers)
+describe_producers: Final = require_on_each(
+    AclOperation.READ, _legal_topic, "topics", "topics", _describe_producers_error
+)

@@ -11,16 +11,16 @@ from typing import Final
 from broker.api.guards import (
     configs,
     coordinators,
+    error_responses,
     groups,
     metadata,
     offsets,
     records,
-    refusals,
     topics,
     transactions,
 )
-from broker.api.guards.forms import Guard, guarded, on, on_cluster
-from broker.api.guards.gate import Gate
+from broker.api.guards.access import AccessControl
+from broker.api.guards.common import Guard, guarded, require, require_on_cluster
 from broker.requests.registry import ApiTable
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
@@ -83,8 +83,8 @@ from cluster.wire.schema import Api
 
 _ALTER: Final = AclOperation.ALTER
 _DESCRIBE: Final = AclOperation.DESCRIBE
-_READ_GROUP: Final = on(AclOperation.READ, AclResourceType.GROUP, "group_id")
-_WRITE_IN_TRANSACTION: Final = on(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id")
+_READ_GROUP: Final = require(AclOperation.READ, AclResourceType.GROUP, "group_id")
+_WRITE_IN_TRANSACTION: Final = require(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id")
 
 GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     API_VERSIONS: (),
@@ -96,65 +96,65 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     EXPIRE_DELEGATION_TOKEN: (),
     DESCRIBE_DELEGATION_TOKEN: (),
     # Records.
-    PRODUCE: (records.producing,),
-    FETCH: (records.fetching,),
-    LIST_OFFSETS: (records.offsets_listed,),
-    OFFSET_FOR_LEADER_EPOCH: (records.ends_of_epochs,),
-    DELETE_RECORDS: (records.deleted,),
-    DESCRIBE_PRODUCERS: (records.producers_described,),
+    PRODUCE: (records.produce,),
+    FETCH: (records.fetch,),
+    LIST_OFFSETS: (records.list_offsets,),
+    OFFSET_FOR_LEADER_EPOCH: (records.offset_for_leader_epoch,),
+    DELETE_RECORDS: (records.delete_records,),
+    DESCRIBE_PRODUCERS: (records.describe_producers,),
     # Metadata.
-    METADATA: (metadata.with_operations, metadata.topics),
+    METADATA: (metadata.add_authorized_operations, metadata.topics),
     DESCRIBE_TOPIC_PARTITIONS: (metadata.partitions,),
     DESCRIBE_CLUSTER: (metadata.cluster,),
-    FIND_COORDINATOR: (coordinators.found,),
+    FIND_COORDINATOR: (coordinators.find_coordinator,),
     # Groups.
-    JOIN_GROUP: (groups.joining,),
-    SYNC_GROUP: (groups.syncing,),
+    JOIN_GROUP: (groups.join_group,),
+    SYNC_GROUP: (groups.sync_group,),
     HEARTBEAT: (_READ_GROUP,),
     LEAVE_GROUP: (_READ_GROUP,),
-    CONSUMER_GROUP_HEARTBEAT: (_READ_GROUP, groups.subscribing),
-    DESCRIBE_GROUPS: (groups.described, groups.with_operations),
-    CONSUMER_GROUP_DESCRIBE: (groups.consumer_groups_described, groups.with_known_topics, groups.with_operations),
-    LIST_GROUPS: (groups.listed,),
-    DELETE_GROUPS: groups.deleted,
-    OFFSET_COMMIT: (offsets.committing, offsets.committed),
-    OFFSET_FETCH: (offsets.fetching, offsets.fetched),
-    OFFSET_DELETE: (offsets.deleting, offsets.deleted),
+    CONSUMER_GROUP_HEARTBEAT: (_READ_GROUP, groups.check_subscription),
+    DESCRIBE_GROUPS: (groups.describe_groups, groups.add_authorized_operations),
+    CONSUMER_GROUP_DESCRIBE: (groups.describe_consumer_groups, groups.hide_topics, groups.add_authorized_operations),
+    LIST_GROUPS: (groups.list_groups,),
+    DELETE_GROUPS: groups.delete_groups,
+    OFFSET_COMMIT: (offsets.commit_group, offsets.commit_topics),
+    OFFSET_FETCH: (offsets.fetch_group, offsets.fetch_topics),
+    OFFSET_DELETE: (offsets.delete_group, offsets.delete_topics),
     # Transactions.
     INIT_PRODUCER_ID: (transactions.producer_id,),
-    ADD_PARTITIONS_TO_TXN: (transactions.joining,),
+    ADD_PARTITIONS_TO_TXN: (transactions.add_partitions,),
     ADD_OFFSETS_TO_TXN: (_WRITE_IN_TRANSACTION, _READ_GROUP),
-    TXN_OFFSET_COMMIT: transactions.committing,
+    TXN_OFFSET_COMMIT: transactions.txn_offset_commit,
     END_TXN: (_WRITE_IN_TRANSACTION,),
-    WRITE_TXN_MARKERS: (transactions.marking,),
-    DESCRIBE_TRANSACTIONS: (transactions.described, transactions.with_known_topics),
-    LIST_TRANSACTIONS: (transactions.listed,),
+    WRITE_TXN_MARKERS: (transactions.write_markers,),
+    DESCRIBE_TRANSACTIONS: (transactions.describe_transactions, transactions.hide_topics),
+    LIST_TRANSACTIONS: (transactions.list_transactions,),
     # Topics.
-    CREATE_TOPICS: (topics.with_known_configs, topics.created),
-    CREATE_PARTITIONS: (topics.extended,),
-    DELETE_TOPICS: (topics.deleted,),
+    CREATE_TOPICS: (topics.hide_configs, topics.create_topics),
+    CREATE_PARTITIONS: (topics.create_partitions,),
+    DELETE_TOPICS: (topics.delete_topics,),
     # Configurations.
-    DESCRIBE_CONFIGS: (configs.described,),
-    ALTER_CONFIGS: (configs.altered,),
-    INCREMENTAL_ALTER_CONFIGS: (configs.altered,),
-    LIST_CONFIG_RESOURCES: (on_cluster(AclOperation.DESCRIBE_CONFIGS),),
+    DESCRIBE_CONFIGS: (configs.describe_configs,),
+    ALTER_CONFIGS: (configs.alter_configs,),
+    INCREMENTAL_ALTER_CONFIGS: (configs.alter_configs,),
+    LIST_CONFIG_RESOURCES: (require_on_cluster(AclOperation.DESCRIBE_CONFIGS),),
     # The cluster.
-    ELECT_LEADERS: (on_cluster(_ALTER, refusals.no_leaders_elected),),
-    ALTER_PARTITION_REASSIGNMENTS: (on_cluster(_ALTER, refusals.nothing_reassigned),),
-    LIST_PARTITION_REASSIGNMENTS: (on_cluster(_DESCRIBE),),
-    ALTER_REPLICA_LOG_DIRS: (on_cluster(_ALTER, refusals.nothing_moved),),
-    DESCRIBE_LOG_DIRS: (on_cluster(_DESCRIBE),),
-    DESCRIBE_QUORUM: (on_cluster(_DESCRIBE),),
-    UPDATE_FEATURES: (on_cluster(_ALTER),),
-    UNREGISTER_BROKER: (on_cluster(_ALTER),),
+    ELECT_LEADERS: (require_on_cluster(_ALTER, error_responses.elect_leaders_error),),
+    ALTER_PARTITION_REASSIGNMENTS: (require_on_cluster(_ALTER, error_responses.alter_reassignments_error),),
+    LIST_PARTITION_REASSIGNMENTS: (require_on_cluster(_DESCRIBE),),
+    ALTER_REPLICA_LOG_DIRS: (require_on_cluster(_ALTER, error_responses.alter_log_dirs_error),),
+    DESCRIBE_LOG_DIRS: (require_on_cluster(_DESCRIBE),),
+    DESCRIBE_QUORUM: (require_on_cluster(_DESCRIBE),),
+    UPDATE_FEATURES: (require_on_cluster(_ALTER),),
+    UNREGISTER_BROKER: (require_on_cluster(_ALTER),),
     # Users, ACLs and quotas.
-    DESCRIBE_ACLS: (on_cluster(_DESCRIBE),),
-    CREATE_ACLS: (on_cluster(_ALTER, refusals.no_acls_created),),
-    DELETE_ACLS: (on_cluster(_ALTER, refusals.no_acls_deleted),),
-    DESCRIBE_USER_SCRAM_CREDENTIALS: (on_cluster(_DESCRIBE),),
-    ALTER_USER_SCRAM_CREDENTIALS: (on_cluster(_ALTER, refusals.no_credentials_altered),),
-    DESCRIBE_CLIENT_QUOTAS: (on_cluster(AclOperation.DESCRIBE_CONFIGS, refusals.quotas_not_described),),
-    ALTER_CLIENT_QUOTAS: (on_cluster(AclOperation.ALTER_CONFIGS, refusals.no_quotas_altered),),
+    DESCRIBE_ACLS: (require_on_cluster(_DESCRIBE),),
+    CREATE_ACLS: (require_on_cluster(_ALTER, error_responses.create_acls_error),),
+    DELETE_ACLS: (require_on_cluster(_ALTER, error_responses.delete_acls_error),),
+    DESCRIBE_USER_SCRAM_CREDENTIALS: (require_on_cluster(_DESCRIBE),),
+    ALTER_USER_SCRAM_CREDENTIALS: (require_on_cluster(_ALTER, error_responses.alter_credentials_error),),
+    DESCRIBE_CLIENT_QUOTAS: (require_on_cluster(AclOperation.DESCRIBE_CONFIGS, error_responses.describe_quotas_error),),
+    ALTER_CLIENT_QUOTAS: (require_on_cluster(AclOperation.ALTER_CONFIGS, error_responses.alter_quotas_error),),
 }
 
 
@@ -164,7 +164,7 @@ def check_guards(table: ApiTable) -> None:
         assert route.api in GUARDS, f"{route.api.name} has no row in broker/api/guards/table.py"
 
 
-def guard_all(table: ApiTable, gate: Gate) -> None:
+def guard_all(table: ApiTable, access: AccessControl) -> None:
     """Wrap every handler in `table` in its guards."""
     for key, route in table.items():
-        table[key] = replace(route, handle=guarded(gate, GUARDS[route.api], route.handle))
+        table[key] = replace(route, handle=guarded(access, GUARDS[route.api], route.handle))

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from broker.api.guards.forms import changed, on, on_each, top_level_error, topic
-from broker.api.guards.gate import Gate
+from broker.api.guards.access import AccessControl
+from broker.api.guards.common import map_response, require, require_on_each, top_level_error, topic
 from broker.requests.registry import Handle
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
@@ -39,24 +39,26 @@ from cluster.wire.messages.transactions import (
 )
 
 #: From this version on only brokers send AddPartitionsToTxn.
-_FIRST_ADD_VERSION_OF_BROKERS: Final = 4
+_FIRST_BROKER_ONLY_VERSION: Final = 4
 
 
-def producer_id(gate: Gate, handle: Handle, request: InitProducerIdRequest, context: RequestContext) -> Answer[Any]:
+def producer_id(
+    access: AccessControl, handle: Handle, request: InitProducerIdRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Require WRITE on the transactional id.
 
     A producer without one needs WRITE on any topic, or the older IDEMPOTENT_WRITE on the cluster (KIP-679).
     """
     name = request.transactional_id
     if name is not None:
-        wanted = AclResourceType.TRANSACTIONAL_ID, name
+        resource = AclResourceType.TRANSACTIONAL_ID, name
         code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        allowed = gate.allows(context, AclOperation.WRITE, wanted)
+        allowed = access.allows(context, AclOperation.WRITE, resource)
     else:
         code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-        allowed = gate.subject(context).may_somewhere(AclOperation.WRITE, AclResourceType.TOPIC) or gate.allows(
-            context, AclOperation.IDEMPOTENT_WRITE, CLUSTER
-        )
+        allowed = access.subject(context).may_on_any_resource(
+            AclOperation.WRITE, AclResourceType.TOPIC
+        ) or access.allows(context, AclOperation.IDEMPOTENT_WRITE, CLUSTER)
     if allowed:
         return handle(request, context)
     return InitProducerIdResponse(error_code=code, producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH)
@@ -65,36 +67,38 @@ def producer_id(gate: Gate, handle: Handle, request: InitProducerIdRequest, cont
 # Adding partitions to a transaction.
 
 
-def joining(gate: Gate, handle: Handle, request: AddPartitionsToTxnRequest, context: RequestContext) -> Answer[Any]:
+def add_partitions(
+    access: AccessControl, handle: Handle, request: AddPartitionsToTxnRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Add all partitions or, if any is denied, none."""
-    if context.api_version >= _FIRST_ADD_VERSION_OF_BROKERS:
-        if gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
+    if context.api_version >= _FIRST_BROKER_ONLY_VERSION:
+        if access.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
             return handle(request, context)
         return top_level_error(request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     topics = request.v3_and_below_topics
-    wanted = AclResourceType.TRANSACTIONAL_ID, request.v3_and_below_transactional_id
-    if not gate.allows(context, AclOperation.WRITE, wanted):
-        return _not_joined(topics, lambda name, number: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    refused = {
+    resource = AclResourceType.TRANSACTIONAL_ID, request.v3_and_below_transactional_id
+    if not access.allows(context, AclOperation.WRITE, resource):
+        return _add_partitions_error(topics, lambda name, number: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    denied = {
         item.name
         for item in topics
         if item.name in INTERNAL_TOPICS
-        or not gate.allows(context, AclOperation.WRITE, (AclResourceType.TOPIC, item.name))
+        or not access.allows(context, AclOperation.WRITE, (AclResourceType.TOPIC, item.name))
     }
-    if not refused:
+    if not denied:
         return handle(request, context)
 
     def code(name: str, number: int) -> ErrorCode:
-        if name in refused:
+        if name in denied:
             return ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        found = gate.image.topic(name)
+        found = access.image.topic(name)
         exists = found is not None and 0 <= number < len(found.partitions)
         return ErrorCode.OPERATION_NOT_ATTEMPTED if exists else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
-    return _not_joined(topics, code)
+    return _add_partitions_error(topics, code)
 
 
-def _not_joined(
+def _add_partitions_error(
     topics: Sequence[AddPartitionsToTxnTopic], code: Callable[[str, int], ErrorCode]
 ) -> AddPartitionsToTxnResponse:
     return AddPartitionsToTxnResponse(
@@ -116,7 +120,7 @@ def _not_joined(
 # Offsets in a transaction.
 
 
-def _not_committed(item: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic:
+def _commit_error(item: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic:
     return TxnOffsetCommitResponseTopic(
         name=item.name,
         partitions=[
@@ -126,23 +130,25 @@ def _not_committed(item: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOff
     )
 
 
-def _nothing_committed(request: TxnOffsetCommitRequest, code: ErrorCode) -> TxnOffsetCommitResponse:
-    return TxnOffsetCommitResponse(topics=[_not_committed(item, code) for item in request.topics])
+def _commit_request_error(request: TxnOffsetCommitRequest, code: ErrorCode) -> TxnOffsetCommitResponse:
+    return TxnOffsetCommitResponse(topics=[_commit_error(item, code) for item in request.topics])
 
 
-committing: Final = (
-    on(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id", _nothing_committed),
-    on(AclOperation.READ, AclResourceType.GROUP, "group_id", _nothing_committed),
-    on_each(AclOperation.READ, topic(), "topics", "topics", _not_committed),
+txn_offset_commit: Final = (
+    require(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id", _commit_request_error),
+    require(AclOperation.READ, AclResourceType.GROUP, "group_id", _commit_request_error),
+    require_on_each(AclOperation.READ, topic(), "topics", "topics", _commit_error),
 )
 
 
 # Markers, sent by coordinators and by operators who abort a hanging transaction.
 
 
-def marking(gate: Gate, handle: Handle, request: WriteTxnMarkersRequest, context: RequestContext) -> Answer[Any]:
-    may_alter = gate.subject(context).may(AclOperation.ALTER, CLUSTER)
-    if may_alter or gate.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
+def write_markers(
+    access: AccessControl, handle: Handle, request: WriteTxnMarkersRequest, context: RequestContext
+) -> HandlerResult[Any]:
+    may_alter = access.subject(context).may(AclOperation.ALTER, CLUSTER)
+    if may_alter or access.allows(context, AclOperation.CLUSTER_ACTION, CLUSTER):
         return handle(request, context)
     code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     return WriteTxnMarkersResponse(
@@ -172,37 +178,39 @@ def _transaction(_image: MetadataImage, name: str) -> Resource:
     return AclResourceType.TRANSACTIONAL_ID, name
 
 
-def _not_described(name: str, code: ErrorCode) -> DescribedTransaction:
+def _describe_error(name: str, code: ErrorCode) -> DescribedTransaction:
     return DescribedTransaction(transactional_id=name, error_code=code)
 
 
-described: Final = on_each(
-    AclOperation.DESCRIBE, _transaction, "transactional_ids", "transaction_states", _not_described
+describe_transactions: Final = require_on_each(
+    AclOperation.DESCRIBE, _transaction, "transactional_ids", "transaction_states", _describe_error
 )
 
 
-def with_known_topics(
-    gate: Gate, handle: Handle, request: DescribeTransactionsRequest, context: RequestContext
-) -> Answer[Any]:
+def hide_topics(
+    access: AccessControl, handle: Handle, request: DescribeTransactionsRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Topics that the client may not describe are left out."""
 
-    def leave_out(response: DescribeTransactionsResponse) -> None:
+    def remove_hidden(response: DescribeTransactionsResponse) -> None:
         for state in response.transaction_states:
-            hidden = gate.hidden(context, [item.topic for item in state.topics])
+            hidden = access.hidden_topics(context, [item.topic for item in state.topics])
             state.topics = [item for item in state.topics if item.topic not in hidden]
 
-    return changed(handle(request, context), leave_out, request, context.api_version)
+    return map_response(handle(request, context), remove_hidden, request, context.api_version)
 
 
-def listed(gate: Gate, handle: Handle, request: ListTransactionsRequest, context: RequestContext) -> Answer[Any]:
+def list_transactions(
+    access: AccessControl, handle: Handle, request: ListTransactionsRequest, context: RequestContext
+) -> HandlerResult[Any]:
     """Transactions that the client may not describe are left out."""
 
-    def leave_out(response: ListTransactionsResponse) -> None:
-        may = gate.subject(context).may
+    def remove_hidden(response: ListTransactionsResponse) -> None:
+        may = access.subject(context).may
         response.transaction_states = [
             item
             for item in response.transaction_states
             if may(AclOperation.DESCRIBE, (AclResourceType.TRANSACTIONAL_ID, item.transactional_id))
         ]
 
-    return changed(handle(request, context), leave_out, request, context.api_version)
+    return map_response(handle(request, context), remove_hidden, request, context.api_version)

@@ -60,11 +60,11 @@ class Burst:
         other = b"".join(encode_response(response, version, 0))
         result.base_offset = offset
         at = next(at for at in range(len(first)) if first[at] != other[at])
-        size, before, behind = len(first) - SIZE_SIZE, first[_RESPONSE_HEAD_SIZE:at], first[at + _OFFSET_SIZE :]
-        pack = Struct(f">ii{len(before)}sq{len(behind)}s").pack
+        size, before, after = len(first) - SIZE_SIZE, first[_RESPONSE_HEAD_SIZE:at], first[at + _OFFSET_SIZE :]
+        pack = Struct(f">ii{len(before)}sq{len(after)}s").pack
         encoded = []
         for correlation_id, count in zip(self.correlation_ids, self.record_counts, strict=True):
-            encoded.append(pack(size, correlation_id, before, offset, behind))
+            encoded.append(pack(size, correlation_id, before, offset, after))
             if offset >= 0:
                 offset += count
         return b"".join(encoded)

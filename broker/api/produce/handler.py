@@ -19,15 +19,15 @@ from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from broker.api.produce.pending_produce import PendingProduce
-from broker.api.produce.refused_batches import ProducerPartition, RefusedBatches
-from broker.api.produce.verification_queue import VerificationCheck, VerificationQueue
+from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
+from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.log.partition_log import AppendInfo
 from broker.log.validator import AppendOrigin, RecordsRejected
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import ACKS_ALL, ACKS_LEADER, Partition
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, BurstBatches, BurstRefused, CloseConnection, RequestContext
+from broker.requests.responses import BurstBatches, BurstRejected, CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.batch import (
@@ -58,9 +58,9 @@ from cluster.wire.messages.produce import (
 
 _ACKS: Final = (ACKS_ALL, 0, ACKS_LEADER)
 _FIRST_VERSION_WITH_ZSTD: Final = 7
-_FIRST_VERSION_WITH_HINTS: Final = 10
+_FIRST_VERSION_WITH_LEADER_HINTS: Final = 10
 _FIRST_VERSION_WITH_ABORTABLE: Final = 11
-_FIRST_VERSION_THAT_JOINS: Final = 12
+_FIRST_VERSION_THAT_ADDS_PARTITIONS: Final = 12
 _FIRST_VERSION_BY_ID: Final = 13
 #: The position of the low byte of a batch's attributes, which holds all flags that are checked here.
 _ATTRIBUTES_AT: Final = 22
@@ -101,16 +101,16 @@ class ProduceApi:
         self._replicas = replicas
         self._images = images
         self._clock = clock
-        self._refused = RefusedBatches()
+        self._rejected = RejectedBatches()
         self._verification = VerificationQueue(txn_verifier)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
-    def produce(self, request: ProduceRequest, context: RequestContext) -> Answer[ProduceResponse]:
+    def produce(self, request: ProduceRequest, context: RequestContext) -> HandlerResult[ProduceResponse]:
         acks = request.acks
         pending: PendingProduce | None = None
         if acks in (ACKS_ALL, ACKS_LEADER):
             deadline_ms = self._clock.now_ms() + min(max(request.timeout_ms, 0), _TIMEOUT_MS_MAX)
-            pending = PendingProduce(self.add_hints, context, request, deadline_ms)
+            pending = PendingProduce(self.add_leader_hints, context, request, deadline_ms)
         responses = [
             TopicProduceResponse(
                 name=topic.name,
@@ -128,7 +128,7 @@ class ProduceApi:
         if acks == 0:
             _close_on_error(responses)
             return None
-        self.add_hints(response, context)
+        self.add_leader_hints(response, context)
         return response
 
     def _append(
@@ -155,7 +155,7 @@ class ProduceApi:
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is not -1, 0 or 1")
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
-            if self._refused:
+            if self._rejected:
                 self._check_order(topic.name or topic.topic_id, partition, records)
             if len(records) >= HEADER_SIZE and records[_ATTRIBUTES_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
                 _check_compression(records[_ATTRIBUTES_AT], version)
@@ -179,8 +179,8 @@ class ProduceApi:
             return response
         except KafkaError as error:
             if is_burst and info is None:
-                raise BurstRefused from None
-            self._remember(topic.name or topic.topic_id, number, records, error.code)
+                raise BurstRejected from None
+            self._record_rejection(topic.name or topic.topic_id, number, records, error.code)
             response = PartitionProduceResponse(index=number)
             _fail(response, error)
             return response
@@ -207,35 +207,35 @@ class ProduceApi:
             raise KafkaError(
                 ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a transactional batch needs a transactional id"
             )
-        if self._verification.is_settled(partition, producer_id, producer_epoch):
+        if self._verification.can_append(partition, producer_id, producer_epoch):
             return None
         if pending is None or transactional_id is None:
             # Differs from Kafka, which appends the batch. No client sends this, as its transactions could lose records.
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "a transactional batch cannot use acks=0")
         partition.leader_role()
         partition.log.producers.check_epoch(producer_id, producer_epoch)
-        question = VerificationCheck(
+        params = VerificationParams(
             TransactionalProducer(transactional_id, producer_id, producer_epoch),
-            join=version >= _FIRST_VERSION_THAT_JOINS,
-            knows_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
+            join=version >= _FIRST_VERSION_THAT_ADDS_PARTITIONS,
+            supports_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
         )
         response = PartitionProduceResponse(index=partition.partition)
         batch = _UnverifiedBatch(topic.name or topic.topic_id, partition, header, pending, response)
-        self._verification.wait(partition, question, records, partial(self._on_verified, batch, question))
+        self._verification.wait(partition, params, records, partial(self._on_verified, batch, params))
         pending.outstanding += 1
         return response
 
     def _on_verified(
-        self, batch: "_UnverifiedBatch", question: VerificationCheck, records: bytearray, refusal: KafkaError | None
+        self, batch: "_UnverifiedBatch", params: VerificationParams, records: bytearray, failure: KafkaError | None
     ) -> None:
         """Append or reject a batch once the coordinator has said whether the partition is in the transaction."""
         topic, partition, header, pending, response = batch
         try:
-            if refusal is not None:
-                raise refusal
-            if self._refused:
+            if failure is not None:
+                raise failure
+            if self._rejected:
                 self._check_order(topic, partition, records)
-            if question.join and header.base_sequence != 0:
+            if params.join and header.base_sequence != 0:
                 _check_first_sequence(partition, header)
             info = self._replicas.append(
                 partition, records, pending.acks, self._clock.wall_ms(), transaction_verified=True
@@ -245,27 +245,27 @@ class ProduceApi:
             response.log_start_offset = partition.log.log_start_offset
             pending.wait_for(partition, info.last_offset + 1, response)
         except KafkaError as error:
-            self._remember(topic, partition.partition, records, error.code)
+            self._record_rejection(topic, partition.partition, records, error.code)
             _fail(response, error)
-        pending.on_part()
+        pending.on_part_done()
 
     def _check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
         """Raise KafkaError if an earlier batch of this producer was rejected and must be retried first."""
         header = _idempotent_header(records)
         if header is not None:
             next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
-            self._refused.check(
+            self._rejected.check(
                 ProducerPartition(topic, partition.partition, header.producer_id), header, next_sequence
             )
 
-    def _remember(self, topic: str | Uuid, number: int, records: Buffer | None, code: ErrorCode) -> None:
+    def _record_rejection(self, topic: str | Uuid, number: int, records: Buffer | None, code: ErrorCode) -> None:
         header = _idempotent_header(records)
         if header is not None and (isinstance(topic, bytes) or is_legal_name(topic)):
-            self._refused.on_refused(ProducerPartition(topic, number, header.producer_id), header, code)
+            self._rejected.on_rejected(ProducerPartition(topic, number, header.producer_id), header, code)
 
-    def add_hints(self, response: ProduceResponse, context: RequestContext) -> None:
+    def add_leader_hints(self, response: ProduceResponse, context: RequestContext) -> None:
         """Add the current leader for each partition that this broker does not lead (KIP-951)."""
-        if context.api_version < _FIRST_VERSION_WITH_HINTS:
+        if context.api_version < _FIRST_VERSION_WITH_LEADER_HINTS:
             return
         addresses: dict[int, Address] = {}
         for topic in response.responses:

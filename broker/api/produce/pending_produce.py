@@ -4,15 +4,15 @@ from collections.abc import Callable
 from functools import partial
 
 from broker.replication.partition import ACKS_ALL, Partition
-from broker.requests.responses import Later, RequestContext
+from broker.requests.responses import DeferredResponse, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceRequest, ProduceResponse
 
 #: Adds to a response the current leaders of partitions that this broker does not lead.
-AddHints = Callable[[ProduceResponse, RequestContext], None]
+AddLeaderHints = Callable[[ProduceResponse, RequestContext], None]
 
 
-class PendingProduce(Later[ProduceResponse]):
+class PendingProduce(DeferredResponse[ProduceResponse]):
     """A request that is still waiting on some of its partitions.
 
     With acks=all it waits for the records to be committed. With acks=1 on topics with flush.messages=1 it waits for the
@@ -21,7 +21,9 @@ class PendingProduce(Later[ProduceResponse]):
 
     __slots__ = ("_add_hints", "_context", "_deadline_ms", "acks", "outstanding", "response", "transactional_id")
 
-    def __init__(self, add_hints: AddHints, context: RequestContext, request: ProduceRequest, deadline_ms: int) -> None:
+    def __init__(
+        self, add_hints: AddLeaderHints, context: RequestContext, request: ProduceRequest, deadline_ms: int
+    ) -> None:
         super().__init__()
         self._add_hints = add_hints
         self._context = context
@@ -40,16 +42,16 @@ class PendingProduce(Later[ProduceResponse]):
         wait = partition.wait_for if self.acks == ACKS_ALL else partition.wait_for_disk
         self.outstanding += 1
         try:
-            wait(end_offset, self._deadline_ms, partial(self._on_settled, response))
+            wait(end_offset, self._deadline_ms, partial(self._on_wait_done, response))
         except KafkaError:
             self.outstanding -= 1
             raise
 
-    def _on_settled(self, partition: PartitionProduceResponse, code: ErrorCode) -> None:
+    def _on_wait_done(self, partition: PartitionProduceResponse, code: ErrorCode) -> None:
         partition.error_code = code
-        self.on_part()
+        self.on_part_done()
 
-    def on_part(self) -> None:
+    def on_part_done(self) -> None:
         """Count one wait as finished, and complete the response after the last."""
         self.outstanding -= 1
         response = self.response

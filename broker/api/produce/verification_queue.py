@@ -37,26 +37,26 @@ _COORDINATOR_ERRORS: Final = frozenset(
 )
 
 
-class VerificationCheck(NamedTuple):
+class VerificationParams(NamedTuple):
     """The parameters of a verification. Batches with equal parameters share one request to the coordinator."""
 
     producer: TransactionalProducer
     #: Whether the coordinator adds the partition to the transaction itself (transactions version 2).
     join: bool
     #: Whether the client supports TRANSACTION_ABORTABLE.
-    knows_abortable: bool
+    supports_abortable: bool
 
 
 #: Called once for each batch, with its records and either None, if it may be appended, or the error.
-Settle = Callable[[bytearray, KafkaError | None], None]
+VerificationCallback = Callable[[bytearray, KafkaError | None], None]
 
 
 @value_class(frozen=True, slots=True)
 class WaitingBatch:
-    check: VerificationCheck
+    params: VerificationParams
     #: A copy, because the receive buffer is reused once the request has been handled.
     records: bytearray
-    settle: Settle
+    callback: VerificationCallback
 
 
 class _Key(NamedTuple):
@@ -76,14 +76,16 @@ class VerificationQueue:
         self._queues: dict[_Key, _Queue] = {}
         self._waiting_bytes = 0
 
-    def is_settled(self, partition: Partition, producer_id: int, producer_epoch: int) -> bool:
+    def can_append(self, partition: Partition, producer_id: int, producer_epoch: int) -> bool:
         """Return whether a batch can be appended now: its transaction is open here and no batch is queued before it."""
         return partition.log.producers.is_in_transaction(producer_id, producer_epoch) and (
             not self._queues or _Key(partition.key, producer_id) not in self._queues
         )
 
-    def wait(self, partition: Partition, check: VerificationCheck, records: Buffer, settle: Settle) -> None:
-        """Queue a batch for verification. `settle` is called later.
+    def wait(
+        self, partition: Partition, params: VerificationParams, records: Buffer, callback: VerificationCallback
+    ) -> None:
+        """Queue a batch for verification. `callback` is called later.
 
         Raises KafkaError if the queues are full.
         """
@@ -93,8 +95,8 @@ class VerificationQueue:
                 ErrorCode.NOT_ENOUGH_REPLICAS, "too many batches are waiting for transaction verification; retry"
             )
         self._waiting_bytes += size
-        batch = WaitingBatch(check, bytearray(records), settle)
-        key = _Key(partition.key, check.producer.producer_id)
+        batch = WaitingBatch(params, bytearray(records), callback)
+        key = _Key(partition.key, params.producer.producer_id)
         queue = self._queues.get(key)
         if queue is not None:
             queue.batches.append(batch)
@@ -103,27 +105,27 @@ class VerificationQueue:
         self._verify(key, queue)
 
     def _verify(self, key: _Key, queue: _Queue) -> None:
-        check = queue.batches[0].check
+        params = queue.batches[0].params
         partition = queue.partition
         partition.log.producers.expect_transaction(key.producer_id)
-        self._txn_verifier.ask(
-            check.producer,
+        self._txn_verifier.verify(
+            params.producer,
             TopicPartition(partition.topic, partition.partition),
-            join=check.join,
-            done=partial(self._on_answer, key, queue),
+            join=params.join,
+            done=partial(self._on_result, key, queue),
         )
 
-    def _on_answer(self, key: _Key, queue: _Queue, code: ErrorCode) -> None:
-        check = queue.batches[0].check
+    def _on_result(self, key: _Key, queue: _Queue, code: ErrorCode) -> None:
+        params = queue.batches[0].params
         if code is ErrorCode.NONE and not queue.partition.log.producers.expects_transaction(key.producer_id):
             # A marker was written meanwhile, so the result may refer to the transaction that it ended. Verify again.
             self._verify(key, queue)
             return
-        refusal = None if code is ErrorCode.NONE else _refusal(code, check)
-        while queue.batches and queue.batches[0].check == check:
+        failure = None if code is ErrorCode.NONE else _error_for(code, params)
+        while queue.batches and queue.batches[0].params == params:
             batch = queue.batches.popleft()
             self._waiting_bytes -= len(batch.records) + _OVERHEAD_BYTES
-            batch.settle(batch.records, refusal)
+            batch.callback(batch.records, failure)
         queue.partition.log.producers.forget_expected(key.producer_id)
         if queue.batches:
             self._verify(key, queue)
@@ -131,12 +133,12 @@ class VerificationQueue:
             del self._queues[key]
 
 
-def _refusal(code: ErrorCode, check: VerificationCheck) -> KafkaError:
+def _error_for(code: ErrorCode, params: VerificationParams) -> KafkaError:
     """Return the error for the producer when its coordinator responds with `code`."""
     if code is ErrorCode.PRODUCER_FENCED:
         return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, "fenced by a newer producer with this transactional id")
-    if code in _COORDINATOR_ERRORS or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not check.join):
+    if code in _COORDINATOR_ERRORS or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not params.join):
         return KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, f"the transaction coordinator is unavailable: {code.name}")
-    if code is ErrorCode.TRANSACTION_ABORTABLE and not check.knows_abortable:
+    if code is ErrorCode.TRANSACTION_ABORTABLE and not params.supports_abortable:
         code = ErrorCode.INVALID_TXN_STATE
     return KafkaError(code, "the partition is not part of the producer's open transaction")

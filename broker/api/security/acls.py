@@ -59,10 +59,10 @@ class AclsApi:
     def describe_acls(self, request: DescribeAclsRequest, context: RequestContext) -> DescribeAclsResponse:
         if not self._enabled:
             return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
-        wanted = _filter(request)
-        if isinstance(wanted, str):
-            return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wanted)
-        found = sorted(acl for acl in self._controller.image.acls if wanted.matches(acl))
+        requested = _filter(request)
+        if isinstance(requested, str):
+            return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=requested)
+        found = sorted(acl for acl in self._controller.image.acls if requested.matches(acl))
         return DescribeAclsResponse(
             resources=[
                 DescribeAclsResource(
@@ -85,12 +85,12 @@ class AclsApi:
 
     @serves(CREATE_ACLS, "1-3")
     async def create_acls(self, request: CreateAclsRequest, context: RequestContext) -> CreateAclsResponse:
-        wanted = [_acl(creation) for creation in request.creations]
+        requested = [_acl(creation) for creation in request.creations]
         outcomes: Iterable[Outcome]
         if not self._enabled:
-            outcomes = [Outcome(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED) for _ in wanted]
+            outcomes = [Outcome(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED) for _ in requested]
         else:
-            outcomes = await self._create(wanted)
+            outcomes = await self._create(requested)
         return CreateAclsResponse(
             results=[
                 AclCreationResult(error_code=outcome.error_code, error_message=outcome.error_message or None)
@@ -98,26 +98,28 @@ class AclsApi:
             ]
         )
 
-    async def _create(self, wanted: list[Acl | str]) -> list[Outcome]:
-        """Create the ACLs and return one outcome for each. A string in `wanted` is the error of an invalid entry."""
-        acls = tuple(acl for acl in wanted if isinstance(acl, Acl))
+    async def _create(self, requested: list[Acl | str]) -> list[Outcome]:
+        """Create the ACLs and return one outcome for each. A string in `requested` is the error of an invalid entry."""
+        acls = tuple(acl for acl in requested if isinstance(acl, Acl))
         decision = await decided(self._controller, CreateAcls(acls=acls), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
-            of_acls = iter([Outcome(error_code=decision.error_code, error_message=decision.message)] * len(acls))
+            acl_outcomes = iter([Outcome(error_code=decision.error_code, error_message=decision.message)] * len(acls))
         else:
-            of_acls = iter(decision.items)
+            acl_outcomes = iter(decision.items)
         return [
-            next(of_acls) if isinstance(acl, Acl) else Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=acl)
-            for acl in wanted
+            next(acl_outcomes)
+            if isinstance(acl, Acl)
+            else Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=acl)
+            for acl in requested
         ]
 
     @serves(DELETE_ACLS, "1-3")
     async def delete_acls(self, request: DeleteAclsRequest, context: RequestContext) -> DeleteAclsResponse:
         if not self._enabled:
-            refused = DeleteAclsFilterResult(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
-            return DeleteAclsResponse(filter_results=[refused for _ in request.filters])
-        wanted = [_filter(item) for item in request.filters]
-        filters = tuple(item for item in wanted if isinstance(item, AclFilter))
+            rejected = DeleteAclsFilterResult(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
+            return DeleteAclsResponse(filter_results=[rejected for _ in request.filters])
+        requested = [_filter(item) for item in request.filters]
+        filters = tuple(item for item in requested if isinstance(item, AclFilter))
         decision = await decided(self._controller, DeleteAcls(filters=filters), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = DeleteAclsFilterResult(error_code=decision.error_code, error_message=decision.message)
@@ -128,7 +130,7 @@ class AclsApi:
                 DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=item)
                 if isinstance(item, str)
                 else DeleteAclsFilterResult(matching_acls=[_matching(acl) for acl in next(deleted).acls])
-                for item in wanted
+                for item in requested
             ]
         )
 

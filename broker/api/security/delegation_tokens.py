@@ -34,7 +34,7 @@ class DelegationTokensApi:
     def create(self, request: CreateDelegationTokenRequest, context: RequestContext) -> CreateDelegationTokenResponse:
         requester = name_of(context.principal)
         return CreateDelegationTokenResponse(
-            error_code=_refusal(context),
+            error_code=_error_for(context),
             principal_type=request.owner_principal_type or USER,
             principal_name=request.owner_principal_name or requester,
             token_requester_principal_type=USER,
@@ -46,20 +46,20 @@ class DelegationTokensApi:
 
     @serves(RENEW_DELEGATION_TOKEN, "1-2")
     def renew(self, request: RenewDelegationTokenRequest, context: RequestContext) -> RenewDelegationTokenResponse:
-        return RenewDelegationTokenResponse(error_code=_refusal(context), expiry_timestamp_ms=_NEVER)
+        return RenewDelegationTokenResponse(error_code=_error_for(context), expiry_timestamp_ms=_NEVER)
 
     @serves(EXPIRE_DELEGATION_TOKEN, "1-2")
     def expire(self, request: ExpireDelegationTokenRequest, context: RequestContext) -> ExpireDelegationTokenResponse:
-        return ExpireDelegationTokenResponse(error_code=_refusal(context), expiry_timestamp_ms=_NEVER)
+        return ExpireDelegationTokenResponse(error_code=_error_for(context), expiry_timestamp_ms=_NEVER)
 
     @serves(DESCRIBE_DELEGATION_TOKEN, "1-3")
     def describe(
         self, request: DescribeDelegationTokenRequest, context: RequestContext
     ) -> DescribeDelegationTokenResponse:
-        return DescribeDelegationTokenResponse(error_code=_refusal(context))
+        return DescribeDelegationTokenResponse(error_code=_error_for(context))
 
 
-def _refusal(context: RequestContext) -> ErrorCode:
+def _error_for(context: RequestContext) -> ErrorCode:
     if context.principal == ANONYMOUS:
         return ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
     return ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED

@@ -39,13 +39,16 @@ class QuotasApi:
     ) -> DescribeClientQuotasResponse:
         """With `strict`, match only entities that have no components besides those in the filter."""
         try:
-            wanted = _checked(request)
+            requested = _parse_filter(request)
         except KafkaError as error:
             return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message, entries=None)
         found = [
-            QuotaEntry(entity=_named(entity), values=[QuotaValue(key=key, value=limits[key]) for key in sorted(limits)])
+            QuotaEntry(
+                entity=_entity_to_wire(entity),
+                values=[QuotaValue(key=key, value=limits[key]) for key in sorted(limits)],
+            )
             for entity, limits in sorted(self._controller.image.client_quotas.items(), key=lambda item: item[0].parts)
-            if _matches(wanted, entity) and (not request.strict or len(entity.parts) == len(wanted))
+            if _matches(requested, entity) and (not request.strict or len(entity.parts) == len(requested))
         ]
         return DescribeClientQuotasResponse(entries=found)
 
@@ -72,7 +75,7 @@ class QuotasApi:
         )
 
 
-def _checked(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
+def _parse_filter(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
     """Return the filter's components by entity type. Raises KafkaError for an invalid filter."""
     found: dict[str, QuotaComponent] = {}
     for component in request.components:
@@ -92,9 +95,9 @@ def _checked(request: DescribeClientQuotasRequest) -> dict[str, QuotaComponent]:
     return found
 
 
-def _matches(wanted: dict[str, QuotaComponent], entity: quotas.QuotaEntity) -> bool:
+def _matches(requested: dict[str, QuotaComponent], entity: quotas.QuotaEntity) -> bool:
     parts = {part.kind: part for part in entity.parts}
-    for kind, component in wanted.items():
+    for kind, component in requested.items():
         part = parts.get(kind)
         if part is None:
             return False
@@ -105,7 +108,7 @@ def _matches(wanted: dict[str, QuotaComponent], entity: quotas.QuotaEntity) -> b
     return True
 
 
-def _named(entity: quotas.QuotaEntity) -> list[QuotaEntity]:
+def _entity_to_wire(entity: quotas.QuotaEntity) -> list[QuotaEntity]:
     return [
         QuotaEntity(entity_type=part.kind, entity_name=None if part.is_default else part.name) for part in entity.parts
     ]

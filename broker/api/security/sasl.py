@@ -8,7 +8,7 @@ from unauthenticated clients, so no ACL applies.
 from typing import Final
 
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.wire.messages.sasl import (
     SASL_AUTHENTICATE,
@@ -24,7 +24,7 @@ _NO_LOGIN: Final = "this listener does not use SASL: set security.protocol to PL
 
 class SaslApi:
     @serves(SASL_HANDSHAKE, "0-1")
-    def handshake(self, request: SaslHandshakeRequest, context: RequestContext) -> Answer[SaslHandshakeResponse]:
+    def handshake(self, request: SaslHandshakeRequest, context: RequestContext) -> HandlerResult[SaslHandshakeResponse]:
         if context.login is None:
             return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
         return context.login.on_handshake(request.mechanism, context.api_version)
@@ -32,7 +32,7 @@ class SaslApi:
     @serves(SASL_AUTHENTICATE, "0-2")
     def authenticate(
         self, request: SaslAuthenticateRequest, context: RequestContext
-    ) -> Answer[SaslAuthenticateResponse]:
+    ) -> HandlerResult[SaslAuthenticateResponse]:
         if context.login is None:
             return SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message=_NO_LOGIN)
         return context.login.on_authenticate(bytes(request.auth_bytes))

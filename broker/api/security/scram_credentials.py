@@ -42,12 +42,12 @@ class ScramCredentialsApi:
     ) -> DescribeUserScramCredentialsResponse:
         """An empty list of names means all users."""
         infos: dict[str, list[CredentialInfo]] = {}
-        known = self._controller.image.scram_credentials
-        for user, mechanism in sorted(known):
-            info = CredentialInfo(mechanism=mechanism, iterations=known[user, mechanism].iterations)
+        credentials = self._controller.image.scram_credentials
+        for user, mechanism in sorted(credentials):
+            info = CredentialInfo(mechanism=mechanism, iterations=credentials[user, mechanism].iterations)
             infos.setdefault(user, []).append(info)
-        asked = Counter(user.name for user in request.users or ())
-        results = [_described(name, infos.get(name), asked[name]) for name in asked or infos]
+        requested_counts = Counter(user.name for user in request.users or ())
+        results = [_describe_user(name, infos.get(name), requested_counts[name]) for name in requested_counts or infos]
         return DescribeUserScramCredentialsResponse(results=results)
 
     @serves(ALTER_USER_SCRAM_CREDENTIALS, "0")
@@ -57,15 +57,15 @@ class ScramCredentialsApi:
         """Return one result for each user."""
         items: list[ScramCredentialDeletion | ScramCredentialUpsertion] = [*request.deletions, *request.upsertions]
         unknown = {item.name for item in items if item.mechanism not in frozenset(ScramMechanism)}
-        wanted = tuple(_wanted(item) for item in items if item.name not in unknown)
-        decision = await decided(self._controller, AlterScramCredentials(credentials=wanted), _TIMEOUT_MS)
+        requested = tuple(_user_credential(item) for item in items if item.name not in unknown)
+        decision = await decided(self._controller, AlterScramCredentials(credentials=requested), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = Outcome(error_code=decision.error_code, error_message=decision.message)
-            outcomes = {item.user: failed for item in wanted}
+            outcomes = {item.user: failed for item in requested}
         else:
-            outcomes = {item.user: outcome for item, outcome in zip(wanted, decision.items, strict=True)}
-        refused = Outcome(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, error_message="Unknown SCRAM mechanism")
-        outcomes.update(dict.fromkeys(unknown, refused))
+            outcomes = {item.user: outcome for item, outcome in zip(requested, decision.items, strict=True)}
+        rejected = Outcome(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, error_message="Unknown SCRAM mechanism")
+        outcomes.update(dict.fromkeys(unknown, rejected))
         return AlterUserScramCredentialsResponse(
             results=[
                 AlterUserScramCredentialsResult(
@@ -76,7 +76,7 @@ class ScramCredentialsApi:
         )
 
 
-def _described(user: str, infos: list[CredentialInfo] | None, times: int) -> DescribeUserScramCredentialsResult:
+def _describe_user(user: str, infos: list[CredentialInfo] | None, times: int) -> DescribeUserScramCredentialsResult:
     """`times` is how often the request names this user."""
     if times > 1:
         return DescribeUserScramCredentialsResult(
@@ -93,9 +93,9 @@ def _described(user: str, infos: list[CredentialInfo] | None, times: int) -> Des
     return DescribeUserScramCredentialsResult(user=user, credential_infos=infos)
 
 
-def _wanted(item: ScramCredentialDeletion | ScramCredentialUpsertion) -> UserCredential:
+def _user_credential(item: ScramCredentialDeletion | ScramCredentialUpsertion) -> UserCredential:
     mechanism = ScramMechanism(item.mechanism)
-    kept = None
+    stored = None
     if isinstance(item, ScramCredentialUpsertion):
-        kept = credential(mechanism, bytes(item.salted_password), bytes(item.salt), item.iterations)
-    return UserCredential(user=item.name, mechanism=mechanism, credential=kept)
+        stored = credential(mechanism, bytes(item.salted_password), bytes(item.salt), item.iterations)
+    return UserCredential(user=item.name, mechanism=mechanism, credential=stored)

@@ -15,17 +15,17 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.waiting import PartCollector, PendingResponse
+from broker.api.pending_response import PartCollector, PendingResponse
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.consumer.subscriptions import compile_pattern
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.routing import partition_for
 from broker.coordinator.transactions.coordinator import TransactionEvent, TransactionQuery
-from broker.coordinator.transactions.shard import Joining
-from broker.coordinator.transactions.transaction import PASSING_STATES, VERSION_2, State, Transaction
+from broker.coordinator.transactions.shard import AddPartitions
+from broker.coordinator.transactions.transaction import KAFKA_ONLY_STATES, VERSION_2, State, Transaction
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.seams import Clock
@@ -56,7 +56,7 @@ from cluster.wire.messages.transactions import (
 
 #: The first version of these APIs that supports PRODUCER_FENCED.
 _FIRST_VERSION_WITH_FENCED: Final = 2
-_FIRST_ADD_VERSION_WITH_MANY: Final = 4
+_FIRST_BATCHED_ADD_VERSION: Final = 4
 #: The first version of EndTxn that uses transactions version 2.
 _FIRST_END_VERSION_WITH_EPOCH: Final = 5
 
@@ -66,12 +66,12 @@ class Transactions(Protocol):
 
     def submit(self, key: str, event: TransactionEvent, waiter: Waiter) -> None: ...
 
-    def ask(self, key: str, query: TransactionQuery, waiter: Waiter) -> None: ...
+    def query(self, key: str, query: TransactionQuery, waiter: Waiter) -> None: ...
 
     @property
     def partitions(self) -> tuple[int, ...]: ...
 
-    def ask_partition(self, partition: int, query: TransactionQuery, waiter: Waiter) -> None: ...
+    def query_partition(self, partition: int, query: TransactionQuery, waiter: Waiter) -> None: ...
 
 
 class TransactionsApi:
@@ -95,39 +95,39 @@ class TransactionsApi:
     @serves(ADD_PARTITIONS_TO_TXN, "0-5")
     def add_partitions_to_txn(
         self, request: AddPartitionsToTxnRequest, context: RequestContext
-    ) -> Answer[AddPartitionsToTxnResponse]:
+    ) -> HandlerResult[AddPartitionsToTxnResponse]:
         version = context.api_version
-        transactions = request.transactions if version >= _FIRST_ADD_VERSION_WITH_MANY else [_only_one(request)]
-        whole = PendingResponse[AddPartitionsToTxnResponse]()
+        transactions = request.transactions if version >= _FIRST_BATCHED_ADD_VERSION else [_as_batched(request)]
+        pending = PendingResponse[AddPartitionsToTxnResponse]()
         collector = PartCollector[AddPartitionsToTxnResult, AddPartitionsToTxnResponse](
-            len(transactions), whole, partial(_added, version)
+            len(transactions), pending, partial(_add_partitions_response, version)
         )
         for index, txn in enumerate(transactions):
-            self._add(txn, version, collector.part(index, partial(_same_for_all, txn, version)))
-        return whole.outcome
+            self._add(txn, version, collector.part(index, partial(_uniform_result, txn, version)))
+        return pending.result
 
     def _add(self, txn: AddPartitionsToTxnTransaction, version: int, waiter: Waiter) -> None:
         transactional_id, producer = txn.transactional_id, Producer(txn.producer_id, txn.producer_epoch)
         partitions = _partitions_of(txn)
         unknown = [partition for partition in partitions if not self._exists(partition)]
         if not transactional_id:
-            waiter.refuse(ErrorCode.INVALID_REQUEST)
+            waiter.fail(ErrorCode.INVALID_REQUEST)
         elif unknown:
             codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED)
             codes.update(dict.fromkeys(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-            waiter.answer(_result(txn, codes))
+            waiter.respond(_result(txn, codes))
         elif txn.verify_only:
-            respond = partial(_verified, txn)
-            self._transactions.ask(
+            respond = partial(_verification_result, txn)
+            self._transactions.query(
                 transactional_id, lambda shard: shard.verify(transactional_id, producer, respond, waiter), waiter
             )
         else:
-            joining = Joining(
-                transactional_id, producer, partitions, VERSION_2 if version >= _FIRST_ADD_VERSION_WITH_MANY else 0
+            addition = AddPartitions(
+                transactional_id, producer, partitions, VERSION_2 if version >= _FIRST_BATCHED_ADD_VERSION else 0
             )
-            response = _same_for_all(txn, version, ErrorCode.NONE)
+            response = _uniform_result(txn, version, ErrorCode.NONE)
             self._transactions.submit(
-                transactional_id, lambda shard, now: shard.join(now, joining, response, waiter), waiter
+                transactional_id, lambda shard, now: shard.join(now, addition, response, waiter), waiter
             )
 
     def _exists(self, partition: TopicPartition) -> bool:
@@ -137,24 +137,27 @@ class TransactionsApi:
     @serves(ADD_OFFSETS_TO_TXN, "0-4")
     def add_offsets_to_txn(
         self, request: AddOffsetsToTxnRequest, context: RequestContext
-    ) -> Answer[AddOffsetsToTxnResponse]:
+    ) -> HandlerResult[AddOffsetsToTxnResponse]:
         topic = self._images.image.topic(CONSUMER_OFFSETS)
         if topic is None:
             return self._create_offsets()
-        waiting = PendingResponse(partial(_offsets_refused, context.api_version))
+        waiter = PendingResponse(partial(_add_offsets_error, context.api_version))
         if not request.transactional_id:
-            waiting.refuse(ErrorCode.INVALID_REQUEST)
-            return waiting.outcome
-        home = TopicPartition(CONSUMER_OFFSETS, partition_for(request.group_id, len(topic.partitions)))
-        joining = Joining(
-            request.transactional_id, Producer(request.producer_id, request.producer_epoch), (home,), version=0
+            waiter.fail(ErrorCode.INVALID_REQUEST)
+            return waiter.result
+        offsets_partition = TopicPartition(CONSUMER_OFFSETS, partition_for(request.group_id, len(topic.partitions)))
+        addition = AddPartitions(
+            request.transactional_id,
+            Producer(request.producer_id, request.producer_epoch),
+            (offsets_partition,),
+            version=0,
         )
         self._transactions.submit(
             request.transactional_id,
-            lambda shard, now: shard.join(now, joining, AddOffsetsToTxnResponse(), waiting),
-            waiting,
+            lambda shard, now: shard.join(now, addition, AddOffsetsToTxnResponse(), waiter),
+            waiter,
         )
-        return waiting.outcome
+        return waiter.result
 
     async def _create_offsets(self) -> AddOffsetsToTxnResponse:
         """Create the offsets topic, and respond with an error that makes the client retry."""
@@ -164,57 +167,59 @@ class TransactionsApi:
     # Ending a transaction.
 
     @serves(END_TXN, "0-5")
-    def end_txn(self, request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResponse]:
-        waiting = PendingResponse(partial(_end_refused, context.api_version))
+    def end_txn(self, request: EndTxnRequest, context: RequestContext) -> HandlerResult[EndTxnResponse]:
+        waiter = PendingResponse(partial(_end_error, context.api_version))
         if not request.transactional_id:
-            waiting.refuse(ErrorCode.INVALID_REQUEST)
-            return waiting.outcome
+            waiter.fail(ErrorCode.INVALID_REQUEST)
+            return waiter.result
         version = VERSION_2 if context.api_version >= _FIRST_END_VERSION_WITH_EPOCH else 0
         self._transactions.submit(
-            request.transactional_id, lambda shard, now: shard.end(now, request, version, waiting), waiting
+            request.transactional_id, lambda shard, now: shard.end(now, request, version, waiter), waiter
         )
-        return waiting.outcome
+        return waiter.result
 
     # Describing and listing transactions.
 
     @serves(DESCRIBE_TRANSACTIONS, "0")
     def describe_transactions(
         self, request: DescribeTransactionsRequest, context: RequestContext
-    ) -> Answer[DescribeTransactionsResponse]:
+    ) -> HandlerResult[DescribeTransactionsResponse]:
         names = list(dict.fromkeys(request.transactional_ids))
-        whole = PendingResponse[DescribeTransactionsResponse]()
+        pending = PendingResponse[DescribeTransactionsResponse]()
         collector = PartCollector[DescribedTransaction, DescribeTransactionsResponse](
-            len(names), whole, lambda states: DescribeTransactionsResponse(transaction_states=states)
+            len(names), pending, lambda states: DescribeTransactionsResponse(transaction_states=states)
         )
         for index, name in enumerate(names):
-            self._describe(name, collector.part(index, partial(_describe_refused, name)))
-        return whole.outcome
+            self._describe(name, collector.part(index, partial(_describe_error, name)))
+        return pending.result
 
     def _describe(self, transactional_id: str, waiter: Waiter) -> None:
         if transactional_id:
-            self._transactions.ask(transactional_id, lambda shard: shard.describe(transactional_id, waiter), waiter)
+            self._transactions.query(transactional_id, lambda shard: shard.describe(transactional_id, waiter), waiter)
         else:
-            waiter.refuse(ErrorCode.INVALID_REQUEST)
+            waiter.fail(ErrorCode.INVALID_REQUEST)
 
     @serves(LIST_TRANSACTIONS, "0-2")
     def list_transactions(
         self, request: ListTransactionsRequest, context: RequestContext
-    ) -> Answer[ListTransactionsResponse]:
+    ) -> HandlerResult[ListTransactionsResponse]:
         try:
-            wanted = _Filter(request, self._clock.wall_ms())
+            list_filter = _Filter(request, self._clock.wall_ms())
         except KafkaError as error:
             return ListTransactionsResponse(error_code=error.code)
         partitions = self._transactions.partitions
-        whole = PendingResponse[ListTransactionsResponse]()
+        pending = PendingResponse[ListTransactionsResponse]()
         collector = PartCollector[_ListedPart, ListTransactionsResponse](
-            len(partitions), whole, partial(_listed, wanted.unknown_states)
+            len(partitions), pending, partial(_merge_listings, list_filter.unknown_states)
         )
         for index, partition in enumerate(partitions):
-            self._list(partition, wanted, collector.part(index, lambda code: code))
-        return whole.outcome
+            self._list(partition, list_filter, collector.part(index, lambda code: code))
+        return pending.result
 
-    def _list(self, partition: int, wanted: "_Filter", waiter: Waiter) -> None:
-        self._transactions.ask_partition(partition, lambda shard: shard.list_transactions(wanted, waiter), waiter)
+    def _list(self, partition: int, list_filter: "_Filter", waiter: Waiter) -> None:
+        self._transactions.query_partition(
+            partition, lambda shard: shard.list_transactions(list_filter, waiter), waiter
+        )
 
 
 #: The transactions of one partition of the transaction log, or the error that prevents listing them.
@@ -229,32 +234,32 @@ class _Filter:
         self._states = {titles[name] for name in request.state_filters if name in titles}
         self._any_state = not request.state_filters
         self.unknown_states = [
-            name for name in request.state_filters if name not in titles and name not in PASSING_STATES
+            name for name in request.state_filters if name not in titles and name not in KAFKA_ONLY_STATES
         ]
         self._producer_ids = set(request.producer_id_filters)
         #: Match only transactions that began before this time. None matches all.
-        self._begun_before_ms = None if request.duration_filter < 0 else now_ms - request.duration_filter
+        self._started_before_ms = None if request.duration_filter < 0 else now_ms - request.duration_filter
         pattern = request.transactional_id_pattern
         self._matches = compile_pattern(pattern).fullmatch if pattern else None
 
-    def __call__(self, transactional_id: str, known: Transaction) -> bool:
+    def __call__(self, transactional_id: str, txn: Transaction) -> bool:
         return (
-            (self._any_state or known.state in self._states)
-            and (not self._producer_ids or known.producer_id in self._producer_ids)
-            and (self._begun_before_ms is None or known.started_ms < self._begun_before_ms)
+            (self._any_state or txn.state in self._states)
+            and (not self._producer_ids or txn.producer_id in self._producer_ids)
+            and (self._started_before_ms is None or txn.started_ms < self._started_before_ms)
             and (self._matches is None or self._matches(transactional_id) is not None)
         )
 
 
-def _listed(unknown_states: Sequence[str], parts: Sequence[_ListedPart]) -> ListTransactionsResponse:
-    refused = next((part for part in parts if isinstance(part, ErrorCode)), None)
-    if refused is not None:
-        return ListTransactionsResponse(error_code=refused)
+def _merge_listings(unknown_states: Sequence[str], parts: Sequence[_ListedPart]) -> ListTransactionsResponse:
+    error_code = next((part for part in parts if isinstance(part, ErrorCode)), None)
+    if error_code is not None:
+        return ListTransactionsResponse(error_code=error_code)
     listed = [listed for part in parts if not isinstance(part, ErrorCode) for listed in part]
     return ListTransactionsResponse(unknown_state_filters=unknown_states, transaction_states=listed)
 
 
-def _only_one(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransaction:
+def _as_batched(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransaction:
     """Convert a client's single-transaction request to the batched form that brokers send."""
     return AddPartitionsToTxnTransaction(
         transactional_id=request.v3_and_below_transactional_id,
@@ -288,11 +293,13 @@ def _result(txn: AddPartitionsToTxnTransaction, codes: Mapping[TopicPartition, E
     )
 
 
-def _same_for_all(txn: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
+def _uniform_result(txn: AddPartitionsToTxnTransaction, version: int, code: ErrorCode) -> AddPartitionsToTxnResult:
     return _result(txn, dict.fromkeys(_partitions_of(txn), code_for_version(version, _FIRST_VERSION_WITH_FENCED, code)))
 
 
-def _verified(txn: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]) -> AddPartitionsToTxnResult:
+def _verification_result(
+    txn: AddPartitionsToTxnTransaction, members: Collection[TopicPartition]
+) -> AddPartitionsToTxnResult:
     return _result(
         txn,
         {
@@ -302,8 +309,8 @@ def _verified(txn: AddPartitionsToTxnTransaction, members: Collection[TopicParti
     )
 
 
-def _added(version: int, results: Sequence[AddPartitionsToTxnResult]) -> AddPartitionsToTxnResponse:
-    if version >= _FIRST_ADD_VERSION_WITH_MANY:
+def _add_partitions_response(version: int, results: Sequence[AddPartitionsToTxnResult]) -> AddPartitionsToTxnResponse:
+    if version >= _FIRST_BATCHED_ADD_VERSION:
         return AddPartitionsToTxnResponse(results_by_transaction=results)
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results[0].topic_results)
 
@@ -313,13 +320,13 @@ def code_for_version(version: int, first: int, code: ErrorCode) -> ErrorCode:
     return ErrorCode.INVALID_PRODUCER_EPOCH if code is ErrorCode.PRODUCER_FENCED and version < first else code
 
 
-def _offsets_refused(version: int, code: ErrorCode) -> AddOffsetsToTxnResponse:
+def _add_offsets_error(version: int, code: ErrorCode) -> AddOffsetsToTxnResponse:
     return AddOffsetsToTxnResponse(error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code))
 
 
-def _end_refused(version: int, code: ErrorCode) -> EndTxnResponse:
+def _end_error(version: int, code: ErrorCode) -> EndTxnResponse:
     return EndTxnResponse(error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code))
 
 
-def _describe_refused(transactional_id: str, code: ErrorCode) -> DescribedTransaction:
+def _describe_error(transactional_id: str, code: ErrorCode) -> DescribedTransaction:
     return DescribedTransaction(error_code=code, transactional_id=transactional_id)

@@ -9,11 +9,11 @@ open transaction.
 from functools import partial
 from typing import Final
 
+from broker.api.pending_response import PendingResponse
 from broker.api.transactions.handler import Transactions, code_for_version
-from broker.api.waiting import PendingResponse
 from broker.metadata.producer_ids import ProducerIds
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext, settled
+from broker.requests.responses import HandlerResult, RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from cluster.wire.messages.transactions import INIT_PRODUCER_ID, InitProducerIdRequest, InitProducerIdResponse
@@ -29,29 +29,29 @@ class ProducerIdsApi:
     @serves(INIT_PRODUCER_ID, "0-5")
     def init_producer_id(
         self, request: InitProducerIdRequest, context: RequestContext
-    ) -> Answer[InitProducerIdResponse]:
+    ) -> HandlerResult[InitProducerIdResponse]:
         if request.transactional_id == "" or (request.producer_id == NO_PRODUCER_ID) != (
             request.producer_epoch == NO_PRODUCER_EPOCH
         ):
-            return _refused(context.api_version, ErrorCode.INVALID_REQUEST)
+            return _error_response(context.api_version, ErrorCode.INVALID_REQUEST)
         if self._producer_ids.is_empty:
             return self._refill(request, context)
         if request.transactional_id is None:
             return InitProducerIdResponse(producer_id=self._producer_ids.fresh(), producer_epoch=0)
-        waiting = PendingResponse(partial(_refused, context.api_version))
+        waiter = PendingResponse(partial(_error_response, context.api_version))
         self._transactions.submit(
-            request.transactional_id, lambda shard, now: shard.init_producer_id(now, request, waiting), waiting
+            request.transactional_id, lambda shard, now: shard.init_producer_id(now, request, waiter), waiter
         )
-        return waiting.outcome
+        return waiter.result
 
     async def _refill(self, request: InitProducerIdRequest, context: RequestContext) -> InitProducerIdResponse:
         await self._producer_ids.refill()
         if self._producer_ids.is_empty:
-            return _refused(context.api_version, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-        return await settled(self.init_producer_id(request, context))
+            return _error_response(context.api_version, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return await await_response(self.init_producer_id(request, context))
 
 
-def _refused(version: int, code: ErrorCode) -> InitProducerIdResponse:
+def _error_response(version: int, code: ErrorCode) -> InitProducerIdResponse:
     return InitProducerIdResponse(
         error_code=code_for_version(version, _FIRST_VERSION_WITH_FENCED, code),
         producer_id=NO_PRODUCER_ID,

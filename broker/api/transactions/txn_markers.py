@@ -14,11 +14,11 @@ from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.waiting import PendingResponse
+from broker.api.pending_response import PendingResponse
 from broker.log.partition_log import AppendInfo
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from cluster.seams import Clock
@@ -58,7 +58,7 @@ class TxnMarkersApi:
     @serves(WRITE_TXN_MARKERS, "1-2")
     def write_txn_markers(
         self, request: WriteTxnMarkersRequest, context: RequestContext
-    ) -> Answer[WriteTxnMarkersResponse]:
+    ) -> HandlerResult[WriteTxnMarkersResponse]:
         #: For each partition, its markers in request order, each with the result to fill in.
         by_partition: dict[tuple[str, int], list[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]]] = {}
         markers = []
@@ -72,7 +72,7 @@ class TxnMarkersApi:
                     by_partition.setdefault((topic.name, result.partition_index), []).append((marker, result))
                 topics.append(WritableTxnMarkerTopicResult(name=topic.name, partitions=results))
             markers.append(WritableTxnMarkerResult(producer_id=marker.producer_id, topics=topics))
-        commits = _Commits(WriteTxnMarkersResponse(markers=markers))
+        pending_markers = _PendingMarkers(WriteTxnMarkersResponse(markers=markers))
         for (name, number), items in by_partition.items():
             try:
                 partition = self._replicas.partition(name, number)
@@ -80,22 +80,22 @@ class TxnMarkersApi:
             except KafkaError as error:
                 _set_error((result for _, result in items), error.code)
             else:
-                self._write(partition, items, commits)
-        commits.on_written()
-        return commits.outcome
+                self._write(partition, items, pending_markers)
+        pending_markers.on_written()
+        return pending_markers.result
 
     def _write(
         self,
         partition: Partition,
         items: Iterable[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]],
-        commits: "_Commits",
+        pending_markers: "_PendingMarkers",
     ) -> None:
         batches = bytearray()
         written: dict[int, WritableTxnMarkerPartitionResult] = {}
         for marker, result in items:
             # A producer's second marker is validated against the state after its first, so append the first now.
             if marker.producer_id in written or len(batches) > partition.log.config.segment_bytes // 2:
-                self._append(partition, batches, written.values(), commits)
+                self._append(partition, batches, written.values(), pending_markers)
                 batches, written = bytearray(), {}
             if marker.producer_id < 0 or marker.producer_epoch < 0:
                 result.error_code = ErrorCode.INVALID_REQUEST
@@ -120,23 +120,23 @@ class TxnMarkersApi:
             )
             written[marker.producer_id] = result
         if written:
-            self._append(partition, batches, written.values(), commits)
+            self._append(partition, batches, written.values(), pending_markers)
 
     def _append(
         self,
         partition: Partition,
         batches: bytearray,
         results: Collection[WritableTxnMarkerPartitionResult],
-        commits: "_Commits",
+        pending_markers: "_PendingMarkers",
     ) -> None:
         try:
             info = self._replicas.append_as_coordinator(partition, batches, self._clock.wall_ms())
-            commits.wait_for(partition, info.last_offset + 1, self._clock.now_ms() + _TIMEOUT_MS, results)
+            pending_markers.wait_for(partition, info.last_offset + 1, self._clock.now_ms() + _TIMEOUT_MS, results)
         except KafkaError as error:
             _set_error(results, error.code)
 
 
-class _Commits(PendingResponse[WriteTxnMarkersResponse]):
+class _PendingMarkers(PendingResponse[WriteTxnMarkersResponse]):
     """Holds the response back until all of its markers are committed."""
 
     __slots__ = ("_complete_response", "_outstanding")
@@ -158,19 +158,19 @@ class _Commits(PendingResponse[WriteTxnMarkersResponse]):
         """Wait for the markers up to `end_offset`. Raises KafkaError if the wait has already failed."""
         self._outstanding += 1
         try:
-            partition.wait_for(end_offset, deadline_ms, partial(self._on_settled, tuple(results)))
+            partition.wait_for(end_offset, deadline_ms, partial(self._on_wait_done, tuple(results)))
         except KafkaError:
             self._outstanding -= 1
             raise
 
-    def _on_settled(self, results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
+    def _on_wait_done(self, results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:
         _set_error(results, code)
         self.on_written()
 
     def on_written(self) -> None:
         self._outstanding -= 1
         if not self._outstanding:
-            self.answer(self._complete_response)
+            self.respond(self._complete_response)
 
 
 def _set_error(results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:

@@ -12,14 +12,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.produce.verification_queue import VerificationCheck, VerificationQueue
-from broker.api.waiting import PendingResponse, caller_of
+from broker.api.pending_response import PendingResponse, caller_of
+from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupEvent
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import Answer, RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.transactions import (
     TXN_OFFSET_COMMIT,
@@ -31,13 +31,13 @@ from cluster.wire.messages.transactions import (
 
 _FIRST_VERSION_WITH_LOADING: Final = 2
 _FIRST_VERSION_WITH_ABORTABLE: Final = 4
-_FIRST_VERSION_THAT_JOINS: Final = 5
+_FIRST_VERSION_THAT_ADDS_PARTITIONS: Final = 5
 
 
 class Groups(Protocol):
     """What TxnOffsetCommit needs from the group coordinator."""
 
-    def home(self, key: str) -> Partition: ...
+    def partition_of_key(self, key: str) -> Partition: ...
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
 
@@ -50,52 +50,54 @@ class TxnOffsetsApi:
     @serves(TXN_OFFSET_COMMIT, "0-5")
     def txn_offset_commit(
         self, request: TxnOffsetCommitRequest, context: RequestContext
-    ) -> Answer[TxnOffsetCommitResponse]:
-        waiting = PendingResponse(partial(_refused, request, context.api_version))
+    ) -> HandlerResult[TxnOffsetCommitResponse]:
+        waiter = PendingResponse(partial(_error_response, request, context.api_version))
         caller = caller_of(context)
 
-        def commit(home: Partition) -> None:
+        def commit(offsets_partition: Partition) -> None:
             # No other write can happen between this check and the append.
-            home.log.producers.check_epoch(request.producer_id, request.producer_epoch)
+            offsets_partition.log.producers.check_epoch(request.producer_id, request.producer_epoch)
             self._groups.submit(
-                request.group_id, lambda shard, now: shard.commit_in_transaction(now, caller, request, waiting), waiting
+                request.group_id, lambda shard, now: shard.commit_in_transaction(now, caller, request, waiter), waiter
             )
 
         try:
             if not request.group_id:
                 raise KafkaError(ErrorCode.INVALID_GROUP_ID, "the group id is empty")
-            home = self._groups.home(request.group_id)
-            if self._verification.is_settled(home, request.producer_id, request.producer_epoch):
-                commit(home)
+            offsets_partition = self._groups.partition_of_key(request.group_id)
+            if self._verification.can_append(offsets_partition, request.producer_id, request.producer_epoch):
+                commit(offsets_partition)
             else:
-                home.log.producers.check_epoch(request.producer_id, request.producer_epoch)
-                question = VerificationCheck(
+                offsets_partition.log.producers.check_epoch(request.producer_id, request.producer_epoch)
+                params = VerificationParams(
                     TransactionalProducer(request.transactional_id, request.producer_id, request.producer_epoch),
-                    join=context.api_version >= _FIRST_VERSION_THAT_JOINS,
-                    knows_abortable=context.api_version >= _FIRST_VERSION_WITH_ABORTABLE,
+                    join=context.api_version >= _FIRST_VERSION_THAT_ADDS_PARTITIONS,
+                    supports_abortable=context.api_version >= _FIRST_VERSION_WITH_ABORTABLE,
                 )
-                self._verification.wait(home, question, b"", partial(_on_verified, waiting, partial(commit, home)))
+                self._verification.wait(
+                    offsets_partition, params, b"", partial(_on_verified, waiter, partial(commit, offsets_partition))
+                )
         except KafkaError as error:
-            waiting.refuse(error.code)
-        return waiting.outcome
+            waiter.fail(error.code)
+        return waiter.result
 
 
 def _on_verified(
-    waiting: PendingResponse[TxnOffsetCommitResponse],
+    waiter: PendingResponse[TxnOffsetCommitResponse],
     commit: Callable[[], None],
     _records: bytearray,
-    refusal: KafkaError | None,
+    failure: KafkaError | None,
 ) -> None:
     """Commit or reject once the transaction coordinator has said whether this partition is in the transaction."""
     try:
-        if refusal is not None:
-            raise refusal
+        if failure is not None:
+            raise failure
         commit()
     except KafkaError as error:
-        waiting.refuse(error.code)
+        waiter.fail(error.code)
 
 
-def _refused(request: TxnOffsetCommitRequest, version: int, code: ErrorCode) -> TxnOffsetCommitResponse:
+def _error_response(request: TxnOffsetCommitRequest, version: int, code: ErrorCode) -> TxnOffsetCommitResponse:
     if code is ErrorCode.NOT_ENOUGH_REPLICAS:
         # The transaction coordinator was unreachable. This code makes clients retry with the same group coordinator.
         code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

@@ -24,7 +24,7 @@ def group_coordinator(
     """`commit_timeout_ms` is how long a response may wait for the high watermark."""
     return Coordinator(
         topic=topic,
-        serves="groups",
+        entity_name="groups",
         replicas=replicas,
         clock=clock,
         spawner=spawner,

@@ -73,24 +73,24 @@ class GroupContext:
     #: The latest metadata that this broker has applied.
     image: MetadataImage = field(default_factory=MetadataImage)
     #: Returns whether a client may describe a topic. None allows all.
-    may_know: Callable[[Caller, str], bool] | None = None
+    may_describe_topic: Callable[[Caller, str], bool] | None = None
 
     def consumer_session_timeout_ms(self, group_id: str) -> int:
         """Return the session timeout of the consumer protocol: the group's own, or else the broker's."""
-        own, config = self._setting(group_id, "consumer.session.timeout.ms"), self.config
-        if own is None:
+        override, config = self._setting(group_id, "consumer.session.timeout.ms"), self.config
+        if override is None:
             return config.consumer_session_timeout_ms
-        return min(max(own, config.consumer_session_timeout_ms_min), config.consumer_session_timeout_ms_max)
+        return min(max(override, config.consumer_session_timeout_ms_min), config.consumer_session_timeout_ms_max)
 
     def consumer_heartbeat_interval_ms(self, group_id: str) -> int:
-        own, config = self._setting(group_id, "consumer.heartbeat.interval.ms"), self.config
-        if own is None:
+        override, config = self._setting(group_id, "consumer.heartbeat.interval.ms"), self.config
+        if override is None:
             return config.consumer_heartbeat_interval_ms
-        return min(max(own, config.consumer_heartbeat_interval_ms_min), config.consumer_heartbeat_interval_ms_max)
+        return min(max(override, config.consumer_heartbeat_interval_ms_min), config.consumer_heartbeat_interval_ms_max)
 
     def consumer_assignment_interval_ms(self, group_id: str) -> int:
-        own = self._setting(group_id, "consumer.assignment.interval.ms")
-        return self.config.consumer_assignment_interval_ms if own is None else own
+        override = self._setting(group_id, "consumer.assignment.interval.ms")
+        return self.config.consumer_assignment_interval_ms if override is None else override
 
     def _setting(self, group_id: str, name: str) -> int | None:
         """Return the group's override of a numeric setting, or None. It was validated when it was set."""
@@ -204,7 +204,7 @@ class Group(Protocol):
         """Return whether a member may be subscribed to `topic` (OffsetDelete, expiration)."""
         ...
 
-    def expires_from(self, topic: str, commit_ms: int) -> int | None:
+    def retention_start_ms(self, topic: str, commit_ms: int) -> int | None:
         """Return the wall time at which the retention period of an offset starts, or None if the offset never expires.
 
         In an empty classic group the period starts when the group became empty. In a stable classic group and in a
@@ -280,5 +280,5 @@ class OffsetsOnlyGroup:
     def is_subscribed(self, topic: str) -> bool:
         return False
 
-    def expires_from(self, topic: str, commit_ms: int) -> int | None:
+    def retention_start_ms(self, topic: str, commit_ms: int) -> int | None:
         return commit_ms

@@ -12,14 +12,14 @@ from broker.coordinator.groups.classic.group import ClassicGroup
 from broker.coordinator.groups.classic.members import Member
 from broker.coordinator.groups.classic.records import group_record, group_tombstone
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of, union, without
-from broker.coordinator.groups.consumer.classic_side import (
+from broker.coordinator.groups.consumer.classic_members import (
     CONSUMER_PROTOCOL,
     assignment_bytes,
     owned_partitions,
     read_subscription,
 )
 from broker.coordinator.groups.consumer.group import ConsumerGroup
-from broker.coordinator.groups.consumer.reconciliation import MemberState, Ownership
+from broker.coordinator.groups.consumer.reconciliation import CurrentAssignment, MemberState
 from broker.coordinator.groups.consumer.state import ownership_value, rows_of
 from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.coordinator.groups.rebalance_history import Cause
@@ -64,27 +64,28 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     group = make_consumer_group(classic.group_id, context)
     effects = Effects(records=[group_tombstone(classic.group_id)])
     try:
-        had = {
-            member.member_id: _take_over(group, member, classic.protocol_name, effects) for member in classic.members
+        owned = {
+            member.member_id: _convert_member(group, member, classic.protocol_name, effects)
+            for member in classic.members
         }
         assigned = {member.member_id: _assigned(classic, member, context.image) for member in classic.members}
     except DecodeError as error:
         raise _cannot_upgrade(classic, f"the embedded consumer protocol is malformed: {error}") from None
     group_id, generation = classic.group_id, classic.generation
     write = group.rebalance.write
-    given = assignment_of(row for held in assigned.values() for row in rows_of(held))
+    all_assigned = assignment_of(row for held in assigned.values() for row in rows_of(held))
     for member_id, held in assigned.items():
         # Differs from Kafka, which treats these partitions as free. A member that must revoke partitions may still read
         # them until it rejoins without them.
-        revoking = without(had[member_id], given)
-        given = union(given, revoking)
+        revoking = without(owned[member_id], all_assigned)
+        all_assigned = union(all_assigned, revoking)
         ids = {"group_id": group_id, "member_id": member_id}
         write(
             effects,
             ConsumerGroupTargetAssignmentMemberKey(**ids),
             ConsumerGroupTargetAssignmentMemberValue(topic_partitions=rows_of(held)),
         )
-        ownership = Ownership(
+        ownership = CurrentAssignment(
             epoch=generation,
             previous_epoch=generation,
             state=MemberState.UNREVOKED_PARTITIONS if revoking else MemberState.STABLE,
@@ -100,7 +101,7 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     )
     if size_bytes(effects.records) > context.config.batch_bytes_max // 2:
         raise _cannot_upgrade(classic, "the group is too large to be written in one step")
-    group.rebalance.history.follow(classic.history)
+    group.rebalance.history.prepend(classic.history)
     group.rebalance.record_cause(now, "upgraded from a classic group: a member joined with the consumer protocol")
     group.rebalance.start_timers(now)
     group.predecessor = classic
@@ -108,11 +109,11 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
 
 
 def downgrade(
-    group: ConsumerGroup, gone: frozenset[str], now: Now, effects: Effects, *, rebalance: bool
+    group: ConsumerGroup, removed: frozenset[str], now: Now, effects: Effects, *, rebalance: bool
 ) -> ClassicGroup | None:
     """See `consumer.group.Downgrade`."""
     context, state = group.rebalance.context, group.rebalance.state
-    remaining = {member_id: member for member_id, member in state.members.items() if member_id not in gone}
+    remaining = {member_id: member for member_id, member in state.members.items() if member_id not in removed}
     if not remaining or any(member.classic_member_metadata is None for member in remaining.values()):
         return None
     if context.config.consumer_migration_policy not in _DOWNGRADES or len(remaining) > context.config.size_max:
@@ -135,16 +136,16 @@ def downgrade(
     effects.records += [*group.tombstones(), record]
     classic = ClassicGroup(group.group_id, context)
     classic.replay(value)
-    classic.history.follow(group.history)
-    followed = classic.on_loaded(now)
-    assert not followed.replies, "a new group has no pending requests"
-    effects.records += followed.records
+    classic.history.prepend(group.history)
+    load_effects = classic.on_loaded(now)
+    assert not load_effects.replies, "a new group has no pending requests"
+    effects.records += load_effects.records
     if rebalance:
-        begun = classic.begin_rebalance(
+        rebalance_effects = classic.begin_rebalance(
             now, Cause("downgraded from a consumer group: the last member with the consumer protocol left")
         )
-        effects.records += begun.records
-        effects.news += begun.news
+        effects.records += rebalance_effects.records
+        effects.log_lines += rebalance_effects.log_lines
     return classic
 
 
@@ -158,14 +159,14 @@ def _check_upgrade(classic: ClassicGroup, config: GroupConfig) -> None:
         raise _cannot_upgrade(classic, "the group size exceeds the consumer group maximum size")
 
 
-def _cannot_upgrade(classic: ClassicGroup, why: str) -> KafkaError:
+def _cannot_upgrade(classic: ClassicGroup, reason: str) -> KafkaError:
     return KafkaError(
         ErrorCode.GROUP_ID_NOT_FOUND,
-        f"Cannot upgrade classic group {classic.group_id} to consumer group because {why}.",
+        f"Cannot upgrade classic group {classic.group_id} to consumer group because {reason}.",
     )
 
 
-def _take_over(group: ConsumerGroup, member: Member, protocol: str | None, effects: Effects) -> Assignment:
+def _convert_member(group: ConsumerGroup, member: Member, protocol: str | None, effects: Effects) -> Assignment:
     """Convert one member, and return the partitions that it owned when it last joined. Raises DecodeError."""
     supported = sorted(member.protocols, key=lambda item: item.name != protocol)
     subscription = read_subscription(supported[0].metadata)
@@ -190,15 +191,15 @@ def _assigned(classic: ClassicGroup, member: Member, image: MetadataImage) -> As
     """Return the leader's assignment for a member. Raises DecodeError, and KafkaError if user data would be lost."""
     if not member.assignment:
         return {}
-    told = decode_versioned(ConsumerProtocolAssignment, member.assignment, newer=True)
+    assignment = decode_versioned(ConsumerProtocolAssignment, member.assignment, newer=True)
     # Differs from Kafka: user data is dropped for the standard assignors, which are known not to need it.
-    if told.user_data and classic.protocol_name not in _KNOWN_ASSIGNORS:
+    if assignment.user_data and classic.protocol_name not in _KNOWN_ASSIGNORS:
         raise _cannot_upgrade(
             classic,
             "an unsupported custom assignor is in use. Please refer to the documentation or switch to a default "
             "assignor before re-attempting the upgrade",
         )
-    return owned_partitions(told.assigned_partitions, image)
+    return owned_partitions(assignment.assigned_partitions, image)
 
 
 def _common_protocol(members: dict[str, ConsumerGroupMemberMetadataValue]) -> str:

@@ -64,8 +64,10 @@ def _key(ref: OffsetRef) -> bytes:
 
 def parse_commit(value: bytes) -> CommittedOffset:
     """Parse the value of a commit record of any version. Raises DecodeError."""
-    read = decode_versioned(OffsetCommitValue, value)
-    return CommittedOffset(read.offset, read.leader_epoch, read.metadata, read.commit_timestamp, read.expire_timestamp)
+    decoded = decode_versioned(OffsetCommitValue, value)
+    return CommittedOffset(
+        decoded.offset, decoded.leader_epoch, decoded.metadata, decoded.commit_timestamp, decoded.expire_timestamp
+    )
 
 
 class OffsetStore:
@@ -75,36 +77,36 @@ class OffsetStore:
         #: group -> topic -> partition; no mapping is empty.
         self._groups: dict[str, dict[str, dict[int, CommittedOffset]]] = {}
         #: The groups that have commits for each topic, as an ordered set.
-        self._readers: dict[str, dict[str, None]] = {}
+        self._groups_by_topic: dict[str, dict[str, None]] = {}
         #: The pending offsets of open transactions. None is a tombstone.
-        self._open: OpenTransactions[OffsetRef, CommittedOffset | None] = OpenTransactions()
+        self._pending: OpenTransactions[OffsetRef, CommittedOffset | None] = OpenTransactions()
         #: The number of committed offsets, without those of open transactions.
         self.count = 0
 
-    def put_open(self, producer: Producer, ref: OffsetRef, committed: CommittedOffset | None) -> None:
+    def put_pending(self, producer: Producer, ref: OffsetRef, committed: CommittedOffset | None) -> None:
         """Add a pending offset. It takes effect if its transaction commits, unless a newer commit came first."""
-        self._open.write(producer, ref, committed)
+        self._pending.write(producer, ref, committed)
 
-    def is_open(self, ref: OffsetRef) -> bool:
+    def has_pending(self, ref: OffsetRef) -> bool:
         """Return whether an open transaction may still change this offset.
 
         Differs from Kafka: False if a newer offset was committed since, as that one wins whatever the transaction does.
         """
-        return ref in self._open
+        return ref in self._pending
 
     @property
-    def open_count(self) -> int:
+    def pending_count(self) -> int:
         """The number of pending offsets in open transactions."""
-        return len(self._open)
+        return len(self._pending)
 
     def groups_in_transactions(self) -> set[str]:
         """Return the groups that have pending offsets."""
-        return {ref.group_id for _, ref, _ in self._open}
+        return {ref.group_id for _, ref, _ in self._pending}
 
     def end_transaction(self, producer: Producer, *, committed: bool) -> list[str]:
         """Apply or drop the producer's pending offsets, and return the groups whose offsets changed."""
         groups: dict[str, None] = {}
-        for ref, offset in self._open.end(producer, committed=committed):
+        for ref, offset in self._pending.end(producer, committed=committed):
             groups[ref.group_id] = None
             if offset is None:
                 self.remove(ref)
@@ -113,15 +115,15 @@ class OffsetStore:
         return list(groups)
 
     def put(self, ref: OffsetRef, committed: CommittedOffset) -> None:
-        if self._open:
-            self._open.overtake(ref)
+        if self._pending:
+            self._pending.supersede(ref)
         # Intern the names, as every commit repeats the same few.
         group_id, topic = intern(ref.group_id), intern(ref.topic)
         topics = self._groups.setdefault(group_id, {})
         partitions = topics.get(topic)
         if partitions is None:
             partitions = topics[topic] = {}
-            self._readers.setdefault(topic, {})[group_id] = None
+            self._groups_by_topic.setdefault(topic, {})[group_id] = None
         if ref.partition not in partitions:
             self.count += 1
         partitions[ref.partition] = committed
@@ -131,8 +133,8 @@ class OffsetStore:
 
     def remove(self, ref: OffsetRef) -> None:
         """Remove an offset if it exists."""
-        if self._open:
-            self._open.overtake(ref)
+        if self._pending:
+            self._pending.supersede(ref)
         topics = self._groups.get(ref.group_id, {})
         partitions = topics.get(ref.topic, {})
         if partitions.pop(ref.partition, None) is None:
@@ -140,10 +142,10 @@ class OffsetStore:
         self.count -= 1
         if not partitions:
             del topics[ref.topic]
-            readers = self._readers[ref.topic]
-            del readers[ref.group_id]
-            if not readers:
-                del self._readers[ref.topic]
+            group_ids = self._groups_by_topic[ref.topic]
+            del group_ids[ref.group_id]
+            if not group_ids:
+                del self._groups_by_topic[ref.topic]
             if not topics:
                 del self._groups[ref.group_id]
 
@@ -156,11 +158,11 @@ class OffsetStore:
         for topic, partitions in self.of_group(group_id).items():
             for partition in partitions:
                 yield OffsetRef(group_id, topic, partition)
-        yield from self._only_open(lambda ref: ref.group_id == group_id)
+        yield from self._only_pending(lambda ref: ref.group_id == group_id)
 
-    def _only_open(self, wanted: Callable[[OffsetRef], bool]) -> Iterator[OffsetRef]:
+    def _only_pending(self, predicate: Callable[[OffsetRef], bool]) -> Iterator[OffsetRef]:
         """Yield the keys that have only pending offsets."""
-        refs = dict.fromkeys(ref for _, ref, _ in self._open if wanted(ref))
+        refs = dict.fromkeys(ref for _, ref, _ in self._pending if predicate(ref))
         yield from (ref for ref in refs if self.get(ref) is None)
 
     def __contains__(self, group_id: str) -> bool:
@@ -169,11 +171,11 @@ class OffsetStore:
 
     def topics(self) -> Iterator[str]:
         """Yield the topics that have committed offsets."""
-        yield from self._readers
+        yield from self._groups_by_topic
 
     def refs_of_topic(self, topic: str) -> Iterator[OffsetRef]:
         """Yield the keys of all offsets of the topic, including pending ones."""
-        for group_id in self._readers.get(topic, ()):
+        for group_id in self._groups_by_topic.get(topic, ()):
             for partition in self._groups[group_id][topic]:
                 yield OffsetRef(group_id, topic, partition)
-        yield from self._only_open(lambda ref: ref.topic == topic)
+        yield from self._only_pending(lambda ref: ref.topic == topic)

@@ -21,17 +21,17 @@ _NAMED_MAX: Final = 4
 #: Names and causes are truncated to this many characters.
 _TEXT_MAX: Final = 500
 #: The same cause for several members within this time is merged into one line.
-_TOGETHER_MS: Final = 60_000
+_MERGE_WINDOW_MS: Final = 60_000
 
 
 class Cause(NamedTuple):
     """An event of a member, or of the whole group if `member_id` is empty."""
 
-    what: str
+    reason: str
     member_id: str = ""
 
     def __str__(self) -> str:
-        return f"member {self.member_id} {self.what}" if self.member_id else self.what
+        return f"member {self.member_id} {self.reason}" if self.member_id else self.reason
 
 
 class HistoryEntry(NamedTuple):
@@ -46,25 +46,25 @@ class HistoryEntry(NamedTuple):
 
 @dataclass(slots=True)
 class _Line:
-    what: str
+    reason: str
     since_ms: int
     wall_ms: int
     generation: int
     #: The first members that it affected. Empty for an event of the whole group.
-    named: list[str] = field(default_factory=list)
+    member_ids: list[str] = field(default_factory=list)
     count: int = 0
 
     @property
     def text(self) -> str:
-        if not self.named:
-            return self.what
+        if not self.member_ids:
+            return self.reason
         if self.count == 1:
-            return f"member {self.named[0]} {self.what}"
-        others = self.count - len(self.named)
-        names = [*self.named, _others(others)] if others else self.named
+            return f"member {self.member_ids[0]} {self.reason}"
+        others = self.count - len(self.member_ids)
+        names = [*self.member_ids, _others(others)] if others else self.member_ids
         span_s = (self.wall_ms - self.since_ms) // 1000
         within = f" within {span_s} s" if span_s > 0 else ""
-        return f"members {', '.join(names[:-1])} and {names[-1]} {self.what}{within}"
+        return f"members {', '.join(names[:-1])} and {names[-1]} {self.reason}{within}"
 
 
 class RebalanceHistory:
@@ -83,36 +83,36 @@ class RebalanceHistory:
 
     def record_cause(self, now: Now, generation: int, cause: Cause) -> None:
         """Add a cause. Repeats, and the same cause for consecutive members, are merged into one line."""
-        cause = Cause(_sanitized(cause.what), cause.member_id)
+        cause = Cause(_sanitized(cause.reason), cause.member_id)
         line = self._lines[-1] if self._lines else None
-        if line is None or not _continues(line, now, cause):
-            line = _Line(cause.what, now.wall_ms, now.wall_ms, generation)
+        if line is None or not _can_merge(line, now, cause):
+            line = _Line(cause.reason, now.wall_ms, now.wall_ms, generation)
             self._lines.append(line)
         line.wall_ms, line.generation = now.wall_ms, generation
         name = _sanitized(cause.member_id)
-        if name and name not in line.named:
+        if name and name not in line.member_ids:
             line.count += 1
-            if len(line.named) < _NAMED_MAX:
-                line.named.append(name)
+            if len(line.member_ids) < _NAMED_MAX:
+                line.member_ids.append(name)
 
-    def follow(self, earlier: "RebalanceHistory") -> None:
+    def prepend(self, earlier: "RebalanceHistory") -> None:
         """Prepend the history of the group that this one was converted from."""
         self._lines.extendleft(reversed(earlier._lines))
 
-    def told(self) -> list[RebalanceHistoryEntry]:
+    def to_wire(self) -> list[RebalanceHistoryEntry]:
         """Return the history in its wire format."""
         return [
             RebalanceHistoryEntry(wall_ms=each.wall_ms, generation=each.generation, text=each.text) for each in self
         ]
 
 
-def news(group_id: str, change: str, causes: Sequence[Cause]) -> str:
+def format_log_line(group_id: str, change: str, causes: Sequence[Cause]) -> str:
     """Return a log line about a change in a group, with its causes if they are known."""
-    why = ""
+    suffix = ""
     if causes:
-        first, rest = Cause(_sanitized(causes[0].what), _sanitized(causes[0].member_id)), len(causes) - 1
-        why = f": {first}, and {_others(rest)} at the same time" if rest else f": {first}"
-    return f"group {_sanitized(group_id)}: {change}{why}"
+        first, rest = Cause(_sanitized(causes[0].reason), _sanitized(causes[0].member_id)), len(causes) - 1
+        suffix = f": {first}, and {_others(rest)} at the same time" if rest else f": {first}"
+    return f"group {_sanitized(group_id)}: {change}{suffix}"
 
 
 def _sanitized(text: str) -> str:
@@ -122,10 +122,10 @@ def _sanitized(text: str) -> str:
     return text if text.isprintable() else "".join(each if each.isprintable() else "?" for each in text)
 
 
-def _continues(line: _Line, now: Now, cause: Cause) -> bool:
-    if line.what != cause.what or bool(line.named) != bool(cause.member_id):
+def _can_merge(line: _Line, now: Now, cause: Cause) -> bool:
+    if line.reason != cause.reason or bool(line.member_ids) != bool(cause.member_id):
         return False
-    return not cause.member_id or abs(now.wall_ms - line.wall_ms) <= _TOGETHER_MS
+    return not cause.member_id or abs(now.wall_ms - line.wall_ms) <= _MERGE_WINDOW_MS
 
 
 def _others(count: int) -> str:

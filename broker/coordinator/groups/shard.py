@@ -98,7 +98,7 @@ class GroupShard:
         self._timers: list[tuple[int, str]] = []
         self._due: dict[str, int] = {}
         #: When to check for expired offsets next. None until the shard is loaded.
-        self._sweep_ms: int | None = None
+        self._next_expiry_check_ms: int | None = None
 
     @property
     def group_count(self) -> int:
@@ -122,7 +122,7 @@ class GroupShard:
                 ref = OffsetRef(parsed.group, parsed.topic, parsed.partition)
                 committed = None if value is None else parse_commit(value)
                 if transaction is not None:
-                    self._offsets.put_open(transaction, ref, committed)
+                    self._offsets.put_pending(transaction, ref, committed)
                     if committed is not None and parsed.group not in self._groups:
                         self._groups[parsed.group] = OffsetsOnlyGroup(parsed.group)
                 elif committed is None:
@@ -154,7 +154,7 @@ class GroupShard:
             return
         known = self._groups.get(group_id)
         if known is not None and not isinstance(known, ConsumerGroup):
-            self._end_members(group_id)
+            self._replay_group_tombstone(group_id)
 
     def _replay_consumer(self, key: GroupKey, value: bytes | None) -> None:
         assert not isinstance(key, OffsetCommitKey | GroupMetadataKey), "the caller handles these keys"
@@ -164,11 +164,11 @@ class GroupShard:
                 return
             group = self._groups[key.group_id] = make_consumer_group(key.group_id, self._context)
         if value is None and isinstance(key, ConsumerGroupMetadataKey):
-            self._end_members(key.group_id)
+            self._replay_group_tombstone(key.group_id)
         else:
             group.replay(key, value)
 
-    def _end_members(self, group_id: str) -> None:
+    def _replay_group_tombstone(self, group_id: str) -> None:
         if group_id in self._offsets:
             self._groups[group_id] = OffsetsOnlyGroup(group_id)
         else:
@@ -176,11 +176,11 @@ class GroupShard:
 
     def on_loaded(self, now: Now) -> Iterator[Effects]:
         """Start the timers, after the whole log has been replayed."""
-        self._sweep_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
+        self._next_expiry_check_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
         for group in tuple(self._groups.values()):
-            yield self._after(group, group.on_loaded(now))
+            yield self._finish_event(group, group.on_loaded(now))
         # Delete the offsets of topics that were deleted while this partition had no coordinator.
-        yield from self._forget_topics(
+        yield from self._delete_topic_offsets(
             [topic for topic in self._offsets.topics() if topic not in self._context.image.topic_ids]
         )
 
@@ -194,9 +194,9 @@ class GroupShard:
     @property
     def next_deadline_ms(self) -> int | None:
         """The monotonic time at which `on_time` is due. None until the shard is loaded."""
-        if self._timers and self._sweep_ms is not None:
-            return min(self._timers[0][0], self._sweep_ms)
-        return self._sweep_ms
+        if self._timers and self._next_expiry_check_ms is not None:
+            return min(self._timers[0][0], self._next_expiry_check_ms)
+        return self._next_expiry_check_ms
 
     def on_time(self, now: Now) -> Iterator[Effects]:
         due: list[str] = []
@@ -211,20 +211,20 @@ class GroupShard:
                 continue
             deadline = group.next_deadline_ms
             if deadline is not None and deadline <= now.monotonic_ms:
-                yield self._after(group, group.on_time(now))
+                yield self._finish_event(group, group.on_time(now))
             else:
-                self._note_deadline(group)
-        if self._sweep_ms is not None and self._sweep_ms <= now.monotonic_ms:
-            self._sweep_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
-            yield from self._sweep(now)
+                self._schedule_timer(group)
+        if self._next_expiry_check_ms is not None and self._next_expiry_check_ms <= now.monotonic_ms:
+            self._next_expiry_check_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
+            yield from self._expire_offsets(now)
 
-    def on_image(self, now: Now, gone: Collection[str]) -> Iterator[Effects]:
-        """Handle a change of topics in the context's image. `gone` names the deleted topics."""
-        yield from self._forget_topics(gone)
+    def on_image(self, now: Now, deleted_topics: Collection[str]) -> Iterator[Effects]:
+        """Handle a change of topics in the context's image. `deleted_topics` names the deleted topics."""
+        yield from self._delete_topic_offsets(deleted_topics)
         for group in tuple(self._groups.values()):
-            yield self._after(group, group.on_image(now))
+            yield self._finish_event(group, group.on_image(now))
 
-    def _note_deadline(self, group: Group) -> None:
+    def _schedule_timer(self, group: Group) -> None:
         deadline = group.next_deadline_ms
         if deadline is None:
             return
@@ -236,12 +236,12 @@ class GroupShard:
                 self._timers = [(deadline_ms, group_id) for group_id, deadline_ms in self._due.items()]
                 heapq.heapify(self._timers)
 
-    def _after(self, group: AnyGroup, effects: Effects) -> Effects:
+    def _finish_event(self, group: AnyGroup, effects: Effects) -> Effects:
         """After an event, replace `group` if its type changed, and update its timer."""
         successor = group.successor
         if successor is not None:
             self._groups[group.group_id] = group = successor
-        self._note_deadline(group)
+        self._schedule_timer(group)
         return effects
 
     # Members.
@@ -249,42 +249,42 @@ class GroupShard:
     def join_group(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter) -> Effects:
         group = self._groups.get(request.group_id)
         if isinstance(group, ClassicGroup) or (isinstance(group, ConsumerGroup) and not group.is_empty):
-            return self._after(group, group.join_group(now, caller, request, waiter))
+            return self._finish_event(group, group.join_group(now, caller, request, waiter))
         if group is None:
             self._check_group_limit(request.group_id)
-        fresh = ClassicGroup(request.group_id, self._context)
-        return self._replace_if_used(group, fresh, fresh.join_group(now, caller, request, waiter))
+        new_group = ClassicGroup(request.group_id, self._context)
+        return self._replace_if_used(group, new_group, new_group.join_group(now, caller, request, waiter))
 
     def sync_group(self, now: Now, caller: Caller, request: SyncGroupRequest, waiter: Waiter) -> Effects:
-        group = self._member_of(request.group_id)
-        return self._after(group, group.sync_group(now, caller, request, waiter))
+        group = self._group_for_member(request.group_id)
+        return self._finish_event(group, group.sync_group(now, caller, request, waiter))
 
     def heartbeat(self, now: Now, caller: Caller, request: HeartbeatRequest, waiter: Waiter) -> Effects:
-        group = self._member_of(request.group_id)
-        return self._after(group, group.heartbeat(now, caller, request, waiter))
+        group = self._group_for_member(request.group_id)
+        return self._finish_event(group, group.heartbeat(now, caller, request, waiter))
 
     def leave_group(self, now: Now, caller: Caller, request: LeaveGroupRequest, waiter: Waiter) -> Effects:
-        group = self._member_of(request.group_id)
-        return self._after(group, group.leave_group(now, caller, request, waiter))
+        group = self._group_for_member(request.group_id)
+        return self._finish_event(group, group.leave_group(now, caller, request, waiter))
 
     def consumer_group_heartbeat(
         self, now: Now, caller: Caller, request: ConsumerGroupHeartbeatRequest, waiter: Waiter
     ) -> Effects:
         group = self._groups.get(request.group_id)
         if isinstance(group, ConsumerGroup):
-            return self._after(group, group.consumer_group_heartbeat(now, caller, request, waiter))
+            return self._finish_event(group, group.consumer_group_heartbeat(now, caller, request, waiter))
         if isinstance(group, ClassicGroup) and not group.is_empty:
-            fresh, records = upgrade(group, self._context, now)
-            effects = fresh.consumer_group_heartbeat(now, caller, request, waiter)
+            new_group, records = upgrade(group, self._context, now)
+            effects = new_group.consumer_group_heartbeat(now, caller, request, waiter)
             effects.records[:0] = records
-            self._groups[request.group_id] = fresh
-            return self._after(fresh, effects)
+            self._groups[request.group_id] = new_group
+            return self._finish_event(new_group, effects)
         if group is None:
             self._check_group_limit(request.group_id)
-        fresh = make_consumer_group(request.group_id, self._context)
-        return self._replace_if_used(group, fresh, fresh.consumer_group_heartbeat(now, caller, request, waiter))
+        new_group = make_consumer_group(request.group_id, self._context)
+        return self._replace_if_used(group, new_group, new_group.consumer_group_heartbeat(now, caller, request, waiter))
 
-    def _member_of(self, group_id: str) -> ClassicGroup | ConsumerGroup:
+    def _group_for_member(self, group_id: str) -> ClassicGroup | ConsumerGroup:
         """Return the group that a member's request names."""
         group = self._groups.get(group_id)
         if group is None or isinstance(group, OffsetsOnlyGroup):
@@ -292,17 +292,19 @@ class GroupShard:
             return ClassicGroup(group_id, self._context)
         return group
 
-    def _replace_if_used(self, old: AnyGroup | None, fresh: ClassicGroup | ConsumerGroup, effects: Effects) -> Effects:
-        """Store the new group `fresh` in place of `old`, which is empty or None.
+    def _replace_if_used(
+        self, old: AnyGroup | None, new_group: ClassicGroup | ConsumerGroup, effects: Effects
+    ) -> Effects:
+        """Store the new group `new_group` in place of `old`, which is empty or None.
 
-        Nothing is stored if the request that created `fresh` left it empty and wrote no records.
+        Nothing is stored if the request that created `new_group` left it empty and wrote no records.
         """
-        if fresh.is_empty and not effects.records:
+        if new_group.is_empty and not effects.records:
             return effects
         if old is not None and not isinstance(old, OffsetsOnlyGroup):
             effects.records[:0] = old.tombstones()
-        self._groups[fresh.group_id] = fresh
-        return self._after(fresh, effects)
+        self._groups[new_group.group_id] = new_group
+        return self._finish_event(new_group, effects)
 
     def _check_group_limit(self, group_id: str) -> None:
         groups_max = self._context.config.groups_max
@@ -366,25 +368,27 @@ class GroupShard:
         expire_ms = NONE if request.retention_time_ms < 0 else now.wall_ms + request.retention_time_ms
         for topic in request.topics:
             name = self._name_of(topic.topic_id) if by_id else topic.name
-            answers = []
+            results = []
             for partition in topic.partitions:
                 code = ErrorCode.UNKNOWN_TOPIC_ID
                 if name is not None:
                     committed_ms = now.wall_ms if partition.commit_timestamp < 0 else partition.commit_timestamp
-                    committed = _committed(partition, committed_ms, expire_ms)
-                    code = self._admit(commits, OffsetRef(request.group_id, name, partition.partition_index), committed)
-                answers.append(
+                    committed = _committed_offset(partition, committed_ms, expire_ms)
+                    code = self._add_commit(
+                        commits, OffsetRef(request.group_id, name, partition.partition_index), committed
+                    )
+                results.append(
                     OffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
                 )
-            topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=answers))
+            topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=results))
         records: list[Record] = []
-        if _anything_known(topics):
+        if _any_partition_exists(topics):
             generation = request.generation_id_or_member_epoch
-            found_is_told = caller.api_version >= _FIRST_COMMIT_VERSION_WITH_NOT_FOUND
+            supports_not_found = caller.api_version >= _FIRST_COMMIT_VERSION_WITH_NOT_FOUND
             group = self._committing_group(
                 request.group_id,
                 generation,
-                ErrorCode.GROUP_ID_NOT_FOUND if found_is_told else ErrorCode.ILLEGAL_GENERATION,
+                ErrorCode.GROUP_ID_NOT_FOUND if supports_not_found else ErrorCode.ILLEGAL_GENERATION,
             )
             group.check_commit(caller, request.member_id, request.group_instance_id, generation, commits)
             records = self._records_of(commits)
@@ -393,7 +397,7 @@ class GroupShard:
             if commits or group.group_id in self._groups:
                 self._groups[group.group_id] = group
             group.on_commit(now, request.member_id)
-            self._note_deadline(group)
+            self._schedule_timer(group)
         return Effects(records=records, replies=[Reply(waiter, OffsetCommitResponse(topics=topics))])
 
     def commit_in_transaction(
@@ -408,10 +412,10 @@ class GroupShard:
                 partitions=[
                     TxnOffsetCommitResponsePartition(
                         partition_index=partition.partition_index,
-                        error_code=self._admit(
+                        error_code=self._add_commit(
                             commits,
                             OffsetRef(request.group_id, topic.name, partition.partition_index),
-                            _committed(partition, now.wall_ms, NONE),
+                            _committed_offset(partition, now.wall_ms, NONE),
                         ),
                     )
                     for partition in topic.partitions
@@ -420,14 +424,14 @@ class GroupShard:
             for topic in request.topics
         ]
         records: list[Record] = []
-        if _anything_known(topics):
+        if _any_partition_exists(topics):
             group = self._committing_group(request.group_id, request.generation_id, ErrorCode.ILLEGAL_GENERATION)
             # Older producers do not identify the member that they commit for (KIP-447).
             if request.generation_id >= 0 or request.member_id or request.group_instance_id is not None:
                 _check_member(group, caller, request, commits)
             records = self._records_of(commits)
             for ref, committed in commits.items():
-                self._offsets.put_open(producer, ref, committed)
+                self._offsets.put_pending(producer, ref, committed)
             if commits:
                 self._groups[group.group_id] = group
         return Effects(
@@ -436,7 +440,7 @@ class GroupShard:
             replies=[Reply(waiter, TxnOffsetCommitResponse(topics=topics))],
         )
 
-    def _admit(
+    def _add_commit(
         self, commits: dict[OffsetRef, CommittedOffset], ref: OffsetRef, committed: CommittedOffset
     ) -> ErrorCode:
         """Add an offset to the request's `commits`, or return the error that prevents it."""
@@ -468,7 +472,7 @@ class GroupShard:
     def _check_offset_limit(self, refs: Iterable[OffsetRef]) -> None:
         """Enforce the limit on stored offsets. Existing offsets can always be overwritten."""
         offsets_max = self._context.config.offsets_max
-        held = self._offsets.count + self._offsets.open_count
+        held = self._offsets.count + self._offsets.pending_count
         count = held + sum(self._offsets.get(ref) is None for ref in refs)
         if count > max(offsets_max, held):
             raise KafkaError(ErrorCode.POLICY_VIOLATION, f"the limit of {offsets_max} committed offsets is reached")
@@ -507,15 +511,15 @@ class GroupShard:
             group.check_fetch(request.member_id, request.member_epoch)
         committed = self._offsets.of_group(group_id)
         # (name, id, partitions) of each topic. The name is None for an unknown id.
-        wanted: list[tuple[str | None, Uuid, Sequence[int]]]
+        requested: list[tuple[str | None, Uuid, Sequence[int]]]
         if request.topics is not None:
-            wanted = [
+            requested = [
                 (self._name_of(topic.topic_id) if by_id else topic.name, topic.topic_id, topic.partition_indexes)
                 for topic in request.topics
             ]
         else:
             ids = self._context.image.topic_ids
-            wanted = [
+            requested = [
                 (topic, ids.get(topic, ZERO_UUID), list(partitions))
                 for topic, partitions in committed.items()
                 if topic in ids or not by_id
@@ -529,16 +533,16 @@ class GroupShard:
                         partition_index=number, committed_offset=-1, error_code=ErrorCode.UNKNOWN_TOPIC_ID
                     )
                     if name is None
-                    else self._fetched(OffsetRef(group_id, name, number), require_stable=require_stable)
+                    else self._fetch_one(OffsetRef(group_id, name, number), require_stable=require_stable)
                     for number in partitions
                 ],
             )
-            for name, topic_id, partitions in wanted
+            for name, topic_id, partitions in requested
         ]
         return Effects(replies=[Reply(waiter, OffsetFetchResponseGroup(group_id=group_id, topics=topics))])
 
-    def _fetched(self, ref: OffsetRef, *, require_stable: bool) -> OffsetFetchResponsePartitions:
-        if require_stable and self._offsets.is_open(ref):
+    def _fetch_one(self, ref: OffsetRef, *, require_stable: bool) -> OffsetFetchResponsePartitions:
+        if require_stable and self._offsets.has_pending(ref):
             return OffsetFetchResponsePartitions(
                 partition_index=ref.partition, committed_offset=-1, error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT
             )
@@ -562,27 +566,27 @@ class GroupShard:
         deleted: dict[OffsetRef, None] = {}
         for topic in request.topics:
             subscribed = group.is_subscribed(topic.name)
-            answers = []
+            results = []
             for partition in topic.partitions:
                 code = self._check_partition(topic.name, partition.partition_index)
                 if code is ErrorCode.NONE and subscribed:
                     code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
                 ref = OffsetRef(group.group_id, topic.name, partition.partition_index)
-                if code is ErrorCode.NONE and (self._offsets.get(ref) is not None or self._offsets.is_open(ref)):
+                if code is ErrorCode.NONE and (self._offsets.get(ref) is not None or self._offsets.has_pending(ref)):
                     deleted[ref] = None
-                answers.append(OffsetDeleteResponsePartition(partition_index=ref.partition, error_code=code))
-            topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=answers))
+                results.append(OffsetDeleteResponsePartition(partition_index=ref.partition, error_code=code))
+            topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=results))
         records = [offset_tombstone(ref) for ref in deleted]
         if size_bytes(records) > self._context.config.batch_bytes_max:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(records)} offsets do not fit in one batch")
         self._drop(deleted)
         return Effects(records=records, replies=[Reply(waiter, OffsetDeleteResponse(topics=topics))])
 
-    def _forget_topics(self, names: Iterable[str]) -> Iterator[Effects]:
+    def _delete_topic_offsets(self, names: Iterable[str]) -> Iterator[Effects]:
         for name in names:
             yield from self._remove_offsets(list(self._offsets.refs_of_topic(name)))
 
-    def _sweep(self, now: Now) -> Iterator[Effects]:
+    def _expire_offsets(self, now: Now) -> Iterator[Effects]:
         """Delete expired offsets, and empty groups that have no offsets left.
 
         Groups with pending transactional offsets are kept.
@@ -594,7 +598,7 @@ class GroupShard:
                 for topic, partitions in self._offsets.of_group(group.group_id).items()
                 for partition, committed in partitions.items()
                 if self._is_expired(group, topic, committed, now)
-                and not self._offsets.is_open(OffsetRef(group.group_id, topic, partition))
+                and not self._offsets.has_pending(OffsetRef(group.group_id, topic, partition))
             ]
             yield from self._remove_offsets(expired)
             has_offsets = group.group_id in self._offsets or group.group_id in in_transactions
@@ -603,7 +607,7 @@ class GroupShard:
                 yield Effects(records=group.tombstones())
 
     def _is_expired(self, group: Group, topic: str, committed: CommittedOffset, now: Now) -> bool:
-        since = group.expires_from(topic, committed.commit_ms)
+        since = group.retention_start_ms(topic, committed.commit_ms)
         if since is None:
             return False
         if committed.expire_ms != NONE:
@@ -638,12 +642,12 @@ def _check_member(
         raise
 
 
-def _anything_known(topics: Iterable[OffsetCommitResponseTopic | TxnOffsetCommitResponseTopic]) -> bool:
+def _any_partition_exists(topics: Iterable[OffsetCommitResponseTopic | TxnOffsetCommitResponseTopic]) -> bool:
     """Return whether any partition of the commit exists."""
     return any(partition.error_code not in _UNKNOWN for topic in topics for partition in topic.partitions)
 
 
-def _committed(
+def _committed_offset(
     partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition, committed_ms: int, expire_ms: int
 ) -> CommittedOffset:
     return CommittedOffset(

@@ -20,7 +20,7 @@ def transaction_coordinator(
 ) -> TransactionCoordinator:
     return Coordinator(
         topic=TRANSACTION_STATE,
-        serves="transactions",
+        entity_name="transactions",
         replicas=replicas,
         clock=clock,
         spawner=spawner,

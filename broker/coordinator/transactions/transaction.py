@@ -34,7 +34,7 @@ VERSION_1: Final = 1
 NO_TIME: Final = -1
 
 #: Returns an unused producer id. Raises KafkaError while none is available.
-FreshId = Callable[[], int]
+NewProducerId = Callable[[], int]
 
 
 class State(IntEnum):
@@ -59,7 +59,7 @@ class State(IntEnum):
 
 
 #: State names that tools may filter by, besides those of `State`. Kafka uses them, and Blumfeld does not.
-PASSING_STATES: Final = frozenset({"Dead", "PrepareEpochFence"})
+KAFKA_ONLY_STATES: Final = frozenset({"Dead", "PrepareEpochFence"})
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -94,7 +94,7 @@ class Transaction:
 
 
 def initialized(
-    known: Transaction | None, expected: Producer | None, timeout_ms: int, now_ms: int, fresh_id: FreshId
+    txn: Transaction | None, expected: Producer | None, timeout_ms: int, now_ms: int, new_producer_id: NewProducerId
 ) -> Transaction:
     """Give a producer its epoch and fence all earlier producers.
 
@@ -102,64 +102,64 @@ def initialized(
     producer. The result is EMPTY, or PREPARE_ABORT if a transaction was open: then the request is repeated after the
     markers are written. Raises PRODUCER_FENCED, and CONCURRENT_TRANSACTIONS while a transaction is being completed.
     """
-    if known is None:
-        return Transaction(producer_id=fresh_id(), producer_epoch=0, timeout_ms=timeout_ms, updated_ms=now_ms)
-    if expected is not None and not _may_resume(known, expected):
-        raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{expected} has been replaced by {known.producer}")
-    if known.state.is_prepared:
+    if txn is None:
+        return Transaction(producer_id=new_producer_id(), producer_epoch=0, timeout_ms=timeout_ms, updated_ms=now_ms)
+    if expected is not None and not _may_resume(txn, expected):
+        raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{expected} has been replaced by {txn.producer}")
+    if txn.state.is_prepared:
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the previous transaction is still completing")
-    if known.state is State.ONGOING:
-        aborted = timed_out(known, now_ms, fresh_id)
+    if txn.state is State.ONGOING:
+        aborted = timed_out(txn, now_ms, new_producer_id)
         # Only a producer that aborts its own transaction may claim the new epoch with the old one.
         return replace(aborted, last_epoch=NO_PRODUCER_EPOCH) if expected is None else aborted
-    fresh = replace(
-        known, state=State.EMPTY, timeout_ms=timeout_ms, updated_ms=now_ms, started_ms=NO_TIME, next_id=NO_PRODUCER_ID
+    updated = replace(
+        txn, state=State.EMPTY, timeout_ms=timeout_ms, updated_ms=now_ms, started_ms=NO_TIME, next_id=NO_PRODUCER_ID
     )
-    if expected is not None and expected != known.producer:
+    if expected is not None and expected != txn.producer:
         # The epoch was raised already: by an abort, or by this request, whose response was lost.
-        return fresh
-    last_epoch = NO_PRODUCER_EPOCH if expected is None else known.producer_epoch
-    if known.is_exhausted:
+        return updated
+    last_epoch = NO_PRODUCER_EPOCH if expected is None else txn.producer_epoch
+    if txn.is_exhausted:
         return replace(
-            fresh, producer_id=fresh_id(), producer_epoch=0, last_epoch=last_epoch, previous_id=known.producer_id
+            updated, producer_id=new_producer_id(), producer_epoch=0, last_epoch=last_epoch, previous_id=txn.producer_id
         )
-    return replace(fresh, producer_epoch=known.producer_epoch + 1, last_epoch=last_epoch)
+    return replace(updated, producer_epoch=txn.producer_epoch + 1, last_epoch=last_epoch)
 
 
-def _may_resume(known: Transaction, expected: Producer) -> bool:
+def _may_resume(txn: Transaction, expected: Producer) -> bool:
     """Whether `expected` is the latest producer, with its present epoch or with the one before."""
-    if expected == known.producer:
+    if expected == txn.producer:
         return True
     # Differs from Kafka: a request with a stale epoch does not abort the open transaction of a later epoch.
-    return known.state is not State.ONGOING and _had_last_epoch(known, expected)
+    return txn.state is not State.ONGOING and _had_last_epoch(txn, expected)
 
 
-def check_writer(known: Transaction | None, producer: Producer) -> Transaction:
-    """Return `known` if `producer` may write, and otherwise raise the KafkaError for it."""
-    if known is None:
+def check_writer(txn: Transaction | None, producer: Producer) -> Transaction:
+    """Return `txn` if `producer` may write, and otherwise raise the KafkaError for it."""
+    if txn is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "unknown transactional id")
-    _check_is_latest(known, producer)
-    return known
+    _check_is_latest(txn, producer)
+    return txn
 
 
-def _check_is_latest(known: Transaction, producer: Producer) -> None:
+def _check_is_latest(txn: Transaction, producer: Producer) -> None:
     """Raise a KafkaError if `producer` is fenced or must wait."""
-    if known.state.is_prepared and producer == successor(known):
+    if txn.state.is_prepared and producer == successor(txn):
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the previous transaction is still completing")
-    if known.producer_id != producer.producer_id:
+    if txn.producer_id != producer.producer_id:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, f"{producer} does not own this transactional id")
-    if known.producer_epoch != producer.producer_epoch or known.state.is_prepared:
-        raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{producer} has been replaced by {successor(known)}")
+    if txn.producer_epoch != producer.producer_epoch or txn.state.is_prepared:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED, f"{producer} has been replaced by {successor(txn)}")
 
 
-def joined(known: Transaction, partitions: Collection[TopicPartition], version: int, now_ms: int) -> Transaction:
-    """Add `partitions` to the open transaction, or start one. Return `known` itself if nothing changes."""
-    if known.state is State.ONGOING:
-        if known.partitions.issuperset(partitions):
-            return known
-        return replace(known, partitions=known.partitions.union(partitions), updated_ms=now_ms)
+def joined(txn: Transaction, partitions: Collection[TopicPartition], version: int, now_ms: int) -> Transaction:
+    """Add `partitions` to the open transaction, or start one. Return `txn` itself if nothing changes."""
+    if txn.state is State.ONGOING:
+        if txn.partitions.issuperset(partitions):
+            return txn
+        return replace(txn, partitions=txn.partitions.union(partitions), updated_ms=now_ms)
     return replace(
-        known,
+        txn,
         state=State.ONGOING,
         partitions=frozenset(partitions),
         started_ms=now_ms,
@@ -169,114 +169,118 @@ def joined(known: Transaction, partitions: Collection[TopicPartition], version: 
 
 
 def ended(
-    known: Transaction | None, producer: Producer, version: int, now_ms: int, fresh_id: FreshId, *, commit: bool
+    txn: Transaction | None,
+    producer: Producer,
+    version: int,
+    now_ms: int,
+    new_producer_id: NewProducerId,
+    *,
+    commit: bool,
 ) -> Transaction:
-    """Commit or abort for a producer. Return `known` itself if the request is a retry of the decision.
+    """Commit or abort for a producer. Return `txn` itself if the request is a retry of the decision.
 
     Raises PRODUCER_FENCED, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE if no transaction can be ended this way, and
     CONCURRENT_TRANSACTIONS while the markers of this or the previous decision are being written.
     """
-    if known is None:
+    if txn is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "unknown transactional id")
-    if _is_retry(known, producer):
-        if known.state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT):
-            return known
-        if known.state is (State.PREPARE_COMMIT if commit else State.PREPARE_ABORT):
+    if _is_retry(txn, producer):
+        if txn.state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT):
+            return txn
+        if txn.state is (State.PREPARE_COMMIT if commit else State.PREPARE_ABORT):
             raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction is still completing")
-        raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {known.state.title}")
-    _check_is_latest(known, producer)
-    if known.state is State.ONGOING:
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {txn.state.title}")
+    _check_is_latest(txn, producer)
+    if txn.state is State.ONGOING:
         decided = replace(
-            known, state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT, version=version, updated_ms=now_ms
+            txn, state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT, version=version, updated_ms=now_ms
         )
-        return _in_next_epoch(decided, fresh_id) if version >= VERSION_2 else decided
+        return _with_bumped_epoch(decided, new_producer_id) if version >= VERSION_2 else decided
     if commit or version < VERSION_2:
-        raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {known.state.title}")
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE, f"the transaction is {txn.state.title}")
     # The producer cannot know whether a write in flight will open a transaction. Bump the epoch to fence that write.
-    aborted = replace(known, state=State.PREPARE_ABORT, version=version, started_ms=now_ms, partitions=frozenset())
-    return completed(_in_next_epoch(aborted, fresh_id), now_ms)
+    aborted = replace(txn, state=State.PREPARE_ABORT, version=version, started_ms=now_ms, partitions=frozenset())
+    return completed(_with_bumped_epoch(aborted, new_producer_id), now_ms)
 
 
-def _is_retry(known: Transaction, producer: Producer) -> bool:
+def _is_retry(txn: Transaction, producer: Producer) -> bool:
     """Return whether the request is a retry. Protocol v1 detects that by the state, and v2 by the bumped epoch."""
-    if known.state in (State.EMPTY, State.ONGOING):
+    if txn.state in (State.EMPTY, State.ONGOING):
         return False
-    if known.version < VERSION_2:
-        return known.producer == producer
-    return _had_last_epoch(known, producer)
+    if txn.version < VERSION_2:
+        return txn.producer == producer
+    return _had_last_epoch(txn, producer)
 
 
-def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
+def _had_last_epoch(txn: Transaction, producer: Producer) -> bool:
     """Return whether `producer` is the current producer with its previous id and epoch."""
-    last_id = known.previous_id if known.producer_epoch == 0 else known.producer_id
-    return known.last_epoch != NO_PRODUCER_EPOCH and producer == Producer(last_id, known.last_epoch)
+    last_id = txn.previous_id if txn.producer_epoch == 0 else txn.producer_id
+    return txn.last_epoch != NO_PRODUCER_EPOCH and producer == Producer(last_id, txn.last_epoch)
 
 
-def timed_out(known: Transaction, now_ms: int, fresh_id: FreshId) -> Transaction:
+def timed_out(txn: Transaction, now_ms: int, new_producer_id: NewProducerId) -> Transaction:
     """Abort an open transaction in the next epoch, so that the producer's requests in flight are rejected.
 
     The producer gets that epoch with InitProducerId (KIP-360), or in protocol v2 by sending its own abort.
     """
-    assert known.state is State.ONGOING, "only an open transaction can be aborted"
-    return _in_next_epoch(replace(known, state=State.PREPARE_ABORT, updated_ms=now_ms), fresh_id)
+    assert txn.state is State.ONGOING, "only an open transaction can be aborted"
+    return _with_bumped_epoch(replace(txn, state=State.PREPARE_ABORT, updated_ms=now_ms), new_producer_id)
 
 
-def _in_next_epoch(known: Transaction, fresh_id: FreshId) -> Transaction:
+def _with_bumped_epoch(txn: Transaction, new_producer_id: NewProducerId) -> Transaction:
     """Bump the epoch for the markers. If it is the last one, the producer continues with a new id."""
     return replace(
-        known,
-        producer_epoch=known.producer_epoch + 1,
-        last_epoch=known.producer_epoch,
-        next_id=fresh_id() if known.is_exhausted else NO_PRODUCER_ID,
+        txn,
+        producer_epoch=txn.producer_epoch + 1,
+        last_epoch=txn.producer_epoch,
+        next_id=new_producer_id() if txn.is_exhausted else NO_PRODUCER_ID,
     )
 
 
-def completed(known: Transaction, now_ms: int) -> Transaction:
+def completed(txn: Transaction, now_ms: int) -> Transaction:
     """Return the state after all markers are written."""
-    assert known.state.is_prepared, "only a prepared transaction can be completed"
+    assert txn.state.is_prepared, "only a prepared transaction can be completed"
     done = replace(
-        known,
-        state=State.COMPLETE_COMMIT if known.state is State.PREPARE_COMMIT else State.COMPLETE_ABORT,
+        txn,
+        state=State.COMPLETE_COMMIT if txn.state is State.PREPARE_COMMIT else State.COMPLETE_ABORT,
         partitions=frozenset(),
         updated_ms=now_ms,
     )
-    if known.next_id == NO_PRODUCER_ID:
+    if txn.next_id == NO_PRODUCER_ID:
         return done
-    return replace(
-        done, producer_id=known.next_id, producer_epoch=0, previous_id=known.producer_id, next_id=NO_PRODUCER_ID
-    )
+    return replace(done, producer_id=txn.next_id, producer_epoch=0, previous_id=txn.producer_id, next_id=NO_PRODUCER_ID)
 
 
-def successor(known: Transaction) -> Producer:
+def successor(txn: Transaction) -> Producer:
     """Return the id and epoch that the producer has once the decided transaction is complete."""
-    return known.producer if known.next_id == NO_PRODUCER_ID else Producer(known.next_id, 0)
+    return txn.producer if txn.next_id == NO_PRODUCER_ID else Producer(txn.next_id, 0)
 
 
 # Records.
 
 
-def transaction_record(transactional_id: str, known: Transaction | None, level: int) -> Record:
+def transaction_record(transactional_id: str, txn: Transaction | None, level: int) -> Record:
     """Encode the record of a transactional id, or a tombstone for None. `level` is that of `transaction.version`."""
     key = encode_versioned(TransactionLogKey(transactional_id=transactional_id), 0)
-    if known is None:
+    if txn is None:
         return Record(key, None)
     topics: dict[str, list[int]] = defaultdict(list)
-    for topic, number in sorted(known.partitions):
+    for topic, number in sorted(txn.partitions):
         topics[topic].append(number)
     value = TransactionLogValue(
-        producer_id=known.producer_id,
-        previous_producer_id=known.previous_id,
-        next_producer_id=known.next_id,
-        producer_epoch=known.producer_epoch,
-        transaction_timeout_ms=known.timeout_ms,
-        transaction_status=known.state,
+        producer_id=txn.producer_id,
+        previous_producer_id=txn.previous_id,
+        next_producer_id=txn.next_id,
+        producer_epoch=txn.producer_epoch,
+        transaction_timeout_ms=txn.timeout_ms,
+        transaction_status=txn.state,
         transaction_partitions=None
-        if known.state is State.EMPTY
+        if txn.state is State.EMPTY
         else [TransactionPartitions(topic=topic, partition_ids=numbers) for topic, numbers in topics.items()],
-        transaction_last_update_timestamp_ms=known.updated_ms,
-        transaction_start_timestamp_ms=known.started_ms,
-        client_transaction_version=known.version,
-        last_producer_epoch=known.last_epoch,
+        transaction_last_update_timestamp_ms=txn.updated_ms,
+        transaction_start_timestamp_ms=txn.started_ms,
+        client_transaction_version=txn.version,
+        last_producer_epoch=txn.last_epoch,
     )
     return Record(key, encode_versioned(value, 1 if level >= VERSION_1 else 0))
 
@@ -288,23 +292,23 @@ def parse_id(key: bytes) -> str:
 
 def parse_transaction(value: bytes) -> Transaction:
     """Decode a record value. Raises DecodeError."""
-    read = decode_versioned(TransactionLogValue, value, newer=True)
-    if read.transaction_status not in tuple(State):
-        raise DecodeError("TransactionLogValue", "transaction_status", 0, f"unknown state {read.transaction_status}")
+    decoded = decode_versioned(TransactionLogValue, value, newer=True)
+    if decoded.transaction_status not in tuple(State):
+        raise DecodeError("TransactionLogValue", "transaction_status", 0, f"unknown state {decoded.transaction_status}")
     return Transaction(
-        producer_id=read.producer_id,
-        producer_epoch=read.producer_epoch,
-        timeout_ms=read.transaction_timeout_ms,
-        updated_ms=read.transaction_last_update_timestamp_ms,
-        state=State(read.transaction_status),
+        producer_id=decoded.producer_id,
+        producer_epoch=decoded.producer_epoch,
+        timeout_ms=decoded.transaction_timeout_ms,
+        updated_ms=decoded.transaction_last_update_timestamp_ms,
+        state=State(decoded.transaction_status),
         partitions=frozenset(
             TopicPartition(topic.topic, number)
-            for topic in read.transaction_partitions or ()
+            for topic in decoded.transaction_partitions or ()
             for number in topic.partition_ids
         ),
-        started_ms=read.transaction_start_timestamp_ms,
-        last_epoch=read.last_producer_epoch,
-        previous_id=read.previous_producer_id,
-        next_id=read.next_producer_id,
-        version=read.client_transaction_version,
+        started_ms=decoded.transaction_start_timestamp_ms,
+        last_epoch=decoded.last_producer_epoch,
+        previous_id=decoded.previous_producer_id,
+        next_id=decoded.next_producer_id,
+        version=decoded.client_transaction_version,
     )

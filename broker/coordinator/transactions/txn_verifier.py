@@ -40,7 +40,7 @@ class TransactionalProducer(NamedTuple):
 class TxnVerifier(Protocol):
     """Sends verifications to transaction coordinators."""
 
-    def ask(
+    def verify(
         self,
         producer: TransactionalProducer,
         partition: TopicPartition,
@@ -75,7 +75,7 @@ class CoordinatorTxnVerifier:
             spawner=spawner, name="verifications for the coordinator on broker", send=self._send
         )
 
-    def ask(
+    def verify(
         self,
         producer: TransactionalProducer,
         partition: TopicPartition,
@@ -103,10 +103,10 @@ class CoordinatorTxnVerifier:
         self, broker_id: int, verifications: Iterable[_Verification]
     ) -> dict[tuple[str, TopicPartition], ErrorCode]:
         try:
-            answer = await self._peers.ask(broker_id, _request(verifications), _VERSION, _TIMEOUT_MS)
+            response = await self._peers.send(broker_id, _request(verifications), _VERSION, _TIMEOUT_MS)
         except Unavailable:
             return {}
-        return _codes_of(answer)
+        return _codes_of(response)
 
 
 def _compatible(verifications: list[_Verification]) -> tuple[list[_Verification], list[_Verification]]:
@@ -145,12 +145,12 @@ def _request(verifications: Iterable[_Verification]) -> AddPartitionsToTxnReques
     )
 
 
-def _codes_of(answer: AddPartitionsToTxnResponse) -> dict[tuple[str, TopicPartition], ErrorCode]:
+def _codes_of(response: AddPartitionsToTxnResponse) -> dict[tuple[str, TopicPartition], ErrorCode]:
     return {
         (result.transactional_id, TopicPartition(topic.name, partition.partition_index)): ErrorCode(
             partition.partition_error_code
         )
-        for result in answer.results_by_transaction
+        for result in response.results_by_transaction
         for topic in result.topic_results
         for partition in topic.results_by_partition
     }

@@ -9,11 +9,11 @@ from collections.abc import Collection
 from typing import Final, assert_never
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter
-from broker.coordinator.groups.classic.answers import (
-    WORDS_MAX,
-    because,
+from broker.coordinator.groups.classic.conversions import (
+    CLIENT_TEXT_CHARS_MAX,
     member_of,
     protocols_of,
+    reason_suffix,
     rebalance_timeout_ms_of,
 )
 from broker.coordinator.groups.classic.lifecycle import CONSUMER_PROTOCOL, Lifecycle
@@ -40,14 +40,14 @@ from cluster.wire.messages.groups import (
 from cluster.wire.messages.internal_records import GroupMetadataValue
 
 #: From this version of JoinGroup on, a member without an id is assigned one and must rejoin with it (KIP-394).
-_KNOWN_ID_FROM: Final = 4
+_FIRST_VERSION_REQUIRING_MEMBER_ID: Final = 4
 #: From this version of JoinGroup on, a leader can be told to skip the assignment (KIP-814).
-_SKIP_ASSIGNMENT_FROM: Final = 9
+_FIRST_VERSION_WITH_SKIP_ASSIGNMENT: Final = 9
 #: From this version of SyncGroup protocol type and name are no longer optional (KIP-559).
-_NAMED_PROTOCOL_FROM: Final = 5
+_FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
 
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
-_BATCHED_LEAVE_FROM: Final = 3
+_FIRST_BATCHED_LEAVE_VERSION: Final = 3
 
 #: The limit for a request string that is stored in a record, where strings have an int16 length.
 _TEXT_BYTES_MAX: Final = 2**15 - 1 - 64
@@ -124,7 +124,7 @@ class ClassicGroup:
                 )
                 for member in self._lifecycle.members
             ],
-            history=self._lifecycle.history.told(),
+            history=self._lifecycle.history.to_wire(),
         )
 
     def check_commit(
@@ -169,13 +169,13 @@ class ClassicGroup:
         # If a consumer's subscription cannot be decoded, assume that it includes every topic.
         return self._lifecycle.protocol_type == CONSUMER_PROTOCOL if subscribed is None else topic in subscribed
 
-    def expires_from(self, topic: str, commit_ms: int) -> int | None:
+    def retention_start_ms(self, topic: str, commit_ms: int) -> int | None:
         if not self._lifecycle.protocol_type:
             return commit_ms
         if isinstance(self._lifecycle.state, Empty):
             return commit_ms if self._lifecycle.state_since_ms < 0 else self._lifecycle.state_since_ms
-        read_by_nobody = self._lifecycle.subscribed is not None and topic not in self._lifecycle.subscribed
-        return commit_ms if isinstance(self._lifecycle.state, Stable) and read_by_nobody else None
+        is_unsubscribed = self._lifecycle.subscribed is not None and topic not in self._lifecycle.subscribed
+        return commit_ms if isinstance(self._lifecycle.state, Stable) and is_unsubscribed else None
 
     # Events without a request.
 
@@ -226,7 +226,7 @@ class ClassicGroup:
             if request.member_id in self._lifecycle.pending and request.group_instance_id is None:
                 self._add_member(now, caller, request, request.member_id, waiter, effects)
             else:
-                member = self._lifecycle.members.known(request.member_id, request.group_instance_id)
+                member = self._lifecycle.members.lookup(request.member_id, request.group_instance_id)
                 self._join_known(now, request, member, waiter, effects)
         if not self._lifecycle.in_log:
             self._lifecycle.write_creation(now, effects)
@@ -239,8 +239,8 @@ class ClassicGroup:
         INCONSISTENT_GROUP_PROTOCOL and REBALANCE_IN_PROGRESS.
         """
         self._lifecycle.check_alive()
-        named = request.protocol_type is not None and request.protocol_name is not None
-        if caller.api_version >= _NAMED_PROTOCOL_FROM and not named:
+        has_protocol = request.protocol_type is not None and request.protocol_name is not None
+        if caller.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not has_protocol:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "SyncGroup needs a protocol type and name")
         member = self._lifecycle.current_member(request.member_id, request.group_instance_id, request.generation_id)
         for ours, theirs in (
@@ -254,7 +254,7 @@ class ClassicGroup:
             case PreparingRebalance():
                 raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "the group is rebalancing: rejoin")
             case CompletingRebalance(missing=missing):
-                self._lifecycle.park_sync(member, waiter, effects)
+                self._lifecycle.hold_sync(member, waiter, effects)
                 missing.discard(member.member_id)
                 if self._lifecycle.members.leader_id == member.member_id:
                     self._lifecycle.assign(now, request, effects)
@@ -288,20 +288,20 @@ class ClassicGroup:
         """
         self._lifecycle.check_alive()
         effects = Effects()
-        batched = caller.api_version >= _BATCHED_LEAVE_FROM
+        batched = caller.api_version >= _FIRST_BATCHED_LEAVE_VERSION
         leaving = request.members if batched else (MemberIdentity(member_id=request.member_id),)
-        gone: list[Cause] = []
+        causes: list[Cause] = []
         outcomes = []
         for identity in leaving:
-            code = self._leave(identity, gone, effects)
+            code = self._leave(identity, causes, effects)
             outcomes.append(
                 MemberResponse(
                     member_id=identity.member_id, group_instance_id=identity.group_instance_id, error_code=code
                 )
             )
         effects.replies.append(Reply(waiter, LeaveGroupResponse(members=outcomes)))
-        if gone:
-            self._lifecycle.changed(now, gone, effects)
+        if causes:
+            self._lifecycle.on_membership_change(now, causes, effects)
         elif isinstance(self._lifecycle.state, PreparingRebalance):
             self._lifecycle.complete_if_all_joined(now, effects)
         return effects
@@ -318,8 +318,8 @@ class ClassicGroup:
                 f"session timeout {request.session_timeout_ms} ms is not within {config.session_timeout_ms_min} to "
                 f"{config.session_timeout_ms_max} ms (group.min.session.timeout.ms, group.max.session.timeout.ms)",
             )
-        kept = (self.group_id, request.group_instance_id or "", request.protocol_type, caller.client_id)
-        for text in (*kept, *(protocol.name for protocol in request.protocols)):
+        stored = (self.group_id, request.group_instance_id or "", request.protocol_type, caller.client_id)
+        for text in (*stored, *(protocol.name for protocol in request.protocols)):
             if len(text) > _TEXT_BYTES_MAX // 4 and len(text.encode()) > _TEXT_BYTES_MAX:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"a name is longer than {_TEXT_BYTES_MAX} bytes")
         self._lifecycle.check_alive()
@@ -351,8 +351,8 @@ class ClassicGroup:
             case Empty() | Dead():
                 return False
             case PreparingRebalance():
-                waits = member is not None and member.join_waiter is not None
-                return not waits and self._lifecycle.members.joining >= size_max
+                is_waiting = member is not None and member.join_waiter is not None
+                return not is_waiting and self._lifecycle.members.joining >= size_max
             case CompletingRebalance() | Stable():
                 return member is None and len(self._lifecycle.members) >= size_max
             case _:
@@ -370,10 +370,10 @@ class ClassicGroup:
     def _join_new(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter, effects: Effects) -> None:
         instance_id = request.group_instance_id
         member_id = self._new_member_id(caller, instance_id)
-        replaced = None if instance_id is None else self._lifecycle.members.static(instance_id)
+        replaced = None if instance_id is None else self._lifecycle.members.static_member(instance_id)
         if replaced is not None:
             self._replace_static(now, caller, request, replaced, member_id, waiter, effects)
-        elif instance_id is None and caller.api_version >= _KNOWN_ID_FROM:
+        elif instance_id is None and caller.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
             self._lifecycle.add_pending(now, member_id, request.session_timeout_ms)
             response = JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id)
             effects.replies.append(Reply(waiter, response))
@@ -383,7 +383,7 @@ class ClassicGroup:
     def _new_member_id(self, caller: Caller, instance_id: str | None) -> str:
         digits = self._context.rng.uuid().hex()
         unique = "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]))
-        return f"{(caller.client_id if instance_id is None else instance_id)[:WORDS_MAX]}-{unique}"
+        return f"{(caller.client_id if instance_id is None else instance_id)[:CLIENT_TEXT_CHARS_MAX]}-{unique}"
 
     def _add_member(
         self,
@@ -396,28 +396,28 @@ class ClassicGroup:
     ) -> None:
         member = member_of(caller, request, member_id)
         self._lifecycle.add(now, member, request.protocol_type, waiter)
-        self._lifecycle.changed(now, [Cause(f"joined{because(request.reason)}", member_id)], effects)
+        self._lifecycle.on_membership_change(now, [Cause(f"joined{reason_suffix(request.reason)}", member_id)], effects)
 
     def _join_known(
         self, now: Now, request: JoinGroupRequest, member: Member, waiter: Waiter, effects: Effects
     ) -> None:
         changed = member.protocols != protocols_of(request)
-        leads = self._lifecycle.members.leader_id == member.member_id
+        is_leader = self._lifecycle.members.leader_id == member.member_id
         match self._lifecycle.state:
             case PreparingRebalance():
                 # Every member rejoins in a rebalance, so record it only if the member gives a reason.
-                what = f"rejoined{because(request.reason)}" if request.reason else ""
+                reason = f"rejoined{reason_suffix(request.reason)}" if request.reason else ""
             case CompletingRebalance() if not changed:
                 # The member may have missed the response to its JoinGroup.
                 effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
                 return
-            case Stable() if not changed and not leads:
+            case Stable() if not changed and not is_leader:
                 effects.replies.append(Reply(waiter, self._lifecycle.join_response(member)))
                 return
-            case Stable() if leads:
-                what = f"requested a new assignment as group leader{because(request.reason)}"
+            case Stable() if is_leader:
+                reason = f"requested a new assignment as group leader{reason_suffix(request.reason)}"
             case CompletingRebalance() | Stable():
-                what = f"changed its protocols or subscription{because(request.reason)}"
+                reason = f"changed its protocols or subscription{reason_suffix(request.reason)}"
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
@@ -425,8 +425,8 @@ class ClassicGroup:
         member.rebalance_timeout_ms = rebalance_timeout_ms_of(request)
         member.session_timeout_ms = request.session_timeout_ms
         self._lifecycle.members.update(member, protocols_of(request))
-        self._lifecycle.park_join(member, waiter, effects)
-        self._lifecycle.changed(now, [Cause(what, member.member_id)] if what else [], effects)
+        self._lifecycle.hold_join(member, waiter, effects)
+        self._lifecycle.on_membership_change(now, [Cause(reason, member.member_id)] if reason else [], effects)
 
     def _replace_static(
         self,
@@ -439,32 +439,34 @@ class ClassicGroup:
         effects: Effects,
     ) -> None:
         """Replace a static member that rejoins under a new member id, and fence the old id (KIP-345)."""
-        led_by = self._lifecycle.members.leader_id
+        old_leader_id = self._lifecycle.members.leader_id
         member = member_of(caller, request, member_id)
         self._lifecycle.replace(now, old, member, waiter, effects)
-        what = f"rejoined as static member {old.instance_id}{because(request.reason)}"
+        reason = f"rejoined as static member {old.instance_id}{reason_suffix(request.reason)}"
         match self._lifecycle.state:
-            case Stable() if self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits():
-                self._lifecycle.record_cause(now, Cause(f"{what}; no rebalance was needed", member_id))
-                self._lifecycle.find_subscribed()
+            case Stable() if (
+                self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits_in_batch()
+            ):
+                self._lifecycle.record_cause(now, Cause(f"{reason}; no rebalance was needed", member_id))
+                self._lifecycle.update_subscribed_topics()
                 self._lifecycle.write(now, effects)
                 self._lifecycle.members.take_join(member)
                 response = self._lifecycle.join_response(member)
-                if caller.api_version >= _SKIP_ASSIGNMENT_FROM:
+                if caller.api_version >= _FIRST_VERSION_WITH_SKIP_ASSIGNMENT:
                     response.skip_assignment = self._lifecycle.members.leader_id == member_id
                 else:
                     # Report the old leader id, so that the member does not compute a new assignment.
-                    response.leader, response.members = led_by or "", []
+                    response.leader, response.members = old_leader_id or "", []
                 effects.replies.append(Reply(waiter, response))
             case Stable():
-                cause = Cause(f"{what}, which changes the group's protocol", member_id)
+                cause = Cause(f"{reason}, which changes the group's protocol", member_id)
                 self._lifecycle.prepare_rebalance(now, [cause], effects)
             case CompletingRebalance():
                 # The leader may be assigning partitions to the old id.
-                cause = Cause(f"{what} before the assignment arrived", member_id)
+                cause = Cause(f"{reason} before the assignment arrived", member_id)
                 self._lifecycle.prepare_rebalance(now, [cause], effects)
             case PreparingRebalance():
-                self._lifecycle.changed(now, [Cause(what, member_id)], effects)
+                self._lifecycle.on_membership_change(now, [Cause(reason, member_id)], effects)
             case Empty() | Dead():
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
@@ -472,12 +474,12 @@ class ClassicGroup:
 
     # Leaving.
 
-    def _leave(self, identity: MemberIdentity, gone: list[Cause], effects: Effects) -> ErrorCode:
-        """Remove one member, and append the cause to `gone`."""
+    def _leave(self, identity: MemberIdentity, causes: list[Cause], effects: Effects) -> ErrorCode:
+        """Remove one member, and append the cause to `causes`."""
         member_id, instance_id = identity.member_id, identity.group_instance_id
         if not member_id:
             # An admin client that knows only the instance id.
-            member = None if instance_id is None else self._lifecycle.members.static(instance_id)
+            member = None if instance_id is None else self._lifecycle.members.static_member(instance_id)
             if member is None:
                 return ErrorCode.UNKNOWN_MEMBER_ID
         elif member_id in self._lifecycle.pending:
@@ -486,10 +488,10 @@ class ClassicGroup:
             return ErrorCode.NONE
         else:
             try:
-                member = self._lifecycle.members.known(member_id, instance_id)
+                member = self._lifecycle.members.lookup(member_id, instance_id)
             except KafkaError as error:
                 return error.code
         self._lifecycle.remove(member, effects)
         how = "left" if member_id else f"({instance_id}) was removed"
-        gone.append(Cause(f"{how}{because(identity.reason)}", member.member_id))
+        causes.append(Cause(f"{how}{reason_suffix(identity.reason)}", member.member_id))
         return ErrorCode.NONE

@@ -13,7 +13,7 @@ from typing import Final, assert_never
 
 from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Effects, Now, Reply, Waiter, size_bytes
-from broker.coordinator.groups.classic.answers import join_refusal, seconds
+from broker.coordinator.groups.classic.conversions import format_seconds, join_error
 from broker.coordinator.groups.classic.members import Member, Members
 from broker.coordinator.groups.classic.records import (
     group_record,
@@ -31,7 +31,7 @@ from broker.coordinator.groups.classic.states import (
     State,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, news
+from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
 from cluster.wire.messages.internal_records import GroupMetadataValue
@@ -87,7 +87,7 @@ class Lifecycle:
             )
 
     def current_member(self, member_id: str, instance_id: str | None, generation: int) -> Member:
-        member = self.members.known(member_id, instance_id)
+        member = self.members.lookup(member_id, instance_id)
         if generation != self.generation:
             text = f"group {self._group_id} is at generation {self.generation}, not {generation}"
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION, text)
@@ -105,7 +105,7 @@ class Lifecycle:
         self.protocol_type = value.protocol_type
         self.protocol_name = value.protocol
         self.in_log = True
-        self.find_subscribed()
+        self.update_subscribed_topics()
 
     def on_loaded(self, now: Now) -> Effects:
         effects = Effects()
@@ -115,15 +115,15 @@ class Lifecycle:
             self.record_cause(now, Cause(LOADED))
         size_max = self._context.config.size_max
         if len(self.members) > size_max:
-            what = f"the group was loaded with {len(self.members)} members, more than the limit of {size_max}"
-            self.prepare_rebalance(now, [Cause(what)], effects)
+            reason = f"the group was loaded with {len(self.members)} members, more than the limit of {size_max}"
+            self.prepare_rebalance(now, [Cause(reason)], effects)
         return effects
 
     def unload(self, code: ErrorCode) -> None:
         for member in self.members:
             for waiter in (self.members.take_join(member), member.take_sync()):
                 if waiter is not None:
-                    waiter.refuse(code)
+                    waiter.fail(code)
         self.pending.clear()
         self._sessions.clear()
         self.state = Dead()
@@ -143,13 +143,13 @@ class Lifecycle:
             self._sessions.cancel(member_id)
 
     def add(self, now: Now, member: Member, protocol_type: str, waiter: Waiter) -> None:
-        """Add a new member, which waits for the next generation. The caller must then call `changed`."""
+        """Add a new member, which waits for the next generation. The caller must then call `on_membership_change`."""
         self.pending.pop(member.member_id, None)
         if not self.members:
             self.protocol_type = protocol_type
         member.is_new = True
         self.members.add(member)
-        self.members.park_join(member, waiter)
+        self.members.hold_join(member, waiter)
         # A new member cannot heartbeat before its first response. Without this timeout, clients that gave up and
         # retried would fill the group.
         self._sessions.set(member.member_id, now.monotonic_ms + NEW_MEMBER_JOIN_TIMEOUT_MS)
@@ -158,10 +158,10 @@ class Lifecycle:
 
     def replace(self, now: Now, old: Member, new: Member, waiter: Waiter, effects: Effects) -> None:
         """Replace the static member `old` with `new`, and fence the old client (KIP-345)."""
-        self.answer_member(old, ErrorCode.FENCED_INSTANCE_ID, old.member_id, effects)
+        self.fail_pending_requests(old, ErrorCode.FENCED_INSTANCE_ID, old.member_id, effects)
         self._sessions.cancel(old.member_id)
         self.members.replace(old, new)
-        self.park_join(new, waiter, effects)
+        self.hold_join(new, waiter, effects)
         self.restart_session(now, new)
         if isinstance(self.state, CompletingRebalance | Stable) and old.member_id in self.state.missing:
             self.state.missing.remove(old.member_id)
@@ -169,7 +169,7 @@ class Lifecycle:
 
     def remove(self, member: Member, effects: Effects) -> None:
         """Remove a member. Its waiting requests get UNKNOWN_MEMBER_ID, after which it may join again."""
-        self.answer_member(member, ErrorCode.UNKNOWN_MEMBER_ID, "", effects)
+        self.fail_pending_requests(member, ErrorCode.UNKNOWN_MEMBER_ID, "", effects)
         self.members.remove(member)
         self._sessions.cancel(member.member_id)
         if isinstance(self.state, CompletingRebalance | Stable):
@@ -184,13 +184,13 @@ class Lifecycle:
         effects = Effects()
         # This terminates: each pass removes a deadline, and any new deadline lies in the future.
         while (member_id := self._sessions.pop_due(now.monotonic_ms)) is not None:
-            self._on_session_end(now, member_id, effects)
+            self._on_session_expired(now, member_id, effects)
         deadline_ms = self._phase_deadline_ms()
         if deadline_ms is not None and deadline_ms <= now.monotonic_ms:
-            self._on_phase_end(now, effects)
+            self._on_phase_timeout(now, effects)
         return effects
 
-    def _on_session_end(self, now: Now, member_id: str, effects: Effects) -> None:
+    def _on_session_expired(self, now: Now, member_id: str, effects: Effects) -> None:
         member = self.members.get(member_id)
         if member is None:
             self.forget_pending(member_id)
@@ -198,14 +198,16 @@ class Lifecycle:
                 self.complete_if_all_joined(now, effects)
             return
         if member.is_new:
-            what = f"timed out after waiting {seconds(NEW_MEMBER_JOIN_TIMEOUT_MS)} for the other members to join"
+            reason = (
+                f"timed out after waiting {format_seconds(NEW_MEMBER_JOIN_TIMEOUT_MS)} for the other members to join"
+            )
         elif member.join_waiter is not None or member.sync_waiter is not None:
             # A member that waits for a response cannot heartbeat. Its session restarts with the response.
             return
         else:
-            what = f"did not heartbeat for {seconds(member.session_timeout_ms)}"
+            reason = f"did not heartbeat for {format_seconds(member.session_timeout_ms)}"
         self.remove(member, effects)
-        self.changed(now, [Cause(what, member_id)], effects)
+        self.on_membership_change(now, [Cause(reason, member_id)], effects)
 
     def _phase_deadline_ms(self) -> int | None:
         match self.state:
@@ -220,7 +222,7 @@ class Lifecycle:
             case _:
                 assert_never(self.state)
 
-    def _on_phase_end(self, now: Now, effects: Effects) -> None:
+    def _on_phase_timeout(self, now: Now, effects: Effects) -> None:
         match self.state:
             case PreparingRebalance(initial=initial) if initial is not None and initial.joined and initial.remaining_ms:
                 # A member joined during the last wait, so wait again for more.
@@ -235,8 +237,8 @@ class Lifecycle:
                 late = [member for member in self.members if member.member_id in missing]
                 for member in late:
                     self.remove(member, effects)
-                what = "did not send SyncGroup in time"
-                self.prepare_rebalance(now, [Cause(what, member.member_id) for member in late], effects)
+                reason = "did not send SyncGroup in time"
+                self.prepare_rebalance(now, [Cause(reason, member.member_id) for member in late], effects)
             case Empty() | Dead():
                 raise AssertionError("these states have no deadline")
             case _:
@@ -249,7 +251,7 @@ class Lifecycle:
         for cause in causes:
             self.history.record_cause(now, self.generation, cause)
 
-    def changed(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
+    def on_membership_change(self, now: Now, causes: Sequence[Cause], effects: Effects) -> None:
         """Handle a membership change: start a rebalance, or check whether the running one can complete.
 
         `causes` may be empty if there is nothing worth recording.
@@ -264,19 +266,19 @@ class Lifecycle:
         """Start the join phase. `causes` must not be empty."""
         self.record_cause(now, *causes)
         change = f"generation {self.generation}, {self.state.name} -> {PreparingRebalance.name}"
-        effects.news.append(news(self._group_id, change, causes))
+        effects.log_lines.append(format_log_line(self._group_id, change, causes))
         timeout_ms = self.members.rebalance_timeout_ms
         match self.state:
             case Empty():
                 delay_ms = self._context.config.initial_rebalance_delay_ms
                 initial = InitialDelay(step_ms=delay_ms, remaining_ms=max(timeout_ms - delay_ms, 0))
                 deadline_ms = now.monotonic_ms + delay_ms
-                self._move(now, PreparingRebalance(deadline_ms=deadline_ms, initial=initial))
+                self._set_state(now, PreparingRebalance(deadline_ms=deadline_ms, initial=initial))
                 if delay_ms <= 0:
                     self._complete_join(now, effects)
             case CompletingRebalance() | Stable():
-                self._answer_syncs(now, ErrorCode.REBALANCE_IN_PROGRESS, effects)
-                self._move(now, PreparingRebalance(deadline_ms=now.monotonic_ms + timeout_ms))
+                self._respond_to_syncs(now, ErrorCode.REBALANCE_IN_PROGRESS, effects)
+                self._set_state(now, PreparingRebalance(deadline_ms=now.monotonic_ms + timeout_ms))
                 self.complete_if_all_joined(now, effects)
             case PreparingRebalance() | Dead():
                 raise AssertionError("the group is dead or already rebalancing")
@@ -292,24 +294,24 @@ class Lifecycle:
         """Start the next generation with the members that rejoined and the static members that have not expired."""
         for member in [item for item in self.members if item.join_waiter is None and item.instance_id is None]:
             self.remove(member, effects)
-            what = f"did not rejoin within {seconds(member.rebalance_timeout_ms)}"
-            self.record_cause(now, Cause(what, member.member_id))
+            reason = f"did not rejoin within {format_seconds(member.rebalance_timeout_ms)}"
+            self.record_cause(now, Cause(reason, member.member_id))
         timeout_ms = self.members.rebalance_timeout_ms
-        if self.members and not self.members.elect():
+        if self.members and not self.members.ensure_leader():
             # Only static members remain and none has rejoined. Keep waiting until one does or their sessions expire.
             self.state = PreparingRebalance(deadline_ms=now.monotonic_ms + timeout_ms)
             return
         self.generation += 1
         if not self.members:
             self.protocol_name = None
-            self.find_subscribed()
-            self._move(now, Empty())
+            self.update_subscribed_topics()
+            self._set_state(now, Empty())
             self.write(now, effects)
             return
         self.protocol_name = self.members.vote()
-        self.find_subscribed()
+        self.update_subscribed_topics()
         missing = {member.member_id for member in self.members}
-        self._move(now, CompletingRebalance(deadline_ms=now.monotonic_ms + timeout_ms, missing=missing))
+        self._set_state(now, CompletingRebalance(deadline_ms=now.monotonic_ms + timeout_ms, missing=missing))
         for member in self.members:
             waiter = self.members.take_join(member)
             if waiter is not None:
@@ -324,33 +326,33 @@ class Lifecycle:
         record = group_record(self._group_id, self._value(now.wall_ms, assignments))
         size_max = self._context.config.batch_bytes_max
         if size_bytes((record,)) > size_max:
-            self._answer_syncs(now, ErrorCode.UNKNOWN_SERVER_ERROR, effects)
-            what = f"the assignment of leader {request.member_id} needs a record of more than {size_max} bytes"
-            self.prepare_rebalance(now, [Cause(what)], effects)
+            self._respond_to_syncs(now, ErrorCode.UNKNOWN_SERVER_ERROR, effects)
+            reason = f"the assignment of leader {request.member_id} needs a record of more than {size_max} bytes"
+            self.prepare_rebalance(now, [Cause(reason)], effects)
             return
         for member in self.members:
             member.assignment = assignments.get(member.member_id, b"")
-        self._move(now, Stable(deadline_ms=self.state.deadline_ms, missing=self.state.missing))
+        self._set_state(now, Stable(deadline_ms=self.state.deadline_ms, missing=self.state.missing))
         self.in_log = True
         effects.records.append(record)
-        self._answer_syncs(now, ErrorCode.NONE, effects)
+        self._respond_to_syncs(now, ErrorCode.NONE, effects)
 
-    def _move(self, now: Now, state: State) -> None:
+    def _set_state(self, now: Now, state: State) -> None:
         self.state = state
         self.state_since_ms = now.wall_ms
 
     # Responses.
 
-    def park_join(self, member: Member, waiter: Waiter, effects: Effects) -> None:
+    def hold_join(self, member: Member, waiter: Waiter, effects: Effects) -> None:
         """Hold the member's JoinGroup until the next generation starts."""
         stale = self.members.take_join(member)
         if stale is not None:
             # The client has retried. Fail its earlier request with an error that makes it rejoin, in case it still
             # waits.
-            effects.replies.append(Reply(stale, join_refusal(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)))
-        self.members.park_join(member, waiter)
+            effects.replies.append(Reply(stale, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)))
+        self.members.hold_join(member, waiter)
 
-    def park_sync(self, member: Member, waiter: Waiter, effects: Effects) -> None:
+    def hold_sync(self, member: Member, waiter: Waiter, effects: Effects) -> None:
         """Hold the member's SyncGroup until the leader sends the assignment."""
         stale = member.take_sync()
         if stale is not None:
@@ -358,14 +360,14 @@ class Lifecycle:
         member.sync_waiter = waiter
 
     def join_response(self, member: Member) -> JoinGroupResponse:
-        leads = self.members.leader_id == member.member_id
+        is_leader = self.members.leader_id == member.member_id
         return JoinGroupResponse(
             generation_id=self.generation,
             protocol_type=self.protocol_type,
             protocol_name=self.protocol_name,
             leader=self.members.leader_id or "",
             member_id=member.member_id,
-            members=self.members.for_join_response(self.protocol_name) if leads else (),
+            members=self.members.for_join_response(self.protocol_name) if is_leader else (),
         )
 
     def sync_response(self, member: Member) -> SyncGroupResponse:
@@ -373,7 +375,7 @@ class Lifecycle:
             protocol_type=self.protocol_type, protocol_name=self.protocol_name, assignment=member.assignment
         )
 
-    def _answer_syncs(self, now: Now, code: ErrorCode, effects: Effects) -> None:
+    def _respond_to_syncs(self, now: Now, code: ErrorCode, effects: Effects) -> None:
         """Respond to every waiting SyncGroup, and restart those members' sessions."""
         for member in self.members:
             waiter = member.take_sync()
@@ -382,11 +384,11 @@ class Lifecycle:
                 effects.replies.append(Reply(waiter, response))
                 self.restart_session(now, member)
 
-    def answer_member(self, member: Member, code: ErrorCode, member_id: str, effects: Effects) -> None:
+    def fail_pending_requests(self, member: Member, code: ErrorCode, member_id: str, effects: Effects) -> None:
         """Fail the member's waiting JoinGroup and SyncGroup with `code`."""
         join = self.members.take_join(member)
         if join is not None:
-            effects.replies.append(Reply(join, join_refusal(code, member_id)))
+            effects.replies.append(Reply(join, join_error(code, member_id)))
         sync = member.take_sync()
         if sync is not None:
             effects.replies.append(Reply(sync, SyncGroupResponse(error_code=code)))
@@ -405,7 +407,7 @@ class Lifecycle:
         effects.records.append(group_record(self._group_id, GroupMetadataValue(current_state_timestamp=now.wall_ms)))
         self.in_log = True
 
-    def fits(self) -> bool:
+    def fits_in_batch(self) -> bool:
         """Return whether the group's record fits in one batch."""
         record = group_record(self._group_id, self._value(self.state_since_ms))
         return size_bytes((record,)) <= self._context.config.batch_bytes_max
@@ -420,7 +422,7 @@ class Lifecycle:
             members=members_to_values(self.members, self.protocol_name, assignments),
         )
 
-    def find_subscribed(self) -> None:
+    def update_subscribed_topics(self) -> None:
         self.subscribed = None
         if self.protocol_type == CONSUMER_PROTOCOL:
             self.subscribed = subscribed_topics(self.members, self.protocol_name)

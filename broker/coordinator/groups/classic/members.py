@@ -12,7 +12,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupResponseMember
 
 
-class Supported(NamedTuple):
+class SupportedProtocol(NamedTuple):
     """A protocol that a member supports (for consumers, an assignor), with the member's metadata for it."""
 
     name: str
@@ -45,7 +45,7 @@ class Member:
         client_host: str,
         rebalance_timeout_ms: int,
         session_timeout_ms: int,
-        protocols: tuple[Supported, ...],
+        protocols: tuple[SupportedProtocol, ...],
         assignment: bytes = b"",
     ) -> None:
         self.member_id = member_id
@@ -105,12 +105,12 @@ class Members:
     def get(self, member_id: str) -> Member | None:
         return self._by_id.get(member_id)
 
-    def static(self, instance_id: str) -> Member | None:
+    def static_member(self, instance_id: str) -> Member | None:
         """Return the static member with `instance_id`, or None."""
         member_id = self._static_ids.get(instance_id)
         return None if member_id is None else self._by_id[member_id]
 
-    def known(self, member_id: str, instance_id: str | None) -> Member:
+    def lookup(self, member_id: str, instance_id: str | None) -> Member:
         """Return the member with these ids. Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
         if instance_id is not None:
             static_id = self._static_ids.get(instance_id)
@@ -157,19 +157,19 @@ class Members:
         """Give `new` the instance id, leadership and assignment of `old`, which must have no waiting requests."""
         assert new.instance_id is not None, "only a static member is replaced"
         assert new.instance_id == old.instance_id, "the replacement must have the same instance id"
-        led = self.leader_id == old.member_id
+        was_leader = self.leader_id == old.member_id
         new.assignment = old.assignment
         self.remove(old)
         self.add(new)
-        if led:
+        if was_leader:
             self.leader_id = new.member_id
 
-    def update(self, member: Member, protocols: tuple[Supported, ...]) -> None:
+    def update(self, member: Member, protocols: tuple[SupportedProtocol, ...]) -> None:
         self._count(member, -1)
         member.protocols = protocols
         self._count(member, 1)
 
-    def park_join(self, member: Member, waiter: Waiter) -> None:
+    def hold_join(self, member: Member, waiter: Waiter) -> None:
         assert member.join_waiter is None, "a member has at most one pending JoinGroup"
         member.join_waiter = waiter
         self._joining += 1
@@ -181,7 +181,7 @@ class Members:
             self._joining -= 1
         return waiter
 
-    def elect(self) -> bool:
+    def ensure_leader(self) -> bool:
         """Make sure that the leader is a member that has rejoined. Return False if none has."""
         leader = None if self.leader_id is None else self._by_id.get(self.leader_id)
         if leader is None or leader.join_waiter is None:

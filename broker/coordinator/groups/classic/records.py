@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from broker.coordinator.effects import Record
-from broker.coordinator.groups.classic.members import Member, Members, Supported
+from broker.coordinator.groups.classic.members import Member, Members, SupportedProtocol
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue, MemberMetadata
@@ -62,7 +62,7 @@ def values_to_members(value: GroupMetadataValue) -> Members:
                 # Version 0 has no rebalance timeout.
                 rebalance_timeout_ms=item.session_timeout if item.rebalance_timeout == -1 else item.rebalance_timeout,
                 session_timeout_ms=item.session_timeout,
-                protocols=(Supported(value.protocol or "", item.subscription),),
+                protocols=(SupportedProtocol(value.protocol or "", item.subscription),),
                 assignment=item.assignment,
             )
         )

@@ -8,7 +8,7 @@ from cluster.ids import Uuid
 #: Sorted, distinct partition numbers for each topic. No topic has an empty tuple. It is never modified.
 Assignment = Mapping[Uuid, tuple[int, ...]]
 
-NOTHING: Final[Assignment] = {}
+NO_PARTITIONS: Final[Assignment] = {}
 
 
 class TopicPartitions(Protocol):
@@ -42,7 +42,7 @@ def without(one: Assignment, other: Assignment) -> Assignment:
     return rest
 
 
-def shared(one: Assignment, other: Assignment) -> Assignment:
+def intersection(one: Assignment, other: Assignment) -> Assignment:
     """Return the intersection."""
     both = {}
     for topic_id, partitions in one.items():

@@ -60,17 +60,17 @@ def assign_range(
         for topic_id in members_by_id[member_id].topics:
             if topic_id in partition_counts:
                 subscribers.setdefault(topic_id, []).append(member_id)
-    alike: dict[tuple[str, ...], list[Uuid]] = {}
+    topics_by_subscribers: dict[tuple[str, ...], list[Uuid]] = {}
     for topic_id in sorted(subscribers):
-        alike.setdefault(tuple(subscribers[topic_id]), []).append(topic_id)
+        topics_by_subscribers.setdefault(tuple(subscribers[topic_id]), []).append(topic_id)
     result: dict[str, dict[Uuid, tuple[int, ...]]] = {member_id: {} for member_id in members_by_id}
-    for members, topic_ids in alike.items():
+    for members, topic_ids in topics_by_subscribers.items():
         order = _range_order(members, topic_ids, members_by_id, partition_counts)
         for topic_id in topic_ids:
-            share, extra = divmod(partition_counts[topic_id], len(order))
+            base_count, extra = divmod(partition_counts[topic_id], len(order))
             start = 0
             for rank, member_id in enumerate(order):
-                end = start + share + (rank < extra)
+                end = start + base_count + (rank < extra)
                 if end > start:
                     result[member_id][topic_id] = tuple(range(start, end))
                 start = end
@@ -107,25 +107,25 @@ def _assign_homogeneous(
 ) -> dict[str, Assignment]:
     """Assign partitions when all members have the same subscription."""
     topics = sorted(next(iter(members_by_id.values())).topics & partition_counts.keys())
-    share, extra = divmod(sum(partition_counts[topic_id] for topic_id in topics), len(members_by_id))
+    base_count, extra = divmod(sum(partition_counts[topic_id] for topic_id in topics), len(members_by_id))
     kept = {member_id: _retained(members_by_id[member_id], partition_counts) for member_id in members_by_id}
     # The members that already have the most keep the extra partitions, which minimizes moves.
-    by_holding = sorted(members_by_id, key=lambda member_id: (-len(kept[member_id]), member_id))
-    quota = {member_id: share + (rank < extra) for rank, member_id in enumerate(by_holding)}
+    by_count = sorted(members_by_id, key=lambda member_id: (-len(kept[member_id]), member_id))
+    quota = {member_id: base_count + (rank < extra) for rank, member_id in enumerate(by_count)}
     held: set[Partition] = set()
     for member_id, partitions in kept.items():
         if len(partitions) > quota[member_id]:
             kept[member_id] = partitions = _interleave_topics(partitions)[: quota[member_id]]
         held.update(partitions)
-    wanting = deque(member_id for member_id in sorted(members_by_id) if len(kept[member_id]) < quota[member_id])
+    below_quota = deque(member_id for member_id in sorted(members_by_id) if len(kept[member_id]) < quota[member_id])
     for topic_id in topics:
         for partition in range(partition_counts[topic_id]):
             if (topic_id, partition) in held:
                 continue
-            member_id = wanting.popleft()
+            member_id = below_quota.popleft()
             kept[member_id].append((topic_id, partition))
             if len(kept[member_id]) < quota[member_id]:
-                wanting.append(member_id)
+                below_quota.append(member_id)
     return {member_id: _grouped(kept[member_id]) for member_id in members_by_id}
 
 
@@ -157,7 +157,7 @@ def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[
                 heapreplace(lightest, (load + 1, member_id))
     # Every move lowers the sum of the squared loads, so this terminates before the bound.
     for _ in range(sum(partition_counts.values()) + 1):
-        moves = [_even_out(topic_id, subscribers[topic_id], holdings, loads) for topic_id in topics]
+        moves = [_balance_topic(topic_id, subscribers[topic_id], holdings, loads) for topic_id in topics]
         if not any(moves):
             break
     return {
@@ -166,7 +166,7 @@ def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[
     }
 
 
-def _even_out(
+def _balance_topic(
     topic_id: Uuid, subscribers: list[str], holdings: dict[str, dict[Uuid, list[int]]], loads: dict[str, int]
 ) -> bool:
     """Move partitions of one topic from more to less loaded subscribers while that helps. Return whether any moved."""
@@ -176,24 +176,24 @@ def _even_out(
     heapify(heaviest)
     moved = False
     while heaviest:
-        load, giver = heaviest[0]
-        if -load != loads[giver] or not holdings[giver].get(topic_id):
+        load, source = heaviest[0]
+        if -load != loads[source] or not holdings[source].get(topic_id):
             heappop(heaviest)
-            if holdings[giver].get(topic_id):
-                heappush(heaviest, (-loads[giver], giver))
+            if holdings[source].get(topic_id):
+                heappush(heaviest, (-loads[source], source))
             continue
-        least, taker = lightest[0]
-        if least != loads[taker]:
-            heapreplace(lightest, (loads[taker], taker))
+        least, destination = lightest[0]
+        if least != loads[destination]:
+            heapreplace(lightest, (loads[destination], destination))
             continue
-        if loads[giver] - least < 2:
+        if loads[source] - least < 2:
             break
-        holdings[taker].setdefault(topic_id, []).append(holdings[giver][topic_id].pop())
-        loads[giver] -= 1
-        loads[taker] += 1
+        holdings[destination].setdefault(topic_id, []).append(holdings[source][topic_id].pop())
+        loads[source] -= 1
+        loads[destination] += 1
         # The source's entry in `lightest` is now too high, and is corrected when it reaches the top. A source never has
         # a lower load than a destination, so it is not skipped meanwhile.
-        heapreplace(lightest, (loads[taker], taker))
+        heapreplace(lightest, (loads[destination], destination))
         moved = True
     return moved
 

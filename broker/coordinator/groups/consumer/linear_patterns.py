@@ -29,13 +29,13 @@ _DIGITS: Final = frozenset(string.digits)
 _LETTERS: Final = frozenset(string.ascii_letters)
 _UPPER: Final = frozenset(string.ascii_uppercase)
 _LOWER: Final = frozenset(string.ascii_lowercase)
-_NOTHING: Final[frozenset[str]] = frozenset()
+_EMPTY: Final[frozenset[str]] = frozenset()
 
-_PERL: Final = {"d": _DIGITS, "w": _WORD, "s": _NOTHING}
+_PERL: Final = {"d": _DIGITS, "w": _WORD, "s": _EMPTY}
 _POSIX: Final = {
-    "alnum": _LETTERS | _DIGITS, "alpha": _LETTERS, "ascii": ALPHABET, "blank": _NOTHING, "cntrl": _NOTHING,
+    "alnum": _LETTERS | _DIGITS, "alpha": _LETTERS, "ascii": ALPHABET, "blank": _EMPTY, "cntrl": _EMPTY,
     "digit": _DIGITS, "graph": ALPHABET, "lower": _LOWER, "print": ALPHABET, "punct": frozenset("._-"),
-    "space": _NOTHING, "upper": _UPPER, "word": _WORD, "xdigit": frozenset(string.hexdigits),
+    "space": _EMPTY, "upper": _UPPER, "word": _WORD, "xdigit": frozenset(string.hexdigits),
 }  # fmt: skip
 #: The characters of the alphabet in each Unicode category and script. All others have none.
 _UNICODE: Final = {
@@ -69,7 +69,7 @@ class PatternError(ValueError):
 class _CharSet:
     """One character of a set."""
 
-    of: frozenset[str]
+    characters: frozenset[str]
 
 
 @value_class(frozen=True, slots=True)
@@ -85,19 +85,19 @@ class _Concatenation:
 
 
 @value_class(frozen=True, slots=True)
-class _Either:
+class _Alternation:
     options: tuple["_Node", ...]
 
 
 @value_class(frozen=True, slots=True)
 class _Repeated:
     part: "_Node"
-    least: int
+    min_count: int
     #: None means unbounded.
-    most: int | None
+    max_count: int | None
 
 
-_Node = _CharSet | _Assertion | _Concatenation | _Either | _Repeated
+_Node = _CharSet | _Assertion | _Concatenation | _Alternation | _Repeated
 
 
 class _Parser:
@@ -105,12 +105,12 @@ class _Parser:
 
     def __init__(self, text: str) -> None:
         self._text = text
-        self._at = 0
+        self._position = 0
         self._names: set[str] = set()
 
     def read(self) -> _Node:
         node = self._alternatives(depth=0, fold=False)
-        if self._at < len(self._text):
+        if self._position < len(self._text):
             raise PatternError(f"unexpected ): {self._text}")
         return node
 
@@ -121,12 +121,12 @@ class _Parser:
         options: list[_Node] = []
         parts: list[_Node] = []
         repeated = ""
-        while self._at < len(self._text) and self._text[self._at] != ")":
-            before = self._at
+        while self._position < len(self._text) and self._text[self._position] != ")":
+            before = self._position
             character = self._text[before]
             bounds = self._repetition()
             if bounds is not None:
-                operator = self._text[before : self._at]
+                operator = self._text[before : self._position]
                 if repeated:
                     raise PatternError(f"bad repetition operator: {repeated}{operator}")
                 if not parts:
@@ -136,85 +136,85 @@ class _Parser:
                 continue
             repeated = ""
             if character == "|":
-                self._at += 1
+                self._position += 1
                 options.append(_Concatenation(tuple(parts)))
                 parts = []
             elif character == "(":
-                flags = _FLAGS.match(self._text, self._at)
+                flags = _FLAGS.match(self._text, self._position)
                 inner = fold
                 if flags is not None:
                     inner = (fold or "i" in flags[1]) and "i" not in (flags[2] or "")
-                    self._at = flags.end()
+                    self._position = flags.end()
                     if flags[3] == ")":
                         fold = inner
                         continue
                 else:
                     self._open()
                 parts.append(self._alternatives(depth=depth + 1, fold=inner))
-                if self._at == len(self._text):
+                if self._position == len(self._text):
                     raise PatternError(f"missing ): {self._text}")
-                self._at += 1
-            elif self._text.startswith("\\Q", self._at):
-                end = self._text.find("\\E", self._at + 2)
-                literal = self._text[self._at + 2 : end if end >= 0 else None]
+                self._position += 1
+            elif self._text.startswith("\\Q", self._position):
+                end = self._text.find("\\E", self._position + 2)
+                literal = self._text[self._position + 2 : end if end >= 0 else None]
                 parts.extend(_CharSet(_between(c, c, fold)) for c in literal)
-                self._at = len(self._text) if end < 0 else end + 2
+                self._position = len(self._text) if end < 0 else end + 2
             else:
                 parts.append(self._single(fold))
-        return _Either((*options, _Concatenation(tuple(parts)))) if options else _Concatenation(tuple(parts))
+        return _Alternation((*options, _Concatenation(tuple(parts)))) if options else _Concatenation(tuple(parts))
 
     def _open(self) -> None:
         """Skip the opening of a capturing group."""
-        name = _NAME.match(self._text, self._at)
+        name = _NAME.match(self._text, self._position)
         if name is not None:
             if name[1] in self._names:
                 raise PatternError(f"duplicate capture group name: {name[1]}")
             self._names.add(name[1])
-            self._at = name.end()
-        elif self._text.startswith("(?", self._at):
-            raise PatternError(f"invalid perl operator: {self._text[self._at : self._at + 3]}")
+            self._position = name.end()
+        elif self._text.startswith("(?", self._position):
+            raise PatternError(f"invalid perl operator: {self._text[self._position : self._position + 3]}")
         else:
-            self._at += 1
+            self._position += 1
 
     def _repetition(self) -> tuple[int, int | None] | None:
         """Parse a repetition into (least, most), or return None. A brace that starts none is a literal."""
-        simple = {"*": (0, None), "+": (1, None), "?": (0, 1)}.get(self._text[self._at])
+        simple = {"*": (0, None), "+": (1, None), "?": (0, 1)}.get(self._text[self._position])
         if simple is not None:
-            self._at += 1
+            self._position += 1
         else:
-            found = _REPEAT.match(self._text, self._at)
+            found = _REPEAT.match(self._text, self._position)
             if found is None:
                 return None
-            least = int(found[1][:5])
-            most = int(found[3][:5]) if found[3] else None if found[2] else least
-            if max(least, most or 0) > _REPEAT_MAX or (most is not None and most < least):
+            min_count = int(found[1][:5])
+            max_count = int(found[3][:5]) if found[3] else None if found[2] else min_count
+            if max(min_count, max_count or 0) > _REPEAT_MAX or (max_count is not None and max_count < min_count):
                 raise PatternError(f"invalid repetition size: {found[0]}")
-            simple = (least, most)
-            self._at = found.end()
+            simple = (min_count, max_count)
+            self._position = found.end()
         # A lazy repetition matches the same names.
-        if self._text.startswith("?", self._at):
-            self._at += 1
+        if self._text.startswith("?", self._position):
+            self._position += 1
         return simple
 
     def _single(self, fold: bool) -> _Node:
-        character = self._text[self._at]
+        character = self._text[self._position]
         if character == "[":
             return _CharSet(self._class(fold))
         if character == "\\":
-            escaped = self._text[self._at + 1 : self._at + 2]
-            place = {"A": "^", "z": "$", "b": "b", "B": "B"}.get(escaped)
-            if place is not None:
-                self._at += 2
-                return _Assertion(place)
+            escaped = self._text[self._position + 1 : self._position + 2]
+            assertion = {"A": "^", "z": "$", "b": "b", "B": "B"}.get(escaped)
+            if assertion is not None:
+                self._position += 2
+                return _Assertion(assertion)
             if escaped == "C":
-                self._at += 2
+                self._position += 2
                 return _CharSet(ALPHABET)
-            return _CharSet(self._group(fold) or _NOTHING) if self._is_group() else _CharSet(self._literal(fold))
+            return _CharSet(self._group(fold) or _EMPTY) if self._is_group() else _CharSet(self._literal(fold))
         if character in "^$":
-            self._at += 1
+            self._position += 1
             return _Assertion(character)
         if character == ".":
-            self._at += 1
+            self._position += 1
             return _CharSet(ALPHABET)
         return _CharSet(self._literal(fold))
 
@@ -223,75 +223,77 @@ class _Parser:
         return _between(character, character, fold)
 
     def _is_group(self) -> bool:
-        return self._text[self._at] == "\\" and self._text[self._at + 1 : self._at + 2] in set("dDsSwWpP")
+        return self._text[self._position] == "\\" and self._text[self._position + 1 : self._position + 2] in set(
+            "dDsSwWpP"
+        )
 
     def _group(self, fold: bool) -> frozenset[str]:
-        letter = self._text[self._at + 1]
+        letter = self._text[self._position + 1]
         if letter.lower() != "p":
-            self._at += 2
+            self._position += 2
             found = _PERL[letter.lower()]
             return found if letter.islower() else ALPHABET - found
-        group = _GROUP.match(self._text, self._at)
+        group = _GROUP.match(self._text, self._position)
         name = (group[3] if group[4] is None else group[4]) if group is not None else ""
         if group is None or not (_CATEGORIES.fullmatch(name) or _SCRIPTS.fullmatch(name)):
-            raise PatternError(f"invalid character class range: {self._text[self._at : self._at + 20]}")
-        self._at = group.end()
-        found = _UNICODE.get(name, _NOTHING)
+            raise PatternError(f"invalid character class range: {self._text[self._position : self._position + 20]}")
+        self._position = group.end()
+        found = _UNICODE.get(name, _EMPTY)
         if fold:
             found = frozenset(c for c in ALPHABET if c.lower() in found or c.upper() in found)
         return found if (letter == "p") != bool(group[2]) else ALPHABET - found
 
     def _class(self, fold: bool) -> frozenset[str]:
-        begin = self._at
-        self._at += 1
-        negated = self._text.startswith("^", self._at)
-        self._at += negated
+        begin = self._position
+        self._position += 1
+        negated = self._text.startswith("^", self._position)
+        self._position += negated
         found: set[str] = set()
         first = True
-        while first or not self._text.startswith("]", self._at):
-            if self._at >= len(self._text):
+        while first or not self._text.startswith("]", self._position):
+            if self._position >= len(self._text):
                 raise PatternError(f"missing ]: {self._text[begin:]}")
             first = False
-            named = _POSIX_GROUP.match(self._text, self._at)
+            named = _POSIX_GROUP.match(self._text, self._position)
             if named is not None:
                 if named[2] not in _POSIX:
                     raise PatternError(f"invalid character class range: {named[0]}")
-                self._at = named.end()
+                self._position = named.end()
                 found |= ALPHABET - _POSIX[named[2]] if named[1] else _POSIX[named[2]]
             elif self._is_group():
                 found |= self._group(fold)
             else:
-                start = self._at
+                start = self._position
                 low = high = self._character()
-                rest = self._text[self._at : self._at + 2]
+                rest = self._text[self._position : self._position + 2]
                 if len(rest) == 2 and rest[0] == "-" and rest[1] != "]":
-                    self._at += 1
+                    self._position += 1
                     high = self._character()
                 if high < low:
-                    raise PatternError(f"invalid character class range: {self._text[start : self._at]}")
+                    raise PatternError(f"invalid character class range: {self._text[start : self._position]}")
                 found |= _between(low, high, fold)
-        self._at += 1
+        self._position += 1
         return ALPHABET - found if negated else frozenset(found)
 
     def _character(self) -> str:
         """Parse a literal or escaped character."""
-        character = self._text[self._at]
+        character = self._text[self._position]
         if character != "\\":
-            self._at += 1
+            self._position += 1
             return character
         for expression, base in ((_HEX, 16), (_OCTAL, 8)):
-            number = expression.match(self._text, self._at)
+            number = expression.match(self._text, self._position)
             if number is not None:
                 code = int(next(filter(None, number.groups())), base)
                 if code <= 0x10FFFF:
-                    self._at = number.end()
+                    self._position = number.end()
                     return chr(code)
-        escaped = self._text[self._at + 1 : self._at + 2]
+        escaped = self._text[self._position + 1 : self._position + 2]
         if not escaped:
             raise PatternError("trailing \\")
         if escaped not in _CONTROLS and (escaped >= "\x80" or escaped in _LETTERS or escaped in _DIGITS):
             raise PatternError(f"invalid escape sequence: \\{escaped}")
-        self._at += 2
+        self._position += 2
         return _CONTROLS.get(escaped, escaped)
 
 
@@ -310,46 +312,46 @@ def _between(low: str, high: str, fold: bool) -> frozenset[str]:
 @dataclass(slots=True)
 class _Instruction:
     #: The condition for continuing: a character of a set, or an assertion. None always holds.
-    needs: frozenset[str] | str | None
-    then: list[int]
+    condition: frozenset[str] | str | None
+    successors: list[int]
 
 
 class _Program:
     def __init__(self, pattern: _Node) -> None:
         self.instructions = [_Instruction(None, [])]
-        self.begin = self._write(pattern, 0)
+        self.begin = self._compile(pattern, 0)
 
-    def _add(self, needs: frozenset[str] | str | None, then: Sequence[int]) -> int:
+    def _add(self, condition: frozenset[str] | str | None, successors: Sequence[int]) -> int:
         if len(self.instructions) >= _INSTRUCTIONS_MAX:
             raise PatternError("pattern too large")
-        self.instructions.append(_Instruction(needs, list(then)))
+        self.instructions.append(_Instruction(condition, list(successors)))
         return len(self.instructions) - 1
 
-    def _write(self, node: _Node, then: int) -> int:
-        """Compile `node` to continue at `then`, and return its first instruction."""
+    def _compile(self, node: _Node, successors: int) -> int:
+        """Compile `node` to continue at `successors`, and return its first instruction."""
         match node:
             case _CharSet():
-                return self._add(node.of, [then])
+                return self._add(node.characters, [successors])
             case _Assertion():
-                return self._add(node.kind, [then])
+                return self._add(node.kind, [successors])
             case _Concatenation():
                 for part in reversed(node.parts):
-                    then = self._write(part, then)
-                return then
-            case _Either():
-                return self._add(None, [self._write(option, then) for option in node.options])
+                    successors = self._compile(part, successors)
+                return successors
+            case _Alternation():
+                return self._add(None, [self._compile(option, successors) for option in node.options])
             case _Repeated():
-                if node.most is None:
-                    again = self._add(None, [then])
-                    self.instructions[again].then.append(self._write(node.part, again))
-                    then = again
+                if node.max_count is None:
+                    loop = self._add(None, [successors])
+                    self.instructions[loop].successors.append(self._compile(node.part, loop))
+                    successors = loop
                 else:
-                    end = then
-                    for _ in range(node.most - node.least):
-                        then = self._add(None, [end, self._write(node.part, then)])
-                for _ in range(node.least):
-                    then = self._write(node.part, then)
-                return then
+                    end = successors
+                    for _ in range(node.max_count - node.min_count):
+                        successors = self._add(None, [end, self._compile(node.part, successors)])
+                for _ in range(node.min_count):
+                    successors = self._compile(node.part, successors)
+                return successors
 
 
 class LinearPattern:
@@ -365,58 +367,60 @@ class LinearPattern:
         #: The DFA: state -> character -> next state, starting at state 0. A missing entry means no match.
         self._next: list[dict[str, int]] = []
         self._accepts: list[bool] = []
-        self._fill(program)
+        self._build_dfa(program)
 
     def fullmatch(self, name: str) -> bool | None:
         """Return True if all of `name` matches, and None otherwise. `name` must consist of characters in `ALPHABET`."""
         state = 0
-        following = self._next
+        transitions = self._next
         for character in name:
-            found = following[state].get(character)
+            found = transitions[state].get(character)
             if found is None:
                 return None
             state = found
         return self._accepts[state] or None
 
-    def _fill(self, program: _Program) -> None:
+    def _build_dfa(self, program: _Program) -> None:
         instructions = program.instructions
-        places = any(isinstance(instruction.needs, str) for instruction in instructions)
-        alike = _character_classes({i.needs for i in instructions if isinstance(i.needs, frozenset)}, places=places)
+        has_assertions = any(isinstance(instruction.condition, str) for instruction in instructions)
+        classes = _character_classes(
+            {i.condition for i in instructions if isinstance(i.condition, frozenset)}, has_assertions=has_assertions
+        )
         #: DFA state numbers by (NFA instructions, previous character). The character is "" without assertions.
         numbers = {(frozenset([program.begin]), ""): 0}
-        waiting = list(numbers)
+        queue = list(numbers)
         work = 0
-        for reached, before in waiting:
-            at_end = here = _epsilon_closure(instructions, reached, before, "")
+        for reached, before in queue:
+            at_end = closure = _epsilon_closure(instructions, reached, before, "")
             row: dict[str, int] = {}
-            for characters in alike:
+            for characters in classes:
                 character = characters[0]
-                if places:
-                    here = _epsilon_closure(instructions, reached, before, character)
-                work += len(here)
+                if has_assertions:
+                    closure = _epsilon_closure(instructions, reached, before, character)
+                work += len(closure)
                 if work > _WORK_MAX:
                     raise PatternError("pattern too complex")
                 follows: set[int] = set()
-                for number in here:
-                    needs = instructions[number].needs
-                    if isinstance(needs, frozenset) and character in needs:
-                        follows.update(instructions[number].then)
+                for number in closure:
+                    condition = instructions[number].condition
+                    if isinstance(condition, frozenset) and character in condition:
+                        follows.update(instructions[number].successors)
                 if follows:
-                    state = (frozenset(follows), character if places else "")
+                    state = (frozenset(follows), character if has_assertions else "")
                     if state not in numbers:
                         numbers[state] = len(numbers)
-                        waiting.append(state)
+                        queue.append(state)
                     row.update(dict.fromkeys(characters, numbers[state]))
             self._next.append(row)
             self._accepts.append(0 in at_end)
 
 
-def _character_classes(sets: Iterable[frozenset[str]], *, places: bool) -> list[str]:
+def _character_classes(sets: Iterable[frozenset[str]], *, has_assertions: bool) -> list[str]:
     """Split the alphabet into classes of characters that no set distinguishes."""
-    telling = [*sets, _WORD] if places else list(sets)
+    distinguishing = [*sets, _WORD] if has_assertions else list(sets)
     groups: dict[tuple[bool, ...], str] = {}
     for character in sorted(ALPHABET):
-        key = tuple(character in one for one in telling)
+        key = tuple(character in one for one in distinguishing)
         groups[key] = groups.get(key, "") + character
     return list(groups.values())
 
@@ -426,20 +430,20 @@ def _epsilon_closure(
 ) -> set[int]:
     """Return the instructions reachable without a character, between `before` and `after` ("" at the name's ends)."""
     seen = set(reached)
-    waiting = list(reached)
-    for number in waiting:
-        needs = instructions[number].needs
-        if needs is None or (isinstance(needs, str) and _is_at(needs, before, after)):
-            new = [then for then in instructions[number].then if then not in seen]
+    queue = list(reached)
+    for number in queue:
+        condition = instructions[number].condition
+        if condition is None or (isinstance(condition, str) and _assertion_holds(condition, before, after)):
+            new = [successors for successors in instructions[number].successors if successors not in seen]
             seen.update(new)
-            waiting.extend(new)
+            queue.extend(new)
     return seen
 
 
-def _is_at(place: str, before: str, after: str) -> bool:
-    match place:
+def _assertion_holds(assertion: str, before: str, after: str) -> bool:
+    match assertion:
         case "^":
             return not before
         case "$":
             return not after
-    return ((before in _WORD) != (after in _WORD)) == (place == "b")
+    return ((before in _WORD) != (after in _WORD)) == (assertion == "b")

@@ -2,8 +2,8 @@
 
 Every change of a group's state is made here, as a record. Every event takes the same steps: a changed subscription
 bumps the group epoch, a new group epoch needs a new target assignment, and each member moves toward its target when it
-sends a request. The request protocols are handled by `group` and `classic_side`. Source: KIP-848 (rebalance process),
-KIP-1101 (metadata hash), KIP-1263 (interval between assignments).
+sends a request. The request protocols are handled by `group` and `classic_members`. Source: KIP-848 (rebalance
+process), KIP-1101 (metadata hash), KIP-1263 (interval between assignments).
 """
 
 from collections import Counter
@@ -13,9 +13,9 @@ from typing import Final
 
 from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Caller, Effects, Now
-from broker.coordinator.groups.consumer.assignments import NOTHING, Assignment, size
+from broker.coordinator.groups.consumer.assignments import NO_PARTITIONS, Assignment, size
 from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
-from broker.coordinator.groups.consumer.reconciliation import LEFT_EPOCH, MemberState, Ownership, next_ownership
+from broker.coordinator.groups.consumer.reconciliation import LEFT_EPOCH, CurrentAssignment, MemberState, next_ownership
 from broker.coordinator.groups.consumer.state import (
     ConsumerGroupKey,
     ConsumerGroupState,
@@ -33,7 +33,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import GroupContext
-from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, news
+from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import TopicImage
@@ -61,7 +61,7 @@ _PARTITION_BYTES: Final = 4
 #: The most members that are removed in one step.
 _FENCED_MAX: Final = 500
 #: The resolved patterns, or a new target, may take at most the batch size limit divided by this number.
-_BATCH_SHARE: Final = 4
+_BATCH_SIZE_DIVISOR: Final = 4
 _LENGTH_BYTES: Final = 2
 
 
@@ -88,7 +88,7 @@ class Rebalance:
         #: The patterns last resolved, with the topic names and ACLs used. The latter two are compared by identity.
         self._resolved: tuple[frozenset[str], Mapping[str, Uuid], Collection[Acl]] | None = None
         #: The topics and ACLs from which the metadata hash was last computed, compared by identity.
-        self._seen: tuple[Mapping[Uuid, TopicImage], Collection[Acl]] | None = None
+        self._hashed_from: tuple[Mapping[Uuid, TopicImage], Collection[Acl]] | None = None
         #: When this coordinator last computed the target.
         self._assigned_ms: int | None = None
         #: The number of partitions in that target.
@@ -106,7 +106,7 @@ class Rebalance:
             return member.classic_member_metadata.session_timeout_ms
         return self.context.consumer_session_timeout_ms(self.group_id)
 
-    def touch(self, now: Now, member_id: str) -> None:
+    def restart_session(self, now: Now, member_id: str) -> None:
         """Restart the member's session."""
         member = self.state.members[member_id]
         self.sessions.set(member_id, now.monotonic_ms + self.session_timeout_ms(member))
@@ -114,27 +114,27 @@ class Rebalance:
     def start_timers(self, now: Now) -> None:
         """Start full session and revocation timeouts for all members, after loading."""
         for member_id, member in self.state.members.items():
-            self.touch(now, member_id)
+            self.restart_session(now, member_id)
             self._watch_revocation(now, member_id, member)
 
     def due_members(self, now: Now) -> dict[str, str]:
         """Return timed-out members with the reason, at most as many as fit in one step, and clear their deadlines."""
         due: dict[str, str] = {}
-        for timers, why in (
+        for timers, reason in (
             (self.sessions, "did not heartbeat within its session timeout"),
             (self.revocations, "did not revoke partitions within its rebalance timeout"),
             (self.joins, "did not rejoin within its rebalance timeout"),
             (self.syncs, "joined, and did not sync within its rebalance timeout"),
         ):
             while len(due) < _FENCED_MAX and (member_id := timers.pop_due(now.monotonic_ms)) is not None:
-                due.setdefault(member_id, why)
-        return {member_id: why for member_id, why in due.items() if member_id in self.state.members}
+                due.setdefault(member_id, reason)
+        return {member_id: reason for member_id, reason in due.items() if member_id in self.state.members}
 
     # Changes.
 
-    def record_cause(self, now: Now, what: str, member_id: str = "") -> Cause:
+    def record_cause(self, now: Now, reason: str, member_id: str = "") -> Cause:
         """Add a cause to the rebalance history, for one member or for the whole group."""
-        cause = Cause(what, member_id)
+        cause = Cause(reason, member_id)
         self.history.record_cause(now, self.state.epoch, cause)
         return cause
 
@@ -146,10 +146,10 @@ class Rebalance:
         """Compile and cache a pattern. Raises INVALID_REGULAR_EXPRESSION."""
         if text and text not in self._patterns:
             pattern = TopicPattern(text)
-            pattern.check(self.context.image, self.context.config.batch_bytes_max // _BATCH_SHARE)
+            pattern.check(self.context.image, self.context.config.batch_bytes_max // _BATCH_SIZE_DIVISOR)
             self._patterns[text] = pattern
 
-    def settle(
+    def apply_heartbeat(
         self,
         now: Now,
         effects: Effects,
@@ -157,11 +157,11 @@ class Rebalance:
         member_id: str,
         member: ConsumerGroupMemberMetadataValue,
         owned: Assignment | None,
-    ) -> Ownership:
+    ) -> CurrentAssignment:
         """Apply a member's metadata and owned partitions, take one reconciliation step, and return its assignment."""
         if self._caller is None:
             # Topics were resolved without a caller since the group was loaded, so resolve them again with its ACLs.
-            self._seen = self._resolved = None
+            self._hashed_from = self._resolved = None
         self._caller = caller
         before = self.state.members.get(member_id)
         if before != member:
@@ -170,10 +170,10 @@ class Rebalance:
         changed = _subscription(before) != _subscription(member)
         causes = []
         if before is None or changed:
-            what = "joined" if before is None else "changed its subscription"
-            causes.append(self.record_cause(now, what, member_id))
-        self._follow_topics(now, effects, causes, subscription_changed=changed)
-        self._renew_target(now, effects)
+            reason = "joined" if before is None else "changed its subscription"
+            causes.append(self.record_cause(now, reason, member_id))
+        self._update_group_epoch(now, effects, causes, subscription_changed=changed)
+        self._update_target(now, effects)
         return self._reconcile(now, effects, member_id, owned)
 
     def replace(self, now: Now, effects: Effects, old_id: str, new_id: str) -> None:
@@ -189,16 +189,16 @@ class Rebalance:
             ConsumerGroupTargetAssignmentMemberKey(**ids),
             ConsumerGroupTargetAssignmentMemberValue(topic_partitions=rows_of(target)),
         )
-        self._own(effects, new_id, replace(ownership, epoch=0, previous_epoch=0))
+        self._write_current_assignment(effects, new_id, replace(ownership, epoch=0, previous_epoch=0))
         self.record_cause(now, f"replaced {old_id} with instance id {member.instance_id}", new_id)
 
     def suspend(self, now: Now, effects: Effects, member_id: str) -> None:
         """Mark a static member as temporarily gone. Its partitions are kept for it until its session expires."""
         current = self.state.ownership(member_id)
-        self._own(
+        self._write_current_assignment(
             effects,
             member_id,
-            replace(current, epoch=LEFT_EPOCH, revoking=NOTHING),
+            replace(current, epoch=LEFT_EPOCH, revoking=NO_PARTITIONS),
         )
         self.revocations.cancel(member_id)
         self.record_cause(now, "left temporarily (static member)", member_id)
@@ -207,7 +207,7 @@ class Rebalance:
         """Remove the members in `causes`, of which there is at least one. Their partitions go to the others."""
         for cause in causes:
             self._remove(effects, cause.member_id)
-        self._follow_topics(now, effects, causes, subscription_changed=True)
+        self._update_group_epoch(now, effects, causes, subscription_changed=True)
 
     def _remove(self, effects: Effects, member_id: str) -> None:
         for timers in (self.sessions, self.revocations, self.joins, self.syncs):
@@ -215,22 +215,22 @@ class Rebalance:
         for key in member_keys(self.group_id, member_id):
             self.write(effects, key, None)
 
-    def _own(self, effects: Effects, member_id: str, ownership: Ownership) -> None:
+    def _write_current_assignment(self, effects: Effects, member_id: str, ownership: CurrentAssignment) -> None:
         key = ConsumerGroupCurrentMemberAssignmentKey(group_id=self.group_id, member_id=member_id)
         self.write(effects, key, ownership_value(ownership))
 
     # Topics: the group epoch.
 
-    def _follow_topics(
+    def _update_group_epoch(
         self, now: Now, effects: Effects, causes: Sequence[Cause], *, subscription_changed: bool
     ) -> None:
         """Bump the group epoch if the subscriptions or the subscribed topics' metadata changed. `causes` are logged."""
         image, state = self.context.image, self.state
-        if not subscription_changed and state.epoch and self._seen is not None:
-            topics, acls = self._seen
+        if not subscription_changed and state.epoch and self._hashed_from is not None:
+            topics, acls = self._hashed_from
             if image.topics is topics and image.acls is acls:
                 return
-        self._seen = (image.topics, image.acls)
+        self._hashed_from = (image.topics, image.acls)
         self._resolve_patterns(now, effects)
         digest = metadata_hash(state.subscribed_topics(), image)
         if not subscription_changed and digest != state.metadata_hash:
@@ -238,10 +238,10 @@ class Rebalance:
                 *causes,
                 self.record_cause(now, "subscribed topics were created, deleted or given more partitions"),
             ]
-        raised = subscription_changed or digest != state.metadata_hash
-        epoch = max(state.epoch, 1) + raised
+        must_bump = subscription_changed or digest != state.metadata_hash
+        epoch = max(state.epoch, 1) + must_bump
         if epoch != state.epoch:
-            effects.news.append(news(self.group_id, f"epoch {state.epoch} -> {epoch}", causes))
+            effects.log_lines.append(format_log_line(self.group_id, f"epoch {state.epoch} -> {epoch}", causes))
             key = ConsumerGroupMetadataKey(group_id=self.group_id)
             self.write(effects, key, ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest))
 
@@ -261,9 +261,9 @@ class Rebalance:
             if patterns == in_use and image.topic_ids is names and image.acls is acls:
                 return
         self._resolved = (frozenset(in_use), image.topic_ids, image.acls)
-        budget = self.context.config.batch_bytes_max // _BATCH_SHARE
+        budget = self.context.config.batch_bytes_max // _BATCH_SIZE_DIVISOR
         for text, matching in resolve(self._patterns, image).items():
-            topics = self._known(matching, state.patterns.get(text, ()))
+            topics = self._authorized_topics(matching, state.patterns.get(text, ()))
             if state.patterns.get(text) != topics:
                 budget -= sum(map(len, topics)) + _LENGTH_BYTES * len(topics) + len(text)
                 if budget < 0:
@@ -277,35 +277,37 @@ class Rebalance:
                 effects, ConsumerGroupRegularExpressionKey(group_id=self.group_id, regular_expression=text), None
             )
 
-    def _known(self, topics: tuple[str, ...], before: tuple[str, ...]) -> tuple[str, ...]:
+    def _authorized_topics(self, topics: tuple[str, ...], before: tuple[str, ...]) -> tuple[str, ...]:
         """Filter `topics` by the latest caller's ACLs. Until there is a caller, keep only those in `before`."""
-        may_know, caller = self.context.may_know, self._caller
-        if may_know is None:
+        may_describe_topic, caller = self.context.may_describe_topic, self._caller
+        if may_describe_topic is None:
             return topics
-        return tuple(name for name in topics if (name in before if caller is None else may_know(caller, name)))
+        return tuple(
+            name for name in topics if (name in before if caller is None else may_describe_topic(caller, name))
+        )
 
     # The target.
 
     def assignor(self) -> str:
         """Return the assignor that most members request, or else the first configured one."""
         configured = self.context.config.consumer_assignors
-        asked = Counter(member.server_assignor for member in self.state.members.values())
-        return max(configured, key=lambda name: (asked[name], -configured.index(name)))
+        votes = Counter(member.server_assignor for member in self.state.members.values())
+        return max(configured, key=lambda name: (votes[name], -configured.index(name)))
 
-    def _renew_target(self, now: Now, effects: Effects) -> None:
+    def _update_target(self, now: Now, effects: Effects) -> None:
         """Compute the target for the group epoch, if it is missing and the assignment interval allows it."""
         state = self.state
         if state.target_epoch >= state.epoch or not self._may_assign(now):
             return
         specs = self._member_specs()
-        counts = partition_counts(frozenset().union(*(wish.topics for wish in specs.values())), self.context.image)
+        counts = partition_counts(frozenset().union(*(spec.topics for spec in specs.values())), self.context.image)
         self._assigned_ms = now.monotonic_ms
         self._partition_count = sum(counts.values())
         targets = ASSIGNORS[self.assignor()](specs, counts)
         changed = {
             member_id: target for member_id, target in sorted(targets.items()) if target != state.target(member_id)
         }
-        if self._bytes_of(changed) > self.context.config.batch_bytes_max // _BATCH_SHARE:
+        if self._bytes_of(changed) > self.context.config.batch_bytes_max // _BATCH_SIZE_DIVISOR:
             self.record_cause(now, "the new assignment is too large to be written, so the old one is kept")
             return
         for member_id, target in changed.items():
@@ -350,24 +352,24 @@ class Rebalance:
 
     # Reconciliation of a member.
 
-    def _reconcile(self, now: Now, effects: Effects, member_id: str, owned: Assignment | None) -> Ownership:
+    def _reconcile(self, now: Now, effects: Effects, member_id: str, owned: Assignment | None) -> CurrentAssignment:
         state = self.state
         current = state.ownership(member_id)
         if current.is_reconciled_to(state.target_epoch):
             return current
-        following = next_ownership(
+        updated = next_ownership(
             current,
             target_epoch=state.target_epoch,
             target=state.target(member_id),
             owned=owned,
             is_free=lambda topic_id, partition: state.owner(topic_id, partition) in (None, member_id),
         )
-        if following is current:
+        if updated is current:
             return current
-        self._own(effects, member_id, following)
+        self._write_current_assignment(effects, member_id, updated)
         self.revocations.cancel(member_id)
         self._watch_revocation(now, member_id, state.members[member_id])
-        return following
+        return updated
 
     def _watch_revocation(self, now: Now, member_id: str, member: ConsumerGroupMemberMetadataValue) -> None:
         """Start the revocation timeout. Classic members have a join timeout instead."""
@@ -388,23 +390,23 @@ class Rebalance:
             if ownership.epoch == LEFT_EPOCH:
                 lines.append(f"member {member_id} left temporarily and keeps its partitions")
             elif ownership.state is MemberState.UNREVOKED_PARTITIONS:
-                lines.append(f"member {member_id} must revoke {self._named(ownership.revoking)}")
+                lines.append(f"member {member_id} must revoke {self._format_partitions(ownership.revoking)}")
             elif ownership.state is MemberState.UNRELEASED_PARTITIONS:
-                lines.append(f"member {member_id} waits for {self._waited_for(member_id, ownership)}")
+                lines.append(f"member {member_id} waits for {self._awaited_partitions(member_id, ownership)}")
             else:
                 lines.append(f"member {member_id} has not received the assignment of epoch {state.target_epoch}")
-        return [*lines, *(happening.text for happening in self.history)]
+        return [*lines, *(entry.text for entry in self.history)]
 
-    def _waited_for(self, member_id: str, ownership: Ownership) -> str:
+    def _awaited_partitions(self, member_id: str, ownership: CurrentAssignment) -> str:
         waits = []
         for topic_id, partitions in sorted(self.state.target(member_id).items()):
             for partition in partitions:
                 owner = self.state.owner(topic_id, partition)
                 if owner not in (None, member_id):
-                    waits.append(f"{self._named({topic_id: (partition,)})} of {owner}")
+                    waits.append(f"{self._format_partitions({topic_id: (partition,)})} of {owner}")
         return ", ".join(waits) or "partitions that have since been released"
 
-    def _named(self, assignment: Assignment) -> str:
+    def _format_partitions(self, assignment: Assignment) -> str:
         topics = self.context.image.topics
         return ", ".join(
             f"{topics[topic_id].name if topic_id in topics else 'a deleted topic'}-{partition}"

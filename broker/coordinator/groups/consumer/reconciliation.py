@@ -10,7 +10,14 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Final
 
-from broker.coordinator.groups.consumer.assignments import NOTHING, Assignment, overlap, shared, union, without
+from broker.coordinator.groups.consumer.assignments import (
+    NO_PARTITIONS,
+    Assignment,
+    intersection,
+    overlap,
+    union,
+    without,
+)
 from cluster.ids import Uuid
 from cluster.value_class import value_class
 
@@ -36,7 +43,7 @@ LEFT_EPOCH: Final = -2
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
-class Ownership:
+class CurrentAssignment:
     """A member's current assignment, as the coordinator sent it."""
 
     #: 0 before its first assignment, LEFT_EPOCH while a static member is away, and otherwise at most the target epoch.
@@ -51,7 +58,7 @@ class Ownership:
     #: The epoch in which each assigned or revoking partition was given to it.
     since: AssignmentEpochs = field(default_factory=dict)
 
-    def has_since(self, topic_id: Uuid, partition: int) -> int | None:
+    def assigned_epoch(self, topic_id: Uuid, partition: int) -> int | None:
         """Return the epoch in which the member was given the partition, or None if it does not own it."""
         return self.since.get(topic_id, {}).get(partition)
 
@@ -60,13 +67,13 @@ class Ownership:
 
 
 def next_ownership(
-    current: Ownership,
+    current: CurrentAssignment,
     *,
     target_epoch: int,
     target: Assignment,
     owned: Assignment | None,
     is_free: Callable[[Uuid, int], bool],
-) -> Ownership:
+) -> CurrentAssignment:
     """Take one step toward `target`. `owned` is what the member reports as owned, or None if it reports nothing.
 
     `is_free` says whether no other member owns a partition. The result equals `current` if the member must wait.
@@ -84,14 +91,14 @@ def next_ownership(
             epoch = current.epoch
         case MemberState.UNKNOWN:
             epoch = target_epoch
-    kept = shared(current.assigned, target)
+    kept = intersection(current.assigned, target)
     revoking = without(current.assigned, kept)
     if revoking and (owned is None or overlap(owned, revoking)):
-        return _moved(current, epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoking)
+        return _transition(current, epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoking)
     missing = without(target, kept)
     free = _free_of(missing, is_free)
     state = MemberState.STABLE if free == missing else MemberState.UNRELEASED_PARTITIONS
-    return _moved(current, target_epoch, state, union(kept, free), NOTHING)
+    return _transition(current, target_epoch, state, union(kept, free), NO_PARTITIONS)
 
 
 def _free_of(missing: Assignment, is_free: Callable[[Uuid, int], bool]) -> Assignment:
@@ -103,20 +110,22 @@ def _free_of(missing: Assignment, is_free: Callable[[Uuid, int], bool]) -> Assig
     return found
 
 
-def _moved(current: Ownership, epoch: int, state: MemberState, assigned: Assignment, revoking: Assignment) -> Ownership:
+def _transition(
+    current: CurrentAssignment, epoch: int, state: MemberState, assigned: Assignment, revoking: Assignment
+) -> CurrentAssignment:
     if (epoch, state) == (current.epoch, current.state) and assigned == current.assigned:
         return current
-    return Ownership(
+    return CurrentAssignment(
         epoch=epoch,
         previous_epoch=current.epoch,
         state=state,
         assigned=assigned,
         revoking=revoking,
-        since=since_of(union(assigned, revoking), epoch, current.since),
+        since=assignment_epochs_of(union(assigned, revoking), epoch, current.since),
     )
 
 
-def since_of(held: Assignment, epoch: int, known: AssignmentEpochs) -> AssignmentEpochs:
+def assignment_epochs_of(held: Assignment, epoch: int, known: AssignmentEpochs) -> AssignmentEpochs:
     """Return the assignment epoch of each partition in `held`: the one in `known`, or else `epoch`."""
     return {
         topic_id: {partition: known.get(topic_id, {}).get(partition, epoch) for partition in partitions}

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping
 from typing import Final, assert_never
 
 from broker.coordinator.effects import Record
-from broker.coordinator.groups.consumer.assignments import NOTHING, Assignment, assignment_of, union
-from broker.coordinator.groups.consumer.reconciliation import MemberState, Ownership, since_of
+from broker.coordinator.groups.consumer.assignments import NO_PARTITIONS, Assignment, assignment_of, union
+from broker.coordinator.groups.consumer.reconciliation import CurrentAssignment, MemberState, assignment_epochs_of
 from broker.coordinator.groups.group import EMPTY
 from cluster.ids import Uuid
 from cluster.wire.codec import decode_versioned, encode_versioned
@@ -63,7 +63,7 @@ _VALUES: Final[Mapping[type, type[ConsumerGroupValue]]] = {
     ConsumerGroupRegularExpressionKey: ConsumerGroupRegularExpressionValue,
 }
 
-NOTHING_YET: Final = Ownership()
+UNASSIGNED: Final = CurrentAssignment()
 
 
 class ConsumerGroupState:
@@ -80,7 +80,7 @@ class ConsumerGroupState:
         #: The metadata that each member sent.
         self.members: dict[str, ConsumerGroupMemberMetadataValue] = {}
         #: Each member's current assignment. Members without one may be missing.
-        self.ownerships: dict[str, Ownership] = {}
+        self.ownerships: dict[str, CurrentAssignment] = {}
         #: Each member's target assignment. Members with an empty one may be missing.
         self.targets: dict[str, Assignment] = {}
         #: The topics of each pattern that members subscribe to.
@@ -90,16 +90,16 @@ class ConsumerGroupState:
         #: The member that may read each partition, including partitions that it is revoking.
         self._owners: dict[Uuid, dict[int, str]] = {}
         #: The number of members that subscribe to each topic by name.
-        self._named: Counter[str] = Counter()
+        self._subscribed_by_name: Counter[str] = Counter()
         self._subscribed_by_pattern: Counter[str] = Counter()
 
     # Derived values.
 
-    def ownership(self, member_id: str) -> Ownership:
-        return self.ownerships.get(member_id, NOTHING_YET)
+    def ownership(self, member_id: str) -> CurrentAssignment:
+        return self.ownerships.get(member_id, UNASSIGNED)
 
     def target(self, member_id: str) -> Assignment:
-        return self.targets.get(member_id, NOTHING)
+        return self.targets.get(member_id, NO_PARTITIONS)
 
     def owner(self, topic_id: Uuid, partition: int) -> str | None:
         """The member that may read a partition now."""
@@ -108,7 +108,7 @@ class ConsumerGroupState:
 
     def subscribed_topics(self) -> set[str]:
         """Return the names of all subscribed topics, whether they exist or not."""
-        names = set(self._named)
+        names = set(self._subscribed_by_name)
         for pattern in self._subscribed_by_pattern:
             names.update(self.patterns.get(pattern, ()))
         return names
@@ -117,7 +117,7 @@ class ConsumerGroupState:
         return self._subscribed_by_pattern.keys()
 
     def is_subscribed(self, topic: str) -> bool:
-        if topic in self._named:
+        if topic in self._subscribed_by_name:
             return True
         return any(topic in self.patterns.get(pattern, ()) for pattern in self._subscribed_by_pattern)
 
@@ -194,7 +194,7 @@ class ConsumerGroupState:
 
     def _count(self, member: ConsumerGroupMemberMetadataValue, step: int) -> None:
         for topic in member.subscribed_topic_names:
-            _add(self._named, topic, step)
+            _add(self._subscribed_by_name, topic, step)
         if member.subscribed_topic_regex:
             _add(self._subscribed_by_pattern, member.subscribed_topic_regex, step)
 
@@ -232,24 +232,24 @@ def rows_of(assignment: Assignment) -> list[AssignedTopicPartitions]:
     ]
 
 
-def _ownership_of(value: ConsumerGroupCurrentMemberAssignmentValue) -> Ownership:
+def _ownership_of(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssignment:
     assigned = assignment_of(value.assigned_partitions)
     revoking = assignment_of(value.partitions_pending_revocation)
     known: dict[Uuid, dict[int, int]] = {}
     for row in (*value.assigned_partitions, *value.partitions_pending_revocation):
         if len(row.assignment_epochs) == len(row.partitions):
             known.setdefault(row.topic_id, {}).update(zip(row.partitions, row.assignment_epochs, strict=True))
-    return Ownership(
+    return CurrentAssignment(
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,
         state=_state_of(value.state),
         assigned=assigned,
         revoking=revoking,
-        since=since_of(union(assigned, revoking), value.member_epoch, known),
+        since=assignment_epochs_of(union(assigned, revoking), value.member_epoch, known),
     )
 
 
-def ownership_value(ownership: Ownership) -> ConsumerGroupCurrentMemberAssignmentValue:
+def ownership_value(ownership: CurrentAssignment) -> ConsumerGroupCurrentMemberAssignmentValue:
     return ConsumerGroupCurrentMemberAssignmentValue(
         member_epoch=ownership.epoch,
         previous_member_epoch=ownership.previous_epoch,
@@ -259,7 +259,7 @@ def ownership_value(ownership: Ownership) -> ConsumerGroupCurrentMemberAssignmen
     )
 
 
-def _owned_rows(ownership: Ownership, part: Assignment) -> list[OwnedTopicPartitions]:
+def _owned_rows(ownership: CurrentAssignment, part: Assignment) -> list[OwnedTopicPartitions]:
     return [
         OwnedTopicPartitions(
             topic_id=topic_id,

@@ -20,7 +20,7 @@ from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.partition import ACKS_ALL, LeaderRole, Partition, ReplicationConfig
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
-from broker.requests.responses import Later, RequestContext
+from broker.requests.responses import DeferredResponse, RequestContext
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
@@ -114,12 +114,12 @@ class Nobody:
     partitions = ()
 
     def submit(self, key: str, event: object, waiter: Waiter) -> None:
-        waiter.refuse(ErrorCode.NOT_COORDINATOR)
+        waiter.fail(ErrorCode.NOT_COORDINATOR)
 
-    def ask(self, key: str, question: object, waiter: Waiter) -> None:
-        waiter.refuse(ErrorCode.NOT_COORDINATOR)
+    def query(self, key: str, question: object, waiter: Waiter) -> None:
+        waiter.fail(ErrorCode.NOT_COORDINATOR)
 
-    def ask_partition(self, partition: int, question: object, waiter: Waiter) -> None:
+    def query_partition(self, partition: int, question: object, waiter: Waiter) -> None:
         raise AssertionError("there is none")
 
 
@@ -200,7 +200,7 @@ class Replicas:
         self.storage_errors.append(error)
 
 
-class VerificationCheck(NamedTuple):
+class VerificationParams(NamedTuple):
     """A verification request to the transaction coordinator."""
 
     producer: TransactionalProducer
@@ -213,9 +213,9 @@ class SilentEnlistment:
     """Collects verification requests, which the test completes with `answer`."""
 
     def __init__(self) -> None:
-        self.questions: list[VerificationCheck] = []
+        self.questions: list[VerificationParams] = []
 
-    def ask(
+    def verify(
         self,
         producer: TransactionalProducer,
         partition: TopicPartition,
@@ -223,9 +223,9 @@ class SilentEnlistment:
         join: bool,
         done: Callable[[ErrorCode], None],
     ) -> None:
-        self.questions.append(VerificationCheck(producer, partition, join, done))
+        self.questions.append(VerificationParams(producer, partition, join, done))
 
-    def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationCheck:
+    def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationParams:
         """Complete the oldest verification request with `code`."""
         question = self.questions.pop(0)
         question.done(code)
@@ -357,7 +357,7 @@ class Broker:
             clock=self.clock,
             spawner=self.spawner,
             unsent_bytes=lambda: self.unsent_bytes,
-            more=(ProducerIdsApi(producer_ids=self.producer_ids(), transactions=Nobody()),),
+            extra_handlers=(ProducerIdsApi(producer_ids=self.producer_ids(), transactions=Nobody()),),
             txn_verifier=self.txn_verifier,
             client_quotas=self.client_quotas,
             read_stores=read_stores,
@@ -381,7 +381,7 @@ class Broker:
     def ask_later(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> "Awaited":
         """Return the pending result of a handler that defers its response."""
         answer = self.call(request, version, listener=listener)
-        assert isinstance(answer, Later)
+        assert isinstance(answer, DeferredResponse)
         return Awaited(answer)
 
     async def await_answer(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
@@ -394,7 +394,7 @@ class Broker:
 class Awaited:
     """Receives a deferred response."""
 
-    def __init__(self, later: Later[Any]) -> None:
+    def __init__(self, later: DeferredResponse[Any]) -> None:
         self.later = later
         self.responses: list[Any] = []
         later.deliver_to(self.responses.append)

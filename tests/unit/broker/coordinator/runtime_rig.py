@@ -15,7 +15,7 @@ from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.validator import AppendOrigin
 from broker.replication.partition import ACKS_ALL, Partition
 from broker.requests.registry import ApiTable
-from broker.requests.responses import Later, RequestContext
+from broker.requests.responses import DeferredResponse, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage, PartitionImage
@@ -157,7 +157,7 @@ class Rig:
 
     def ask_later(self, request: Request[Any], version: int) -> Awaited:
         answer = self.call(request, version)
-        assert isinstance(answer, Later)
+        assert isinstance(answer, DeferredResponse)
         return Awaited(answer)
 
 

@@ -21,7 +21,7 @@ def test_a_key_has_its_last_committed_write_in_any_order_of_transaction_ends(ste
     for offset, (action, producer_id, key) in enumerate([*steps, *(("abort", each, None) for each in (1, 2, 3))]):
         if action == "write" and producer_id is None:
             log[offset] = [key, "counts"]
-            waiting.overtake(key)
+            waiting.supersede(key)
             current[key] = offset
         elif action == "write":
             log[offset] = [key, producer_id]

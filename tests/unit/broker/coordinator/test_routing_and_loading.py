@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from broker.coordinator.loader import LogFold
+from broker.coordinator.loader import CompactedLog
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.routing import partition_for
 from cluster.errors import ErrorCode, KafkaError
@@ -49,12 +49,12 @@ def batch(*records: tuple[bytes | None, bytes | None], base_offset: int = 0) -> 
     )
 
 
-def left(fold: LogFold, size: int = 100) -> list[tuple[bytes, bytes]]:
+def left(fold: CompactedLog, size: int = 100) -> list[tuple[bytes, bytes]]:
     return [record for records in fold.slices(size) for record in records]
 
 
 def test_the_latest_value_of_each_key_is_kept_in_log_order() -> None:
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(batch((b"a", b"1"), (b"b", b"2")) + batch((b"c", b"3"), (b"a", b"4"), base_offset=2))
     fold.add(batch((b"b", None), (b"d", None), base_offset=4))
     assert left(fold) == [(b"c", b"3"), (b"a", b"4")]
@@ -62,7 +62,7 @@ def test_the_latest_value_of_each_key_is_kept_in_log_order() -> None:
 
 
 def test_slices_contain_each_record_once() -> None:
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(batch(*((b"%d" % number, b"") for number in range(10))))
     assert [len(list(records)) for records in fold.slices(4)] == [4, 4, 2]
     assert left(fold, 3) == left(fold, 10)
@@ -86,7 +86,7 @@ def end(control_type: ControlType, producer: Producer = READERS) -> bytes:
 
 
 def test_writes_of_an_aborted_transaction_are_dropped():
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(batch((b"offset", b"5")))
     fold.add(transactional((b"offset", b"99")) + end(ControlType.ABORT))
     assert left(fold) == [(b"offset", b"5")]
@@ -94,7 +94,7 @@ def test_writes_of_an_aborted_transaction_are_dropped():
 
 
 def test_writes_of_a_transaction_apply_on_commit():
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(batch((b"offset", b"5"), (b"gone", b"1")))
     fold.add(transactional((b"offset", b"99"), (b"gone", None)))
     assert left(fold) == [(b"offset", b"5"), (b"gone", b"1")]
@@ -103,7 +103,7 @@ def test_writes_of_a_transaction_apply_on_commit():
 
 
 def test_writes_of_an_open_transaction_stay_pending():
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(batch((b"offset", b"5")) + transactional((b"offset", b"98"), (b"offset", b"99")))
     assert left(fold) == [(b"offset", b"5")]
     assert list(fold.open) == [(READERS, b"offset", b"99")]
@@ -111,7 +111,7 @@ def test_writes_of_an_open_transaction_stay_pending():
 
 def test_a_later_epoch_of_the_producer_may_end_its_transaction():
     """This is how a coordinator fences a producer that timed out."""
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(transactional((b"offset", b"99")) + end(ControlType.ABORT, Producer(7, 1)))
     assert list(fold.open) == []
 
@@ -119,7 +119,7 @@ def test_a_later_epoch_of_the_producer_may_end_its_transaction():
 def test_a_transactional_write_is_ordered_by_its_own_offset():
     """The offset of the marker is irrelevant: a write between the value and its marker is newer."""
     others = Producer(8, 0)
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(transactional((b"a", b"1"), (b"b", b"1"), (b"c", b"1")) + batch((b"a", b"2"), (b"b", None)))
     fold.add(transactional((b"c", b"2"), producer=others) + end(ControlType.COMMIT, others) + end(ControlType.COMMIT))
     assert left(fold) == [(b"a", b"2"), (b"c", b"2")]
@@ -128,7 +128,7 @@ def test_a_transactional_write_is_ordered_by_its_own_offset():
 
 def test_a_record_without_a_key_is_corrupt() -> None:
     with pytest.raises(KafkaError) as caught:
-        LogFold().add(batch((None, b"")))
+        CompactedLog().add(batch((None, b"")))
     assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
 
 
@@ -152,7 +152,7 @@ def test_the_fold_decodes_records_like_the_standard_decoder(
         expected.pop(record.key, None)
         if record.value is not None:
             expected[record.key] = record.value
-    fold = LogFold()
+    fold = CompactedLog()
     fold.add(data)
     assert left(fold) == list(expected.items())
 
@@ -162,7 +162,7 @@ def test_the_fold_decodes_records_like_the_standard_decoder(
 def test_garbage_after_a_header_is_rejected_or_parsed_in_bounded_time(noise: bytes, record_count: int) -> None:
     header = parse_header(build_batch([NewRecord(b"k", b"v", 0)]))
     data = bytes(assemble(header._replace(record_count=record_count), noise))
-    fold = LogFold()
+    fold = CompactedLog()
     try:
         fold.add(data)
     except KafkaError:

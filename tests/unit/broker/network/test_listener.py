@@ -76,7 +76,7 @@ async def test_a_connection_over_the_limit_is_rejected_and_the_others_stay_open(
     assert third.transport.aborted
     assert not first.transport.closed
     assert len(owner) == 2
-    assert "turned away" in caplog.text
+    assert "connection rejected" in caplog.text
     third.connection.connection_lost(None)
     second.connection.connection_lost(None)
     assert not Opened(owner, clock).transport.closed

@@ -9,7 +9,7 @@ import pytest
 from broker.network.connection import ClientConnection, ConnectionLimits
 from broker.network.sasl_session import LOGIN_MS_MAX, SaslAuthenticator
 from broker.security.login import Mechanism
-from broker.security.login_backoff import FREE_FAILURES, WAIT_MAX, LoginBackoff
+from broker.security.login_backoff import DELAY_INTERVALS_MAX, FREE_FAILURES, LoginBackoff
 from broker.security.plain import PlainExchange
 from cluster.errors import ErrorCode
 from cluster.wire.headers import decode_response
@@ -25,7 +25,7 @@ from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import Client, frames, heartbeat, on_loop, sent
 
 FAILURE_MS = 100
-RIGHT, WRONG = b"\0alice\0alice-secret", b"\0alice\0wrong"
+RIGHT, INVALID_CREDENTIALS = b"\0alice\0alice-secret", b"\0alice\0wrong"
 
 ResponseT = TypeVar("ResponseT", bound=Response)
 
@@ -45,7 +45,7 @@ class Guest(Client):
             mechanisms=self._mechanisms,
             limits=ConnectionLimits(request_bytes=1000, queued_bytes=1000, requests=1),
             backoff=self._patience,
-            failure_ms=FAILURE_MS,
+            failure_delay_ms=FAILURE_MS,
             clock=self.clock,
         ).receive(connection)
 
@@ -86,7 +86,7 @@ async def test_other_requests_are_rejected_before_authentication() -> None:
         assert guest.transport.closed
         assert guest.handlers.seen == []
         (complaint,) = guest.owner.complaints
-        assert "Heartbeat is not answered, as the client has not logged in" in complaint
+        assert "Heartbeat is rejected because the client has not logged in" in complaint
         assert "security.protocol=SASL_PLAINTEXT" in complaint
 
 
@@ -108,7 +108,7 @@ async def test_large_requests_are_accepted_after_authentication() -> None:
 @on_loop
 async def test_a_failure_response_is_delayed_and_closes_the_connection() -> None:
     guest = Guest()
-    guest.send(shake() + prove(WRONG) + prove())
+    guest.send(shake() + prove(INVALID_CREDENTIALS) + prove())
     assert guest.answered == [1]
     await guest.after(FAILURE_MS - 1)
     assert guest.answered == [1]
@@ -128,7 +128,7 @@ async def test_a_failure_response_is_delayed_and_closes_the_connection() -> None
 @on_loop
 async def test_a_disconnect_cancels_the_delayed_failure_response() -> None:
     guest = Guest()
-    guest.send(shake() + prove(WRONG))
+    guest.send(shake() + prove(INVALID_CREDENTIALS))
     guest.lose()
     assert guest.clock.pending == 0
 
@@ -149,7 +149,7 @@ async def test_a_client_that_does_not_authenticate_in_time_is_disconnected() -> 
     guest.send(shake())
     await guest.after(LOGIN_MS_MAX)
     assert guest.transport.closed
-    assert "nobody logged in within 60 s" in guest.owner.complaints[0]
+    assert "the client did not log in within 60 s" in guest.owner.complaints[0]
 
 
 # SaslHandshake version 0: raw tokens without a request header.
@@ -164,7 +164,7 @@ async def test_raw_tokens_are_accepted_after_handshake_version_0() -> None:
 
 
 @on_loop
-@pytest.mark.parametrize("token", [WRONG, b"", prove()[4:]])
+@pytest.mark.parametrize("token", [INVALID_CREDENTIALS, b"", prove()[4:]])
 async def test_a_wrong_raw_token_gets_no_response(token: bytes) -> None:
     guest = Guest()
     guest.send(shake(0) + alone(token) + heartbeat(3))
@@ -197,7 +197,7 @@ async def test_a_session_expires_unless_the_client_reauthenticates() -> None:
     guest.send(heartbeat(7))
     assert guest.transport.closed
     assert guest.answered[-1] == 6
-    assert "the session is over" in guest.owner.complaints[0]
+    assert "the session has expired" in guest.owner.complaints[0]
 
 
 @on_loop
@@ -209,7 +209,7 @@ async def test_an_unsolicited_token_changes_nothing() -> None:
 
 @on_loop
 async def test_a_failed_reauthentication_closes_the_connection() -> None:
-    for again in (prove(WRONG), shake(0)):
+    for again in (prove(INVALID_CREDENTIALS), shake(0)):
         guest = Guest()
         guest.send(shake() + prove())
         guest.send(again if again == shake(0) else shake() + again)
@@ -228,11 +228,11 @@ async def test_an_address_with_many_failed_logins_is_delayed_but_can_log_in() ->
     guest = Guest(backoff)
     guest.send(shake() + prove() + heartbeat(3))
     assert guest.answered == [1]
-    await guest.after(WAIT_MAX * FAILURE_MS)
+    await guest.after(DELAY_INTERVALS_MAX * FAILURE_MS)
     assert guest.answered == [1, 2, 3]
     wrong = Guest(backoff)
-    wrong.send(shake() + prove(WRONG))
-    await wrong.after(WAIT_MAX * FAILURE_MS)
+    wrong.send(shake() + prove(INVALID_CREDENTIALS))
+    await wrong.after(DELAY_INTERVALS_MAX * FAILURE_MS)
     assert wrong.answered == [1, 2]
     assert wrong.transport.closed
 
@@ -241,7 +241,7 @@ async def test_an_address_with_many_failed_logins_is_delayed_but_can_log_in() ->
 async def test_failed_logins_are_counted_across_connections() -> None:
     backoff = LoginBackoff(FAILURE_MS)
     for _ in range(FREE_FAILURES + 1):
-        Guest(backoff).send(shake() + prove(WRONG))
+        Guest(backoff).send(shake() + prove(INVALID_CREDENTIALS))
     assert backoff.wait_ms("10.0.0.9", 1000) == FAILURE_MS
 
 

@@ -11,7 +11,7 @@ from broker.network.connection import ClientConnection, ConnectionLimits, Connec
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, serves
-from broker.requests.responses import Answer, CloseConnection, Later, RequestContext
+from broker.requests.responses import CloseConnection, DeferredResponse, HandlerResult, RequestContext
 from cluster.seams import Buffer, Payload
 from cluster.wire.codec import records_view
 from cluster.wire.headers import decode_correlation_id, encode_request
@@ -116,14 +116,14 @@ class Owner:
     def on_close(self, connection: ClientConnection) -> None:
         self.open.remove(connection)
 
-    def on_unsent(self, change: int) -> None:
+    def add_unsent_bytes(self, change: int) -> None:
         self.unsent_bytes += change
 
     def complain(self, text: str) -> None:
         self.complaints.append(text)
 
 
-class Held(Later[SyncGroupResponse]):
+class Held(DeferredResponse[SyncGroupResponse]):
     """A SyncGroup response that stays pending until the test calls `finish`."""
 
     def __init__(self, name: str) -> None:
@@ -161,7 +161,7 @@ class Handlers:
         return HeartbeatResponse()
 
     @serves(SYNC_GROUP, "0-5")
-    def later(self, request: SyncGroupRequest, context: RequestContext) -> Answer[SyncGroupResponse]:
+    def later(self, request: SyncGroupRequest, context: RequestContext) -> HandlerResult[SyncGroupResponse]:
         self.seen.append(request.group_id)
         self.held.append(Held(request.group_id))
         return self.held[-1]
@@ -180,7 +180,7 @@ class Handlers:
         )
 
     @serves(PRODUCE, "3-11", advertised_from=0)
-    def silent(self, request: ProduceRequest, context: RequestContext) -> Answer[ProduceResponse]:
+    def silent(self, request: ProduceRequest, context: RequestContext) -> HandlerResult[ProduceResponse]:
         self.seen.append("produce")
         for topic in request.topic_data:
             if topic.name == "broken":

@@ -106,4 +106,4 @@ def test_buckets_of_arbitrary_client_ids_are_evicted_when_they_have_no_deficit()
 def test_a_connection_rate_quota_applies_per_address():
     of_all = ClientQuotas()
     of_all.follow({_entity(ip="10.0.0.1"): {"connection_creation_rate": 5.0}})
-    assert (of_all.connections_a_second("10.0.0.1"), of_all.connections_a_second("10.0.0.2")) == (5.0, None)
+    assert (of_all.connection_rate_limit("10.0.0.1"), of_all.connection_rate_limit("10.0.0.2")) == (5.0, None)

@@ -20,9 +20,9 @@ def _connection_quotas(client_quotas: ClientQuotas | None = None, **settings: st
 
 
 def _come(admission: ConnectionQuotas, visitor: ConnectionSource, now_ms: int = 0) -> bool:
-    may = not admission.refusal(visitor, now_ms)
+    may = not admission.rejection_reason(visitor, now_ms)
     if may:
-        admission.enter(visitor, now_ms)
+        admission.add(visitor, now_ms)
     return may
 
 
@@ -30,7 +30,7 @@ def test_connections_per_address_are_limited_with_overrides():
     admission = _connection_quotas(max_connections_per_ip="1", max_connections_per_ip_overrides="10.0.0.2:2")
     assert [_come(admission, HERE), _come(admission, HERE)] == [True, False]
     assert [_come(admission, THERE) for _ in range(3)] == [True, True, False]
-    admission.leave(HERE)
+    admission.remove(HERE)
     assert _come(admission, HERE)
 
 
@@ -38,7 +38,7 @@ def test_listener_limits_apply_in_addition_to_broker_limits():
     admission = _connection_quotas(max_connections="3", listener_name_ssl_max_connections="1")
     assert [_come(admission, ELSEWHERE) for _ in range(2)] == [True, False]
     assert [_come(admission, HERE) for _ in range(3)] == [True, True, False]
-    assert "3 connections are open" in admission.refusal(HERE, 0)
+    assert "3 connections are open" in admission.rejection_reason(HERE, 0)
 
 
 def test_the_system_socket_limit_applies_regardless_of_config():

@@ -3,7 +3,7 @@
 import pytest
 
 from broker.quotas.client_quotas import ClientQuotas
-from broker.quotas.request_throttle import WRITE_WAIT_MS_MAX, RequestThrottle
+from broker.quotas.request_throttle import PRODUCE_DELAY_MS_MAX, RequestThrottle
 from broker.requests.responses import RequestContext
 from cluster.security.principals import user
 from cluster.security.quotas import QuotaEntity, QuotaPart
@@ -102,7 +102,7 @@ def test_a_produce_waits_for_its_quota_for_a_bounded_time():
         assert second.throttle_time_ms(now_ms) > 0
         now_ms += second.throttle_time_ms(now_ms)
         waits += 1
-    assert (now_ms, waits) == (WRITE_WAIT_MS_MAX, 1)
+    assert (now_ms, waits) == (PRODUCE_DELAY_MS_MAX, 1)
 
 
 def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
@@ -119,5 +119,5 @@ def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
 def test_event_loop_time_counts_toward_the_request_quota():
     """10% of one second is 100 ms."""
     throttle = RequestThrottle(_limited(request_percentage=10))
-    throttle.on_work(300, throttle.of(_context(), 0), 0)
+    throttle.on_request_time(300, throttle.of(_context(), 0), 0)
     assert throttle.throttle_time_ms(0) == 2800

@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from broker.security.audit_log import CLIENT_LINES_MAX, LINES_MAX, SPAN_MS, AuditLog
+from broker.security.audit_log import CLIENT_LINES_MAX, INTERVAL_MS, LINES_MAX, AuditLog
 from cluster.security.acls import AclOperation, AclResourceType
 from tests.unit.broker.api.rig import StillClock
 
@@ -22,13 +22,13 @@ def told(caplog: Log) -> Log:
 
 
 def test_a_line_has_principal_host_operation_and_resource(told: Log) -> None:
-    AuditLog(StillClock()).tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
+    AuditLog(StillClock()).log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert told.messages == ["refused: principal='User:alice' host='10.0.0.9' operation=READ resource=TOPIC:'orders'"]
 
 
 def test_names_are_escaped_and_cannot_forge_a_line(told: Log) -> None:
     name = "x\nrefused: principal='User:bob' \x1b[2J\u202e" + "y" * 10_000
-    AuditLog(StillClock()).tell("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
+    AuditLog(StillClock()).log_denial("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
     (line,) = told.messages
     assert line.isprintable()
     assert len(line) < 1000
@@ -39,10 +39,10 @@ def test_repeated_denials_are_logged_once_per_interval(told: Log) -> None:
     clock = StillClock()
     refusals = AuditLog(clock)
     for _ in range(1000):
-        refusals.tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
+        refusals.log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert len(told.messages) == 1
-    clock.advance(SPAN_MS)
-    refusals.tell("User:alice", "10.0.0.9", READ, TOPIC, "orders")
+    clock.advance(INTERVAL_MS)
+    refusals.log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert len(told.messages) == 2
 
 
@@ -50,12 +50,12 @@ def test_one_client_cannot_suppress_the_denials_of_others(told: Log) -> None:
     clock = StillClock()
     refusals = AuditLog(clock)
     for number in range(1000):
-        refusals.tell("User:alice", "10.0.0.9", READ, TOPIC, f"topic-{number}")
+        refusals.log_denial("User:alice", "10.0.0.9", READ, TOPIC, f"topic-{number}")
     assert len(told.messages) == CLIENT_LINES_MAX
-    refusals.tell("User:bob", "10.0.0.9", READ, TOPIC, "orders")
+    refusals.log_denial("User:bob", "10.0.0.9", READ, TOPIC, "orders")
     assert told.messages[-1].endswith(
         f"resource=TOPIC:'orders' ({1000 - CLIENT_LINES_MAX} other refusals were left out)"
     )
     for number in range(1000):
-        refusals.tell(f"User:{number}", "10.0.0.9", READ, TOPIC, "orders")
+        refusals.log_denial(f"User:{number}", "10.0.0.9", READ, TOPIC, "orders")
     assert len(told.messages) == LINES_MAX

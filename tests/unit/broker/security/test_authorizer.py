@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.security import authorizer
-from broker.security.authorizer import CLUSTER, EVERYTHING, AccessRules, Authorizer, Subject, access_rules
+from broker.security.authorizer import ALL_OPERATIONS, CLUSTER, AccessRules, Authorizer, Subject, access_rules
 from cluster.config.properties import BrokerProperties
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission, covers
 from cluster.security.principals import EVERYBODY, node
@@ -91,13 +91,13 @@ def test_super_users_and_nodes_may_do_everything() -> None:
     denied = frozenset((entry("*", AclOperation.ALL, deny=True, principal=EVERYBODY),))
     decides = Authorizer(denied, AccessRules(super_users=frozenset((ALICE,))))
     for principal in (ALICE, node("broker-2")):
-        assert decides.subject(principal, HOST).operations((TOPIC, "orders")) == EVERYTHING
-        assert decides.subject(principal, HOST).may_somewhere(AclOperation.WRITE, TOPIC)
+        assert decides.subject(principal, HOST).operations((TOPIC, "orders")) == ALL_OPERATIONS
+        assert decides.subject(principal, HOST).may_on_any_resource(AclOperation.WRITE, TOPIC)
     assert not decides.subject("User:bob", HOST).operations((TOPIC, "orders"))
 
 
 def test_resources_without_acls_can_be_open_by_default() -> None:
-    rules = AccessRules(open_by_default=True)
+    rules = AccessRules(allow_if_no_acl=True)
     entries = (entry("orders", principal="User:bob"), entry("in", prefixed=True, principal="User:bob", host="9.9.9.9"))
     for name, expected in (("orders", False), ("invoices", False), ("other", True), ("i", True)):
         assert may(alice(*entries, rules=rules), name) is expected, name
@@ -151,7 +151,7 @@ def test_an_idempotent_producer_needs_one_topic_that_it_may_write_to() -> None:
         ((entry("ord", write, prefixed=True), entry("ord", write, deny=True)), True),
         ((entry("orders", write), entry("o", AclOperation.READ, deny=True, prefixed=True)), True),
     ):
-        assert alice(*entries).may_somewhere(write, TOPIC) is expected, entries
+        assert alice(*entries).may_on_any_resource(write, TOPIC) is expected, entries
 
 
 NAMES = ("a", "ab", "abc", "b", "*")
@@ -167,19 +167,19 @@ ENTRIES = st.builds(
 
 
 @given(st.frozensets(ENTRIES, max_size=12), st.booleans())
-def test_decisions_match_a_scan_of_all_acls(acls: frozenset[Acl], open_by_default: bool) -> None:
-    subject = alice(*acls, rules=AccessRules(open_by_default=open_by_default))
+def test_decisions_match_a_scan_of_all_acls(acls: frozenset[Acl], allow_if_no_acl: bool) -> None:
+    subject = alice(*acls, rules=AccessRules(allow_if_no_acl=allow_if_no_acl))
     for name in (*NAMES, "abcd", "c"):
         for operation in AclOperation:
             if operation not in (AclOperation.ANY, AclOperation.ALL):
-                expected = _looked_up(acls, name, operation, open_by_default)
+                expected = _looked_up(acls, name, operation, allow_if_no_acl)
                 assert subject.may(operation, (TOPIC, name)) is expected, (name, operation)
 
 
-def _looked_up(acls: Collection[Acl], name: str, operation: AclOperation, open_by_default: bool) -> bool:
+def _looked_up(acls: Collection[Acl], name: str, operation: AclOperation, allow_if_no_acl: bool) -> bool:
     covering = [acl for acl in acls if covers(acl, name)]
     if not covering:
-        return open_by_default
+        return allow_if_no_acl
     allows = False
     for acl in covering:
         if acl.principal == "User:bob" or acl.host == "192.168.0.1":
@@ -198,7 +198,7 @@ def _looked_up(acls: Collection[Acl], name: str, operation: AclOperation, open_b
 
 def test_the_decision_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients choose resource names, and on some listeners also user names."""
-    monkeypatch.setattr(authorizer, "REMEMBERED_MAX", 100)
+    monkeypatch.setattr(authorizer, "CACHED_RESULTS_MAX", 100)
     monkeypatch.setattr(authorizer, "SUBJECTS_MAX", 10)
     decides = Authorizer(frozenset((entry("a", prefixed=True, principal=EVERYBODY),)), AccessRules())
     for number in range(1000):
@@ -206,7 +206,7 @@ def test_the_decision_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         assert may(subject, f"a{number}")
         assert not may(subject, f"b{number}" * 100)
         assert len(decides.subjects) <= 10
-        assert sum(len(known._known) for known in decides.subjects.values()) <= 100
+        assert sum(len(known._allowed) for known in decides.subjects.values()) <= 100
 
 
 def test_without_an_authorizer_there_are_no_rules() -> None:

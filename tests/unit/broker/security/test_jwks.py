@@ -99,7 +99,7 @@ async def test_failed_fetches_are_retried_with_backoff(
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
     await turn()
-    assert "nobody can log in by OAUTHBEARER: no route" in caplog.text
+    assert "OAUTHBEARER logins are not possible yet: no route" in caplog.text
     for pause_ms in (100, 200, 400, 400):
         asked = issuer.asked
         clock.advance(pause_ms - 1)
@@ -115,7 +115,7 @@ async def test_failed_fetches_are_retried_with_backoff(
     issuer.names = None
     clock.advance(SETTINGS.refresh_ms)
     await turn()
-    assert "the 1 known ones stay" in caplog.text
+    assert "the 1 cached keys stay" in caplog.text
     assert names(keys) == ["key"]
     task.cancel()
 
@@ -156,7 +156,7 @@ async def test_a_token_with_an_unknown_key_is_validated_only_after_a_refresh(pub
     await guest.after(UNDECIDED_MS_MAX)
     if outcome == "closed":
         assert (guest.answered, guest.transport.closed) == ([1], True)
-        assert "the keys could not be read again" in guest.owner.complaints[0]
+        assert "the keys could not be refreshed" in guest.owner.complaints[0]
     else:
         assert guest.answered == [1, 2]
         assert (b"invalid_token" in guest.last(SaslAuthenticateResponse, 1).auth_bytes) == (outcome == "refused")

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.security.login import Challenge, Exchange, LoggedIn, Login, Mechanism, Proven, Refused
+from broker.security.login import Authenticated, Challenge, Exchange, LoggedIn, Login, LoginFailure, Mechanism
 from broker.security.plain import PlainExchange
 from cluster.errors import ErrorCode
 
@@ -19,11 +19,15 @@ class Asking:
         self._name = ""
         self._until_ms = until_ms
 
-    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Proven | Refused:
+    def on_token(self, token: bytes, wall_ms: int) -> Challenge | Authenticated | LoginFailure:
         if not self._name:
             self._name = token.decode()
             return Challenge(b"really?")
-        return Proven(self._name, b"welcome", self._until_ms) if token == b"yes" else Refused("no", "it said no")
+        return (
+            Authenticated(self._name, b"welcome", self._until_ms)
+            if token == b"yes"
+            else LoginFailure("no", "it said no")
+        )
 
 
 def login(session_ms: int = 0, until_ms: int | None = None) -> Login:
@@ -38,8 +42,8 @@ def login(session_ms: int = 0, until_ms: int | None = None) -> Login:
     )
 
 
-def refusal(step: object) -> Refused:
-    assert isinstance(step, Refused)
+def refusal(step: object) -> LoginFailure:
+    assert isinstance(step, LoginFailure)
     return step
 
 
@@ -58,7 +62,7 @@ def test_a_token_without_a_mechanism_is_refused() -> None:
 def test_a_disabled_mechanism_is_rejected_with_the_enabled_mechanisms() -> None:
     found = refusal(login().on_handshake("GSS\nAPI" * 100))
     assert found.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM
-    assert "enabled: PLAIN, ASKING" in found.reason
+    assert "enabled mechanisms are PLAIN, ASKING" in found.reason
     assert len(found.reason) < 200
     assert "\n" not in found.reason
 
@@ -94,7 +98,7 @@ def test_reauthentication_cannot_change_the_principal() -> None:
     way = logged_in(login())
     way.on_handshake("PLAIN")
     found = refusal(way.on_token(b"\0bob\0bob-secret", NOW_MS))
-    assert "Cannot change principals" in found.told
+    assert "Cannot change principals" in found.client_message
     assert "from User:alice to User:bob" in found.reason
     assert way.principal == "User:alice"
 
@@ -105,7 +109,7 @@ def test_reauthentication_cannot_change_the_mechanism() -> None:
     """
     way = logged_in(login())
     assert way.on_handshake("ASKING") is None
-    assert "not supported for re-authentication" in refusal(way.on_token(b"alice", NOW_MS)).told
+    assert "not supported for re-authentication" in refusal(way.on_token(b"alice", NOW_MS)).client_message
 
 
 @pytest.mark.parametrize(
@@ -133,13 +137,13 @@ def test_a_session_ends_no_later_than_its_credentials_expire(
 # PLAIN.
 
 
-def plain(token: bytes) -> Proven | Refused:
+def plain(token: bytes) -> Authenticated | LoginFailure:
     return PlainExchange(USERS).on_token(token, NOW_MS)
 
 
 @pytest.mark.parametrize("token", ["\0alice\0alice-secret", "alice\0alice\0alice-secret", "\0zoë\0ключ"])
 def test_plain_accepts_a_name_and_its_password(token: str) -> None:
-    assert plain(token.encode()) == Proven(token.split("\0")[1])
+    assert plain(token.encode()) == Authenticated(token.split("\0")[1])
 
 
 @pytest.mark.parametrize(
@@ -152,16 +156,16 @@ def test_plain_accepts_a_name_and_its_password(token: str) -> None:
 )  # fmt: skip
 def test_plain_refuses_everything_else(token: bytes) -> None:
     found = refusal(plain(token))
-    assert "secret" not in found.told + found.reason
+    assert "secret" not in found.client_message + found.reason
 
 
 def test_an_unknown_user_gets_the_same_error_as_a_wrong_password() -> None:
     """The log also omits the name, because users sometimes type their password as the name."""
     nobody, wrong = refusal(plain(b"\0hunter2\0x")), refusal(plain(b"\0alice\0x"))
-    assert (nobody.told, nobody.code) == (wrong.told, wrong.code)
+    assert (nobody.client_message, nobody.code) == (wrong.client_message, wrong.code)
     assert "hunter2" not in nobody.reason
 
 
 @given(st.binary())
 def test_plain_rejects_arbitrary_bytes(token: bytes) -> None:
-    assert isinstance(plain(token), Refused)
+    assert isinstance(plain(token), LoginFailure)

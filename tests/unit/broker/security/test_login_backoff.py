@@ -1,6 +1,6 @@
 """Many failed logins from an address cause a temporary backoff for that address only."""
 
-from broker.security.login_backoff import ADDRESSES_MAX, FREE_FAILURES, WAIT_MAX, LoginBackoff
+from broker.security.login_backoff import ADDRESSES_MAX, DELAY_INTERVALS_MAX, FREE_FAILURES, LoginBackoff
 
 INTERVAL_MS = 100
 
@@ -18,7 +18,7 @@ def test_a_few_failures_have_no_consequence() -> None:
 
 def test_each_further_failure_increases_the_backoff_up_to_a_limit() -> None:
     assert failing(FREE_FAILURES + 3).wait_ms("10.0.0.1", 0) == 3 * INTERVAL_MS
-    assert failing(1000).wait_ms("10.0.0.1", 0) == WAIT_MAX * INTERVAL_MS
+    assert failing(1000).wait_ms("10.0.0.1", 0) == DELAY_INTERVALS_MAX * INTERVAL_MS
 
 
 def test_other_addresses_are_not_affected() -> None:

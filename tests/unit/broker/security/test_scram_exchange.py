@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.security.login import Challenge, Proven, Refused
-from broker.security.scram import CredentialForm, ScramExchange
+from broker.security.login import Authenticated, Challenge, LoginFailure
+from broker.security.scram import CredentialParams, ScramExchange
 from cluster.security.scram import ScramCredential, ScramMechanism, credential, keyed, salted_password
 
 SHA_256, SHA_512 = ScramMechanism
@@ -31,8 +31,8 @@ class Users:
     def decoy_key(self) -> bytes:
         return self._key
 
-    def usual_form(self, mechanism: ScramMechanism) -> CredentialForm:
-        return CredentialForm()
+    def most_common_params(self, mechanism: ScramMechanism) -> CredentialParams:
+        return CredentialParams()
 
 
 def exchange(users: Users, mechanism: ScramMechanism = SHA_256) -> ScramExchange:
@@ -59,7 +59,7 @@ def begun(way: ScramExchange, first: str) -> bytes:
 
 def outcome(
     users: Users, first: str, password: str, spoil: Callable[[str], str] = str, header: str = "n,,"
-) -> Proven | Refused:
+) -> Authenticated | LoginFailure:
     way = exchange(users)
     step = way.on_token(spoil(last(first, begun(way, first), password, header=header)).encode(), 0)
     assert not isinstance(step, Challenge)
@@ -81,7 +81,7 @@ def test_the_rfc_example_succeeds() -> None:
     final = (
         b"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
     )
-    assert way.on_token(final, 0) == Proven("user", b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+    assert way.on_token(final, 0) == Authenticated("user", b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
 
 
 @pytest.mark.parametrize("mechanism", ScramMechanism)
@@ -89,19 +89,19 @@ def test_the_correct_password_is_accepted(mechanism: ScramMechanism) -> None:
     way = exchange(Users("alice"), mechanism)
     first = "n,,n=alice,r=client,some=extension"
     step = way.on_token(last(first, begun(way, first), "ecila", mechanism).encode(), 0)
-    assert isinstance(step, Proven)
+    assert isinstance(step, Authenticated)
     assert step.name == "alice"
 
 
 @pytest.mark.parametrize(("written", "name"), [("a=2Cb=3D", "a,b="), ("zoë", "zoë"), ("a b\n", "a b\n")])
 def test_names_may_contain_special_characters(written: str, name: str) -> None:
-    assert isinstance(outcome(Users(name), f"n,,n={written},r=client", name[::-1]), Proven)
+    assert isinstance(outcome(Users(name), f"n,,n={written},r=client", name[::-1]), Authenticated)
 
 
 def test_the_authorization_id_must_match_the_user() -> None:
     users = Users("alice", "bob")
-    assert isinstance(outcome(users, "y,a=alice,n=alice,r=client", "ecila", header="y,a=alice,"), Proven)
-    assert isinstance(outcome(users, "n,a=bob,n=alice,r=client", "ecila", header="n,a=bob,"), Refused)
+    assert isinstance(outcome(users, "y,a=alice,n=alice,r=client", "ecila", header="y,a=alice,"), Authenticated)
+    assert isinstance(outcome(users, "n,a=bob,n=alice,r=client", "ecila", header="n,a=bob,"), LoginFailure)
 
 
 @pytest.mark.parametrize(
@@ -111,18 +111,18 @@ def test_the_authorization_id_must_match_the_user() -> None:
         (lambda text: text.replace("clientserver", "xclientserver"), "belongs to another login"),
         (lambda text: text.replace("clientserver", "clientclientserver"), "librdkafka before 2.6.1"),
         (lambda text: text.replace("biws", "eSws"), "belongs to another login"),
-        (lambda text: text.replace("biws", "p"), "cannot be read"),
-        (lambda text: text.partition(",p=")[0], "cannot be read"),
-        (lambda text: text.partition(",p=")[0] + ",p=", "cannot be read"),
+        (lambda text: text.replace("biws", "p"), "is malformed"),
+        (lambda text: text.partition(",p=")[0], "is malformed"),
+        (lambda text: text.partition(",p=")[0] + ",p=", "is malformed"),
         (lambda text: text.partition(",p=")[0] + ",p=AAAA", "wrong length"),
         (lambda text: text.partition(",p=")[0] + ",p=" + "A" * 43 + "=", "wrong password for user 'alice'"),
         (lambda text: text.replace(",p=", ",new=extension,p="), "wrong password"),
-        (lambda text: "", "cannot be read"),
+        (lambda text: "", "is malformed"),
     ],
 )
 def test_an_invalid_final_message_is_rejected(spoil: Callable[[str], str], reason: str) -> None:
     found = outcome(Users("alice"), "n,,n=alice,r=client", "ecila", spoil)
-    assert isinstance(found, Refused)
+    assert isinstance(found, LoginFailure)
     assert reason in found.reason
 
 
@@ -134,7 +134,7 @@ def test_an_invalid_final_message_is_rejected(spoil: Callable[[str], str], reaso
     ],
 )  # fmt: skip
 def test_an_invalid_first_message_is_rejected(first: str) -> None:
-    assert isinstance(exchange(Users("alice")).on_token(first.encode("latin-1"), 0), Refused)
+    assert isinstance(exchange(Users("alice")).on_token(first.encode("latin-1"), 0), LoginFailure)
 
 
 def test_an_unknown_user_is_indistinguishable_from_a_wrong_password() -> None:
@@ -146,15 +146,15 @@ def test_an_unknown_user_is_indistinguishable_from_a_wrong_password() -> None:
     assert salts[0] != begun(exchange(Users(key=b"of another")), nobody)
     assert len(salts[0]) == len(begun(exchange(users), "n,,n=alice,r=client"))
     found, wrong = outcome(users, nobody, "ydobon"), outcome(users, "n,,n=alice,r=client", "wrong")
-    assert isinstance(found, Refused)
-    assert isinstance(wrong, Refused)
-    assert (found.told, found.code) == (wrong.told, wrong.code)
+    assert isinstance(found, LoginFailure)
+    assert isinstance(wrong, LoginFailure)
+    assert (found.client_message, found.code) == (wrong.client_message, wrong.code)
     assert "nobody" not in found.reason
 
 
 def test_a_delegation_token_is_rejected_as_an_unknown_user() -> None:
     found = outcome(Users("alice"), "n,,n=alice,r=client,tokenauth=true", "ecila")
-    assert isinstance(found, Refused)
+    assert isinstance(found, LoginFailure)
     assert found.reason == "there is no such user"
 
 
@@ -162,4 +162,4 @@ def test_a_delegation_token_is_rejected_as_an_unknown_user() -> None:
 def test_arbitrary_messages_are_rejected(first: str, second: str) -> None:
     way = exchange(Users("a"))
     if isinstance(way.on_token(first.encode("latin-1"), 0), Challenge):
-        assert isinstance(way.on_token(second.encode("latin-1"), 0), Refused)
+        assert isinstance(way.on_token(second.encode("latin-1"), 0), LoginFailure)

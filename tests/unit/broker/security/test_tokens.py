@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.security.login import Challenge, Proven, Refused
-from broker.security.oauthbearer import OAuthBearerExchange, TokenRefused
+from broker.security.login import Authenticated, Challenge, LoginFailure
+from broker.security.oauthbearer import InvalidToken, OAuthBearerExchange
 from broker.security.tokens import SignedTokens, UnsignedTokens, VerificationKey, read_key_set
 from cluster.config.sasl import KeySetSettings, TokenSettings
 
@@ -53,7 +53,7 @@ class Published:
 KEYS = Published(published())
 
 
-def judged(token: str, settings: TokenSettings = SETTINGS, keys: Published = KEYS) -> Proven:
+def judged(token: str, settings: TokenSettings = SETTINGS, keys: Published = KEYS) -> Authenticated:
     return SignedTokens(settings, keys).validate(token, NOW_MS)
 
 
@@ -70,34 +70,34 @@ def signed(key: Any = RSA_KEY, algorithm: str = "RS256", key_id: str | None = "r
     ],
 )  # fmt: skip
 def test_a_signed_token_names_its_owner_until_it_expires(key: Any, algorithm: str, key_id: str | None) -> None:
-    assert judged(signed(key, algorithm, key_id)) == Proven("alice", expires_ms=NOW_MS + 600_000)
+    assert judged(signed(key, algorithm, key_id)) == Authenticated("alice", expires_ms=NOW_MS + 600_000)
 
 
 @pytest.mark.parametrize(
     ("claims", "reason"),
     [
         ({"exp": NOW_S - 30}, "expired"),
-        ({"exp": None}, "when it expires"),
-        ({"exp": "soon"}, "exp is no time"),
-        ({"exp": True}, "exp is no time"),
-        ({"exp": 1e300}, "exp is no time"),
-        ({"iat": None}, "when it was issued"),
+        ({"exp": None}, "expiration time"),
+        ({"exp": "soon"}, "exp is not a valid time"),
+        ({"exp": True}, "exp is not a valid time"),
+        ({"exp": 1e300}, "exp is not a valid time"),
+        ({"iat": None}, "issue time"),
         ({"iat": NOW_S + 700}, "expired before"),
-        ({"nbf": NOW_S + 31}, "does not hold yet"),
+        ({"nbf": NOW_S + 31}, "not valid yet"),
         ({"iss": "https://other.example"}, "issuer"),
         ({"iss": None}, "issuer"),
         ({"aud": "others"}, "aud"),
         ({"aud": None}, "aud"),
         ({"aud": ["a", ["events"]]}, "aud"),
-        ({"sub": None}, "names nobody"),
-        ({"sub": " "}, "names nobody"),
+        ({"sub": None}, "user name"),
+        ({"sub": " "}, "user name"),
         ({"scope": {"a": 1}}, "scope"),
     ],
 )
 def test_a_token_with_invalid_claims_is_rejected(claims: dict[str, Any], reason: str) -> None:
     # PyJWT refuses to encode some of these claims.
     text = json.dumps({name: value for name, value in {**CLAIMS, **claims}.items() if value is not None}).encode()
-    with pytest.raises(TokenRefused, match=reason):
+    with pytest.raises(InvalidToken, match=reason):
         judged(jwt.PyJWS().encode(text, RSA_KEY, "RS256", headers={"kid": "rsa"}))
 
 
@@ -108,7 +108,7 @@ def test_small_clock_skew_is_tolerated_and_one_matching_audience_is_enough() -> 
 def test_a_token_with_an_audience_is_rejected_if_none_is_configured() -> None:
     anybody = replace(SETTINGS, audiences=(), issuer=None)
     assert judged(signed(aud=None, iss=None), anybody).name == "alice"
-    with pytest.raises(TokenRefused, match="aud"):
+    with pytest.raises(InvalidToken, match="aud"):
         judged(signed(), anybody)
 
 
@@ -136,7 +136,7 @@ def unsigned(signature: str = "", algorithm: str = "none", **claims: Any) -> str
     ],
 )  # fmt: skip
 def test_a_token_not_signed_by_a_known_key_is_rejected(token: str) -> None:
-    with pytest.raises(TokenRefused):
+    with pytest.raises(InvalidToken):
         judged(token)
 
 
@@ -146,19 +146,19 @@ def test_a_public_key_cannot_be_used_as_an_hmac_secret() -> None:
     secret = base64.urlsafe_b64decode(modulus + "==")
     entries = [*published(), {"kty": "oct", "k": modulus, "kid": "shared"}]
     for key_id in ("rsa", "shared"):
-        with pytest.raises(TokenRefused, match="no key is known"):
+        with pytest.raises(InvalidToken, match="signing key is unknown"):
             judged(signed(secret, "HS256", key_id), keys=Published(entries))
 
 
 def test_a_key_is_valid_only_for_its_declared_algorithm_and_use() -> None:
-    with pytest.raises(TokenRefused):
+    with pytest.raises(InvalidToken):
         judged(signed(algorithm="RS512"), keys=Published(published(alg="RS256")))
     assert [key.key_id for key in read_key_set(json.dumps({"keys": published(use="enc")}).encode())] == ["ec", "ed"]
 
 
 @pytest.mark.parametrize("content", [b"", b"<html>", b"[]", b'{"keys": 1}', b'{"keys": [1]}', b"\xff"])
 def test_a_malformed_key_set_is_rejected(content: bytes) -> None:
-    with pytest.raises(ValueError, match="no JSON Web Key Set"):
+    with pytest.raises(ValueError, match="not a JSON Web Key Set"):
         read_key_set(content)
 
 
@@ -169,7 +169,7 @@ UNSECURED = replace(SETTINGS, keys=None, audiences=(), issuer=None, clock_skew_m
 
 def test_an_unsigned_token_is_accepted_only_if_configured() -> None:
     validate = UnsignedTokens(UNSECURED)
-    assert validate.validate(unsigned(), NOW_MS) == Proven("alice", expires_ms=NOW_MS + 600_000)
+    assert validate.validate(unsigned(), NOW_MS) == Authenticated("alice", expires_ms=NOW_MS + 600_000)
     for token in (
         signed(),
         unsigned(signature="AAAA"),
@@ -178,7 +178,7 @@ def test_an_unsigned_token_is_accepted_only_if_configured() -> None:
         unsigned(sub=7),
         "x",
     ):
-        with pytest.raises(TokenRefused):
+        with pytest.raises(InvalidToken):
             validate.validate(token, NOW_MS)
 
 
@@ -186,7 +186,7 @@ def test_a_scope_may_be_required() -> None:
     validate = UnsignedTokens(replace(UNSECURED, required_scope=frozenset({"read", "write"})))
     assert validate.validate(unsigned(scope="write read more"), NOW_MS).name == "alice"
     assert validate.validate(unsigned(scope=["write", "read"]), NOW_MS).name == "alice"
-    with pytest.raises(TokenRefused) as caught:
+    with pytest.raises(InvalidToken) as caught:
         validate.validate(unsigned(scope="write"), NOW_MS)
     assert caught.value.scope == "read write"
 
@@ -205,8 +205,8 @@ def shown(token: str, acts_as: str = "", more: str = "") -> bytes:
 def test_a_valid_token_authenticates_the_client() -> None:
     token = unsigned(scope="in")
     for message in (shown(token), shown(token, "a=alice"), shown(token, more="traceId=1 2\x01")):
-        assert isinstance(exchange().on_token(message, NOW_MS), Proven)
-    assert isinstance(exchange().on_token(shown(token, "a=bob"), NOW_MS), Refused)
+        assert isinstance(exchange().on_token(message, NOW_MS), Authenticated)
+    assert isinstance(exchange().on_token(shown(token, "a=bob"), NOW_MS), LoginFailure)
 
 
 def test_an_invalid_token_gets_an_error_challenge_before_the_login_fails() -> None:
@@ -214,13 +214,13 @@ def test_an_invalid_token_gets_an_error_challenge_before_the_login_fails() -> No
     way = exchange()
     assert way.on_token(shown(unsigned()), NOW_MS) == Challenge(b'{"status":"insufficient_scope","scope":"in"}')
     found = way.on_token(b"\x01", NOW_MS)
-    assert isinstance(found, Refused)
-    assert "its scope is too small" in found.reason
+    assert isinstance(found, LoginFailure)
+    assert "lacks a required scope" in found.reason
     way = exchange()
     assert way.on_token(shown("x"), NOW_MS) == Challenge(b'{"status":"invalid_token"}')
-    assert isinstance(way.on_token(shown(unsigned(scope="in")), NOW_MS), Refused)
+    assert isinstance(way.on_token(shown(unsigned(scope="in")), NOW_MS), LoginFailure)
 
 
 @given(st.text(alphabet="n,a=\x01uthBearer x.\n"))
 def test_arbitrary_first_messages_never_authenticate(text: str) -> None:
-    assert not isinstance(exchange().on_token(text.encode(), NOW_MS), Proven)
+    assert not isinstance(exchange().on_token(text.encode(), NOW_MS), Authenticated)

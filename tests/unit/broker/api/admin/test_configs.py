@@ -422,7 +422,7 @@ async def test_setting_an_unchanged_store_path_announces_a_certificate_renewal(t
     assert (await announce(store)).error_code == ErrorCode.NONE
     assert "replace the file at its present path" in (await announce(tmp_path / "other.pem")).error_message
     store.write_bytes(b"half a file")
-    assert "the earlier certificates stay in use" in (await announce(store)).error_message
+    assert "the previous certificates stay in use" in (await announce(store)).error_message
     (command,) = broker.controller.commands
     assert "num.partitions" in repr(command)
     assert "listener.name" not in repr(command)

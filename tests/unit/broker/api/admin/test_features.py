@@ -66,8 +66,8 @@ async def test_a_controller_rejection_is_returned_with_its_reason(tmp_path: Path
     ("request_", "reason"),
     [
         (wish("nonsense", 1), "does not support this feature"),
-        (wish("metadata.version", 25), "supports version 21 alone"),
-        (wish("group.version", 0, kind=2), "supports version 1 alone"),
+        (wish("metadata.version", 25), "supports only version 21"),
+        (wish("group.version", 0, kind=2), "supports only version 1"),
         (wish(TRANSACTIONS, -1), "cannot be less than 0"),
         (wish(TRANSACTIONS, 1, kind=0), "given upgrade type"),
     ],

@@ -45,22 +45,22 @@ class OneShard:
 
     def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None:
         if self.refusal is not None:
-            waiter.refuse(self.refusal)
+            waiter.fail(self.refusal)
             return
         try:
             effects = event(self.rig.shard, self.rig.now)
         except KafkaError as error:
-            waiter.refuse(error.code)
+            waiter.fail(error.code)
             return
         assert isinstance(effects, Effects)
         for reply in effects.replies:
-            reply.waiter.answer(reply.response)
+            reply.waiter.respond(reply.response)
 
-    def ask(self, key: str, question: GroupQuery, waiter: Waiter) -> None:
+    def query(self, key: str, question: GroupQuery, waiter: Waiter) -> None:
         self.submit(key, lambda shard, now: question(shard), waiter)
 
-    def ask_partition(self, partition: int, question: GroupQuery, waiter: Waiter) -> None:
-        self.ask("", question, waiter)
+    def query_partition(self, partition: int, question: GroupQuery, waiter: Waiter) -> None:
+        self.query("", question, waiter)
 
 
 @pytest.fixture
@@ -112,7 +112,7 @@ def describe(
         ),
         ({"member_epoch": -2}, "InstanceId can't be null."),
         ({"member_epoch": -3}, "MemberEpoch is invalid."),
-        ({"member_id": "m" * 9000}, "A name has at most 8192 bytes."),
+        ({"member_id": "m" * 9000}, "Ids must not be longer than 8192 bytes."),
     ],
 )
 def test_an_invalid_request_is_rejected_with_kafkas_message(

@@ -8,14 +8,14 @@ from typing import Any
 
 from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
-from broker.api.guards.forms import changed
-from broker.api.guards.gate import gate_of
+from broker.api.guards.access import access_control_of
+from broker.api.guards.common import map_response
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.topic_configs import TopicConfigs
-from broker.requests.responses import RequestContext, settled
+from broker.requests.responses import RequestContext, await_response
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
@@ -72,8 +72,8 @@ class GuardedBroker(Rig):
             self.controller.script or self.controller.refuse(ErrorCode.NOT_CONTROLLER)
         )
         properties = BrokerProperties.of(settings)
-        self.gate = gate = gate_of(properties, self.clock)
-        self.context.may_know = None if gate is None else gate.may_know
+        self.access = access = access_control_of(properties, self.clock)
+        self.context.may_describe_topic = None if access is None else access.may_describe_topic
         producer_ids = ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
         self.table = build_apis(
             broker_id=BROKER_ID,
@@ -88,8 +88,8 @@ class GuardedBroker(Rig):
             unsent_bytes=lambda: 0,
             txn_verifier=self.txn_verifier,
             client_quotas=ClientQuotas(),
-            gate=gate,
-            more=(
+            access=access,
+            extra_handlers=(
                 *self.handlers,
                 ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
                 ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
@@ -100,8 +100,8 @@ class GuardedBroker(Rig):
         )
 
     def show(self, image: MetadataImage) -> None:
-        if self.gate is not None:
-            self.gate.follow(image)
+        if self.access is not None:
+            self.access.follow(image)
         super().show(image)
 
     def allow(self, *acls: Acl) -> None:
@@ -121,7 +121,7 @@ class GuardedBroker(Rig):
         """Send a request as user `who`, wait for the response and return it decoded."""
         answer = self.call_as(who, request, version)
         asyncio.get_running_loop().call_soon(self._refuse_transactions)
-        return await settled(changed(answer, lambda response: None, request, version))
+        return await await_response(map_response(answer, lambda response: None, request, version))
 
     def _refuse_transactions(self) -> None:
         while self.txn_verifier.questions:

@@ -164,22 +164,22 @@ def but(*users: str, code: ErrorCode) -> Refused:
     return dict.fromkeys({NOTHING, READ, WRITE} - set(users), code)
 
 
-class VerificationCheck(NamedTuple):
+class VerificationParams(NamedTuple):
     request: Request[Any]
     version: int
     refused: Refused
 
 
-def questions(topic_id: Uuid) -> Iterator[VerificationCheck]:
+def questions(topic_id: Uuid) -> Iterator[VerificationParams]:
     """Yield new requests for every API. They refer to the topic with `topic_id` and to the resources named above."""
-    yield VerificationCheck(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, NOBODY)
+    yield VerificationParams(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, NOBODY)
     for tokens in (
         CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1),
         RenewDelegationTokenRequest(),
         ExpireDelegationTokenRequest(),
         DescribeDelegationTokenRequest(),
     ):
-        yield VerificationCheck(tokens, 2, NOBODY)
+        yield VerificationParams(tokens, 2, NOBODY)
     yield from _records(topic_id)
     yield from _what_there_is(topic_id)
     yield from _groups(topic_id)
@@ -188,19 +188,19 @@ def questions(topic_id: Uuid) -> Iterator[VerificationCheck]:
     yield from _the_cluster()
 
 
-def _records(topic_id: Uuid) -> Iterator[VerificationCheck]:
+def _records(topic_id: Uuid) -> Iterator[VerificationParams]:
     for named, version in (({"name": TOPIC}, 11), ({"topic_id": topic_id}, 13)):
-        yield VerificationCheck(_produce(named), version, but(WRITE, code=_TOPIC))
-    yield VerificationCheck(_produce({"name": TOPIC}, TRANSACTION), 11, but(WRITE, code=_TRANSACTION))
-    yield VerificationCheck(_produce({"name": TOPIC}, None), 11, dict.fromkeys(RIGHTS, _TRANSACTION))
+        yield VerificationParams(_produce(named), version, but(WRITE, code=_TOPIC))
+    yield VerificationParams(_produce({"name": TOPIC}, TRANSACTION), 11, but(WRITE, code=_TRANSACTION))
+    yield VerificationParams(_produce({"name": TOPIC}, None), 11, dict.fromkeys(RIGHTS, _TRANSACTION))
     fetched = FetchPartition(partition=0, partition_max_bytes=1000)
     for named, version in (({"topic": TOPIC}, 12), ({"topic_id": topic_id}, 16)):
         topics = [FetchTopic(partitions=[fetched], **named)]
-        yield VerificationCheck(FetchRequest(topics=topics), version, but(READ, code=_TOPIC))
+        yield VerificationParams(FetchRequest(topics=topics), version, but(READ, code=_TOPIC))
     # A client that claims to be a replica.
     topics = [FetchTopic(partitions=[fetched], topic=TOPIC)]
-    yield VerificationCheck(FetchRequest(replica_id=1, topics=topics), 12, but(code=_TOPIC))
-    yield VerificationCheck(
+    yield VerificationParams(FetchRequest(replica_id=1, topics=topics), 12, but(code=_TOPIC))
+    yield VerificationParams(
         ListOffsetsRequest(
             replica_id=-1,
             topics=[ListOffsetsTopic(name=TOPIC, partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])],
@@ -209,18 +209,18 @@ def _records(topic_id: Uuid) -> Iterator[VerificationCheck]:
         but(READ, WRITE, code=_TOPIC),
     )
     epoch = OffsetForLeaderPartition(partition=0, leader_epoch=0)
-    yield VerificationCheck(
+    yield VerificationParams(
         OffsetForLeaderEpochRequest(topics=[OffsetForLeaderTopic(topic=TOPIC, partitions=[epoch])]),
         4,
         but(READ, WRITE, code=_TOPIC),
     )
     deleted = DeleteRecordsPartition(partition_index=0, offset=0)
-    yield VerificationCheck(
+    yield VerificationParams(
         DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=TOPIC, partitions=[deleted])], timeout_ms=1000),
         2,
         but(code=_TOPIC),
     )
-    yield VerificationCheck(
+    yield VerificationParams(
         DescribeProducersRequest(topics=[DescribeProducersTopic(name=TOPIC, partition_indexes=[0])]),
         0,
         but(READ, code=_TOPIC),
@@ -241,57 +241,57 @@ def _produce(named: Mapping[str, Any], transactional_id: str | None = "") -> Pro
     )
 
 
-def _what_there_is(topic_id: Uuid) -> Iterator[VerificationCheck]:
+def _what_there_is(topic_id: Uuid) -> Iterator[VerificationParams]:
     for version, named in (
         (0, MetadataRequestTopic(name=TOPIC)),
         (9, MetadataRequestTopic(name=TOPIC)),
         (12, MetadataRequestTopic(name=None, topic_id=topic_id)),
     ):
         request = MetadataRequest(topics=[named], allow_auto_topic_creation=False)
-        yield VerificationCheck(request, version, but(READ, WRITE, code=_TOPIC))
+        yield VerificationParams(request, version, but(READ, WRITE, code=_TOPIC))
     for version in (0, 12):
-        yield VerificationCheck(MetadataRequest(topics=None if version else []), version, NOBODY)
+        yield VerificationParams(MetadataRequest(topics=None if version else []), version, NOBODY)
     topics = [TopicRequest(name=TOPIC)]
-    yield VerificationCheck(DescribeTopicPartitionsRequest(topics=topics), 0, but(READ, WRITE, code=_TOPIC))
-    yield VerificationCheck(DescribeTopicPartitionsRequest(topics=[]), 0, NOBODY)
-    yield VerificationCheck(cluster_admin.DescribeClusterRequest(), 1, NOBODY)
+    yield VerificationParams(DescribeTopicPartitionsRequest(topics=topics), 0, but(READ, WRITE, code=_TOPIC))
+    yield VerificationParams(DescribeTopicPartitionsRequest(topics=[]), 0, NOBODY)
+    yield VerificationParams(cluster_admin.DescribeClusterRequest(), 1, NOBODY)
     for version in (3, 4):
         of_group = FindCoordinatorRequest(key=GROUP, coordinator_keys=[GROUP], key_type=0)
         of_transaction = FindCoordinatorRequest(key=TRANSACTION, coordinator_keys=[TRANSACTION], key_type=1)
-        yield VerificationCheck(of_group, version, but(READ, code=_GROUP))
-        yield VerificationCheck(of_transaction, version, but(WRITE, code=_TRANSACTION))
+        yield VerificationParams(of_group, version, but(READ, code=_GROUP))
+        yield VerificationParams(of_transaction, version, but(WRITE, code=_TRANSACTION))
 
 
-def _groups(topic_id: Uuid) -> Iterator[VerificationCheck]:
+def _groups(topic_id: Uuid) -> Iterator[VerificationParams]:
     members = but(READ, code=_GROUP)
     protocols = [JoinGroupRequestProtocol(name="range", metadata=b"")]
     for version in (5, 9):
         request = JoinGroupRequest(
             group_id=GROUP, session_timeout_ms=10_000, protocol_type="consumer", protocols=protocols
         )
-        yield VerificationCheck(request, version, members)
+        yield VerificationParams(request, version, members)
     named = {"protocol_type": "consumer", "protocol_name": "range"}
-    yield VerificationCheck(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m", **named), 5, members)
+    yield VerificationParams(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m", **named), 5, members)
     # The protocol is missing, and that error is reported before authorization.
-    yield VerificationCheck(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m"), 5, NOBODY)
-    yield VerificationCheck(HeartbeatRequest(group_id=GROUP, generation_id=1, member_id="m"), 4, members)
+    yield VerificationParams(SyncGroupRequest(group_id=GROUP, generation_id=1, member_id="m"), 5, NOBODY)
+    yield VerificationParams(HeartbeatRequest(group_id=GROUP, generation_id=1, member_id="m"), 4, members)
     for version in (2, 5):
-        yield VerificationCheck(
+        yield VerificationParams(
             LeaveGroupRequest(group_id=GROUP, member_id="m", members=[MemberIdentity(member_id="m")]), version, members
         )
     for topic, refused in ((TOPIC, members), (SECRET, {**members, READ: _TOPIC})):
         request = consumer_groups.ConsumerGroupHeartbeatRequest(
             group_id=GROUP, member_id="m", member_epoch=5, subscribed_topic_names=[topic]
         )
-        yield VerificationCheck(request, 1, refused)
-    yield VerificationCheck(DescribeGroupsRequest(groups=[GROUP]), 5, members)
-    yield VerificationCheck(consumer_groups.ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1, members)
-    yield VerificationCheck(ListGroupsRequest(), 4, NOBODY)
-    yield VerificationCheck(DeleteGroupsRequest(groups_names=["nobody"]), 2, but(code=_GROUP))
+        yield VerificationParams(request, 1, refused)
+    yield VerificationParams(DescribeGroupsRequest(groups=[GROUP]), 5, members)
+    yield VerificationParams(consumer_groups.ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1, members)
+    yield VerificationParams(ListGroupsRequest(), 4, NOBODY)
+    yield VerificationParams(DeleteGroupsRequest(groups_names=["nobody"]), 2, but(code=_GROUP))
     yield from _committed_offsets(topic_id, members)
 
 
-def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[VerificationCheck]:
+def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[VerificationParams]:
     committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
     for version, named, refused in (
         (8, {"name": TOPIC}, members),
@@ -299,31 +299,31 @@ def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[Verificatio
         (8, {"name": SECRET}, {**members, READ: _TOPIC}),
     ):
         topics = [OffsetCommitRequestTopic(partitions=[committed], **named)]
-        yield VerificationCheck(OffsetCommitRequest(group_id=GROUP, topics=topics), version, refused)
+        yield VerificationParams(OffsetCommitRequest(group_id=GROUP, topics=topics), version, refused)
     for topic, refused in ((TOPIC, members), (SECRET, {**members, READ: _TOPIC})):
         fetched = OffsetFetchRequestTopic(name=topic, partition_indexes=[0])
         for version in (1, 7):
-            yield VerificationCheck(OffsetFetchRequest(group_id=GROUP, topics=[fetched]), version, refused)
+            yield VerificationParams(OffsetFetchRequest(group_id=GROUP, topics=[fetched]), version, refused)
         group = OffsetFetchRequestGroup(
             group_id=GROUP, topics=[OffsetFetchRequestTopics(name=topic, partition_indexes=[0])]
         )
-        yield VerificationCheck(OffsetFetchRequest(groups=[group]), 8, refused)
-    yield VerificationCheck(
+        yield VerificationParams(OffsetFetchRequest(groups=[group]), 8, refused)
+    yield VerificationParams(
         OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=GROUP, topics=None)]), 8, members
     )
     deleted = OffsetDeleteRequestTopic(name=TOPIC, partitions=[OffsetDeleteRequestPartition(partition_index=0)])
-    yield VerificationCheck(OffsetDeleteRequest(group_id=GROUP, topics=[deleted]), 0, but(code=_GROUP))
+    yield VerificationParams(OffsetDeleteRequest(group_id=GROUP, topics=[deleted]), 0, but(code=_GROUP))
 
 
-def _transactions() -> Iterator[VerificationCheck]:
+def _transactions() -> Iterator[VerificationParams]:
     writers = but(WRITE, code=_TRANSACTION)
     # Neither user has access to the group.
     with_group = {**writers, WRITE: _GROUP}
     producer = {"producer_id": 5, "producer_epoch": 0}
-    yield VerificationCheck(
+    yield VerificationParams(
         InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000), 4, but(WRITE, code=_CLUSTER)
     )
-    yield VerificationCheck(
+    yield VerificationParams(
         InitProducerIdRequest(transactional_id=TRANSACTION, transaction_timeout_ms=1000), 4, writers
     )
     for topic, refused in ((TOPIC, writers), (SECRET, {**writers, WRITE: _TOPIC})):
@@ -332,30 +332,30 @@ def _transactions() -> Iterator[VerificationCheck]:
             v3_and_below_producer_id=5,
             v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[0])],
         )
-        yield VerificationCheck(request, 3, refused)
+        yield VerificationParams(request, 3, refused)
     joined = [AddPartitionsToTxnTopic(name=TOPIC, partitions=[0])]
     of_brokers = AddPartitionsToTxnTransaction(transactional_id=TRANSACTION, topics=joined, **producer)
-    yield VerificationCheck(AddPartitionsToTxnRequest(transactions=[of_brokers]), 5, BUT_ADMINISTRATORS)
-    yield VerificationCheck(
+    yield VerificationParams(AddPartitionsToTxnRequest(transactions=[of_brokers]), 5, BUT_ADMINISTRATORS)
+    yield VerificationParams(
         AddOffsetsToTxnRequest(transactional_id=TRANSACTION, group_id=GROUP, **producer), 3, with_group
     )
     committed = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=1)
     topics = [TxnOffsetCommitRequestTopic(name=TOPIC, partitions=[committed])]
-    yield VerificationCheck(
+    yield VerificationParams(
         TxnOffsetCommitRequest(transactional_id=TRANSACTION, group_id=GROUP, topics=topics, **producer), 4, with_group
     )
-    yield VerificationCheck(EndTxnRequest(transactional_id=TRANSACTION, committed=False, **producer), 4, writers)
+    yield VerificationParams(EndTxnRequest(transactional_id=TRANSACTION, committed=False, **producer), 4, writers)
     marked = WritableTxnMarker(topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])], **producer)
-    yield VerificationCheck(WriteTxnMarkersRequest(markers=[marked]), 1, BUT_ADMINISTRATORS)
-    yield VerificationCheck(DescribeTransactionsRequest(transactional_ids=[TRANSACTION]), 0, writers)
-    yield VerificationCheck(ListTransactionsRequest(), 1, NOBODY)
+    yield VerificationParams(WriteTxnMarkersRequest(markers=[marked]), 1, BUT_ADMINISTRATORS)
+    yield VerificationParams(DescribeTransactionsRequest(transactional_ids=[TRANSACTION]), 0, writers)
+    yield VerificationParams(ListTransactionsRequest(), 1, NOBODY)
 
 
-def _topics_and_configurations() -> Iterator[VerificationCheck]:
+def _topics_and_configurations() -> Iterator[VerificationParams]:
     topics = but(code=_TOPIC)
     created = CreatableTopic(name="new", num_partitions=1, replication_factor=1)
-    yield VerificationCheck(CreateTopicsRequest(topics=[created], validate_only=True), 7, topics)
-    yield VerificationCheck(
+    yield VerificationParams(CreateTopicsRequest(topics=[created], validate_only=True), 7, topics)
+    yield VerificationParams(
         CreatePartitionsRequest(
             topics=[CreatePartitionsTopic(name=TOPIC, count=9)], timeout_ms=1000, validate_only=True
         ),
@@ -366,7 +366,7 @@ def _topics_and_configurations() -> Iterator[VerificationCheck]:
         request = DeleteTopicsRequest(
             topic_names=["unknown"], topics=[DeleteTopicState(name="unknown")], timeout_ms=1000
         )
-        yield VerificationCheck(request, version, topics)
+        yield VerificationParams(request, version, topics)
     for kind, name, refused in (
         (ResourceType.TOPIC, TOPIC, topics),
         (ResourceType.GROUP, GROUP, but(code=_GROUP)),
@@ -374,15 +374,15 @@ def _topics_and_configurations() -> Iterator[VerificationCheck]:
         (ResourceType.CLIENT_METRICS, "metrics", BUT_ADMINISTRATORS),
     ):
         resource = {"resource_type": kind, "resource_name": name}
-        yield VerificationCheck(DescribeConfigsRequest(resources=[DescribeConfigsResource(**resource)]), 4, refused)
+        yield VerificationParams(DescribeConfigsRequest(resources=[DescribeConfigsResource(**resource)]), 4, refused)
         replaced = AlterConfigsRequest(resources=[AlterConfigsResource(**resource)], validate_only=True)
-        yield VerificationCheck(replaced, 2, refused)
+        yield VerificationParams(replaced, 2, refused)
         altered = IncrementalAlterConfigsResource(**resource)
-        yield VerificationCheck(IncrementalAlterConfigsRequest(resources=[altered], validate_only=True), 1, refused)
-    yield VerificationCheck(ListConfigResourcesRequest(), 1, BUT_ADMINISTRATORS)
+        yield VerificationParams(IncrementalAlterConfigsRequest(resources=[altered], validate_only=True), 1, refused)
+    yield VerificationParams(ListConfigResourcesRequest(), 1, BUT_ADMINISTRATORS)
 
 
-def _the_cluster() -> Iterator[VerificationCheck]:
+def _the_cluster() -> Iterator[VerificationParams]:
     partitions = [cluster_admin.TopicPartitions(topic=TOPIC, partitions=[0])]
     moved = [
         cluster_admin.ReassignableTopic(name=TOPIC, partitions=[cluster_admin.ReassignablePartition(replicas=None)])
@@ -423,4 +423,4 @@ def _the_cluster() -> Iterator[VerificationCheck]:
         (AlterClientQuotasRequest(entries=[quota], validate_only=True), 1),
     )
     for request, version in requests:
-        yield VerificationCheck(request, version, BUT_ADMINISTRATORS)
+        yield VerificationParams(request, version, BUT_ADMINISTRATORS)

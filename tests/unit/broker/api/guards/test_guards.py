@@ -10,8 +10,8 @@ import pytest
 
 from broker.api.guards import metadata
 from broker.api.guards.table import GUARDS
-from broker.api.operations import GROUP_OPERATIONS, NOT_ASKED
-from broker.requests.responses import CloseConnection, RequestContext, settled
+from broker.api.operations import GROUP_OPERATIONS, OPERATIONS_NOT_REQUESTED
+from broker.requests.responses import CloseConnection, RequestContext, await_response
 from broker.security.authorizer import bits_of
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -144,15 +144,15 @@ async def test_a_delayed_topic_list_hides_topics_created_meanwhile(tmp_path: Pat
         return MetadataResponse(topics=[MetadataResponseTopic(name=name) for name in (*known, "new")])
 
     context = RequestContext(12, "test", "PLAINTEXT", "here", principal=user("alice"))
-    answer = await settled(metadata.topics(broker.gate, answer_later, MetadataRequest(topics=None), context))
+    answer = await await_response(metadata.topics(broker.access, answer_later, MetadataRequest(topics=None), context))
     assert sorted(names_of(answer.topics)) == sorted(known)
 
 
 @on_loop
 async def test_paging_continues_after_a_cursor_topic_that_is_now_hidden(tmp_path: Path) -> None:
     """KIP-966. If the request names no topics, the cursor may point anywhere."""
-    may_know = [entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in ("a", "c")]
-    broker = await guarded(tmp_path, *may_know, topics=("a", "b", "c"))
+    may_describe_topic = [entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in ("a", "c")]
+    broker = await guarded(tmp_path, *may_describe_topic, topics=("a", "b", "c"))
 
     async def page(*names: str, cursor: str) -> Any:
         begin = Cursor(topic_name=cursor, partition_index=0)
@@ -188,7 +188,7 @@ async def test_authorized_operations_reflect_the_acls(tmp_path: Path) -> None:
     refused = await broker.answer("bob", MetadataRequest(topics=[by_name], **everything), 9)
     may_alter = bits_of((AclOperation.ALTER, AclOperation.DESCRIBE))
     assert (refused.topics[0].topic_authorized_operations, refused.cluster_authorized_operations) == (
-        NOT_ASKED,
+        OPERATIONS_NOT_REQUESTED,
         may_alter,
     )
     cluster_request = DescribeClusterRequest(include_cluster_authorized_operations=True)
@@ -224,7 +224,7 @@ async def test_produce_writes_authorized_topics_and_denies_the_rest(tmp_path: Pa
     assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [1, 0]
     # With acks=0 there is no response, so the broker closes the connection to signal the error.
     for topics in ((SECRET, TOPIC), (SECRET,)):
-        with pytest.raises(CloseConnection, match="may not write"):
+        with pytest.raises(CloseConnection, match="not authorized"):
             broker.call_as("alice", produce(*topics, acks=0), 11)
     assert broker.call_as("alice", produce(TOPIC, acks=0), 11) is None
     assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [3, 0]
@@ -355,7 +355,7 @@ async def test_brokers_need_no_acls(tmp_path: Path) -> None:
         producer_id=1, producer_epoch=0, topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])]
     )
     request = WriteTxnMarkersRequest(markers=[marker])
-    answer = await settled(broker.table[request.api.key].handle(request, context))
+    answer = await await_response(broker.table[request.api.key].handle(request, context))
     assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED not in codes(answer)
 
 

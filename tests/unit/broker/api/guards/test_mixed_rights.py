@@ -4,10 +4,10 @@ from copy import deepcopy
 
 import pytest
 
-from broker.api.guards.forms import changed, guarded
+from broker.api.guards.common import guarded, map_response
 from broker.api.guards.table import GUARDS
-from broker.api.waiting import caller_of
-from broker.requests.responses import RequestContext, settled
+from broker.api.pending_response import caller_of
+from broker.requests.responses import RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType, Permission
 from cluster.security.principals import user
@@ -130,8 +130,8 @@ async def through_the_guards(broker, request, version):
         return request.api.response()
 
     context = RequestContext(version, "test", "PLAINTEXT", f"{HOST}:5000", principal=user("alice"), host=HOST)
-    answer = guarded(broker.gate, GUARDS[request.api], handler)(request, context)
-    response = await settled(changed(answer, lambda _: None, request, version))
+    answer = guarded(broker.access, GUARDS[request.api], handler)(request, context)
+    response = await await_response(map_response(answer, lambda _: None, request, version))
     return seen, REFUSALS.intersection(codes(over_the_wire(response, version)))
 
 
@@ -142,15 +142,15 @@ async def test_the_handler_gets_the_allowed_part_of_a_request_and_the_rest_is_de
     broker.allow(*ALICE)
     tried, wrong = {}, []
     for question, version, request in in_every_version(broker):
-        alone, refusals = await through_the_guards(broker, deepcopy(request), version)
-        if refusals or not alone or ALL in question.refused or request.api is OFFSET_FETCH:
+        alone, audit_log = await through_the_guards(broker, deepcopy(request), version)
+        if audit_log or not alone or ALL in question.refused or request.api is OFFSET_FETCH:
             continue
         for mixed in mixtures(request):
             tried.setdefault(request.api, set()).add(version)
             described = f"{mixed} v{version}"
-            seen, refusals = await through_the_guards(broker, mixed, version)
-            if not refusals or seen != ([] if request.api.name in ALL_OR_NOTHING else alone):
-                wrong.append(f"{described}: the handler got {seen}, the client {refusals}")
+            seen, audit_log = await through_the_guards(broker, mixed, version)
+            if not audit_log or seen != ([] if request.api.name in ALL_OR_NOTHING else alone):
+                wrong.append(f"{described}: the handler got {seen}, the client {audit_log}")
     assert not wrong, "\n".join(wrong)
     untried = {api.name: sorted(set(broker.table[api.key].versions) - versions) for api, versions in tried.items()}
     # These versions name one resource only, or are for brokers alone.
@@ -193,9 +193,9 @@ async def test_no_api_version_bypasses_its_guard(tmp_path):
     refused = {}
     for question, version, request in in_every_version(broker):
         if NOTHING in question.refused:
-            seen, refusals = await through_the_guards(broker, request, version)
+            seen, audit_log = await through_the_guards(broker, request, version)
             # Metadata still needs its handler for the list of brokers.
-            is_refused = not seen or (isinstance(request, MetadataRequest) and refusals)
+            is_refused = not seen or (isinstance(request, MetadataRequest) and audit_log)
             refused.setdefault((request.api.name, version), []).append(is_refused)
     assert [key for key, outcomes in refused.items() if not any(outcomes)] == []
 
@@ -225,4 +225,4 @@ async def test_host_specific_acls_apply_only_to_that_host_in_every_api(tmp_path,
             assert REFUSALS.intersection(codes(answer)) == expected, (who, question)
         # Subscription patterns are matched later, using the principal and host that the coordinator stored.
         member = caller_of(RequestContext(1, "test", "PLAINTEXT", f"{HOST}:5000", principal=user(who), host=HOST))
-        assert broker.gate.may_know(member, TOPIC) is counts
+        assert broker.access.may_describe_topic(member, TOPIC) is counts

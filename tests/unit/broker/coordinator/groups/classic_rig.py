@@ -60,17 +60,17 @@ class Box:
     request: Request[Any]
     response: Any = None
 
-    def answer(self, response: Any = None) -> Any:
-        """Store `response` (as a waiter), or return the stored response if called without an argument."""
-        if response is None:
-            assert self.response is not None, f"{self.request} has no answer"
-            return self.response
+    def respond(self, response: Any) -> None:
         assert self.response is None, f"{self.request} was answered {self.response} and then {response}"
         self.response = response
-        return response
 
-    def refuse(self, code: ErrorCode) -> None:
-        self.answer(refusal(self.request, code))
+    def answer(self) -> Any:
+        """Return the stored response."""
+        assert self.response is not None, f"{self.request} has no answer"
+        return self.response
+
+    def fail(self, code: ErrorCode) -> None:
+        self.respond(refusal(self.request, code))
 
     def waits(self) -> bool:
         return self.response is None
@@ -118,7 +118,7 @@ class ShardTalk:
         try:
             self._run(iter([self._hand_over(request, version, box)]))
         except KafkaError as error:
-            box.refuse(error.code)
+            box.fail(error.code)
         return box
 
     def pass_time(self, duration_ms: int) -> None:
@@ -141,7 +141,7 @@ class ShardTalk:
         for effect in effects:
             self.records.extend(effect.records)
             for reply in effect.replies:
-                reply.waiter.answer(reply.response)
+                reply.waiter.respond(reply.response)
 
     def _hand_over(self, request: Request[Any], version: int, waiter: Waiter) -> Effects:
         caller = Caller("client", "/127.0.0.1", version)

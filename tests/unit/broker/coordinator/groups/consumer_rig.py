@@ -68,12 +68,12 @@ class Box:
     def __init__(self) -> None:
         self.response: Any = None
 
-    def answer(self, response: Any) -> None:
+    def respond(self, response: Any) -> None:
         assert self.response is None, "a request is answered once"
         self.response = response
 
-    def refuse(self, code: ErrorCode) -> None:
-        self.answer(code)
+    def fail(self, code: ErrorCode) -> None:
+        self.respond(code)
 
 
 class Rig:
@@ -257,7 +257,7 @@ class Rig:
         try:
             self._run([event(self.now, Caller("client", "/127.0.0.1", version), request, box)])
         except KafkaError as error:
-            box.refuse(error.code)
+            box.fail(error.code)
         return box
 
     def _run(self, steps: Any) -> None:
@@ -265,7 +265,7 @@ class Rig:
             assert isinstance(effects, Effects)
             self.log += effects.records
             for waiter, response in effects.replies:
-                waiter.answer(response)
+                waiter.respond(response)
 
 
 def assigned(response: ConsumerGroupHeartbeatResponse) -> Assignment | None:
@@ -274,7 +274,7 @@ def assigned(response: ConsumerGroupHeartbeatResponse) -> Assignment | None:
 
 
 class Client:
-    """A consumer-protocol member that applies its assignments immediately or when `settle` is called."""
+    """A consumer-protocol member that applies its assignments immediately or when `apply_heartbeat` is called."""
 
     def __init__(self, rig: Rig, member_id: str, *topics: str, **more: Any) -> None:
         self._rig = rig
@@ -326,7 +326,7 @@ class Client:
                 self.told = told
         return code
 
-    def settle(self) -> None:
+    def apply_heartbeat(self) -> None:
         """Apply the latest assignment."""
         self.owned = self.told
 
@@ -336,7 +336,7 @@ def converge(*clients: Client, rounds: int = 12) -> None:
     for _ in range(rounds):
         for client in clients:
             assert client.beat() is ErrorCode.NONE
-            client.settle()
+            client.apply_heartbeat()
 
 
 def _assignment_bytes(assignment: Assignment, names: Mapping[Uuid, str], user_data: bytes | None) -> bytes:

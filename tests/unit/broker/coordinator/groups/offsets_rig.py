@@ -44,10 +44,10 @@ class Kept:
         self.answers: list[Any] = []
         self.refusals: list[ErrorCode] = []
 
-    def answer(self, response: Any) -> None:
+    def respond(self, response: Any) -> None:
         self.answers.append(response)
 
-    def refuse(self, code: ErrorCode) -> None:
+    def fail(self, code: ErrorCode) -> None:
         self.refusals.append(code)
 
 
@@ -80,7 +80,7 @@ class Bench:
             self.records += effects.records
             self.log += [(record, effects.transaction) for record in effects.records]
             for reply in effects.replies:
-                reply.waiter.answer(reply.response)
+                reply.waiter.respond(reply.response)
                 answer = reply.response
         return answer
 

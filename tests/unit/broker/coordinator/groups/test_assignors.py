@@ -98,8 +98,8 @@ def test_uniform_spreads_the_partitions_of_each_topic() -> None:
 def test_an_overloaded_member_gives_up_partitions_of_every_topic() -> None:
     counts = {topic_id("a"): 4, topic_id("b"): 4}
     all_of_it = assign_uniform(alike(1, "a", "b"), counts)
-    shared = assign_uniform(again(alike(2, "a", "b"), all_of_it), counts)
-    assert shared["m0"] == holding(a=[0, 1], b=[0, 1])
+    intersection = assign_uniform(again(alike(2, "a", "b"), all_of_it), counts)
+    assert intersection["m0"] == holding(a=[0, 1], b=[0, 1])
 
 
 def test_range_assigns_contiguous_ranges_and_copartitions_topics() -> None:

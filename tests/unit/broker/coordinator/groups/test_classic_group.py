@@ -8,7 +8,7 @@ import pytest
 from broker.coordinator.effects import Caller
 from broker.coordinator.groups.classic.group import ClassicGroup
 from broker.coordinator.groups.classic.lifecycle import NEW_MEMBER_JOIN_TIMEOUT_MS
-from broker.coordinator.groups.classic.members import Member, Members, Supported
+from broker.coordinator.groups.classic.members import Member, Members, SupportedProtocol
 from broker.coordinator.groups.rebalance_history import LOADED
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, encode_versioned
@@ -154,7 +154,7 @@ def test_the_first_join_of_a_member_times_out_after_five_minutes() -> None:
         talk.send(heartbeat(GROUP, leader, 1), 4)
         talk.pass_time(10_000)
     assert code_of(pending.answer()) == ErrorCode.UNKNOWN_MEMBER_ID
-    assert history(talk)[-1] == f"member {newcomer} waited for 300 s for the others to join"
+    assert history(talk)[-1] == f"member {newcomer} timed out after waiting 300 s for the other members to join"
 
 
 # Rebalances.
@@ -195,7 +195,7 @@ def test_a_member_that_does_not_rejoin_in_time_is_removed_unless_static() -> Non
     talk.pass_time(4)
     members = [member.member_id for member in generation_of(waiting).members]
     assert sorted(members) == sorted((scene.leader, scene.static))
-    assert history(talk)[-1] == f"member {scene.follower} did not join again within 40 s"
+    assert history(talk)[-1] == f"member {scene.follower} did not rejoin within 40 s"
 
 
 def test_a_new_generation_needs_at_least_one_rejoined_member() -> None:
@@ -221,7 +221,7 @@ def test_a_member_that_does_not_sync_in_time_is_removed() -> None:
         beat(talk, scene, scene.leader, scene.follower, scene.static)
         talk.pass_time(REBALANCE_TIMEOUT_MS // 4)
     assert state_of(talk, GROUP) == "PreparingRebalance"
-    assert history(talk)[-1] == f"member {scene.follower} did not come for the assignment in time"
+    assert history(talk)[-1] == f"member {scene.follower} did not send SyncGroup in time"
 
 
 def test_a_rebalance_fails_pending_syncs_with_rebalance_in_progress() -> None:
@@ -290,7 +290,7 @@ def member(member_id: str, *names: str) -> Member:
         client_host="/127.0.0.1",
         rebalance_timeout_ms=1000,
         session_timeout_ms=1000,
-        protocols=tuple(Supported(name, name.encode()) for name in names),
+        protocols=tuple(SupportedProtocol(name, name.encode()) for name in names),
     )
 
 
@@ -412,7 +412,7 @@ def test_an_assignment_too_large_for_a_record_fails_all_syncs_and_is_in_the_hist
     huge = talk.send(sync(GROUP, scene.leader, scene.generation, assignments={scene.leader: bytes(3000)}), 5)
     assert code_of(huge.answer()) == code_of(waiting.answer()) == ErrorCode.UNKNOWN_SERVER_ERROR
     assert state_of(talk, GROUP) == "PreparingRebalance"
-    assert history(talk)[-1] == f"the assignment of leader {scene.leader} makes a record of more than 2000 bytes"
+    assert history(talk)[-1] == f"the assignment of leader {scene.leader} needs a record of more than 2000 bytes"
 
 
 def test_an_instance_id_too_long_for_a_record_is_rejected() -> None:
@@ -477,11 +477,11 @@ def test_offsets_of_a_group_expire_from_when_it_became_empty() -> None:
     talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
     group = talk.shard._groups[GROUP]
     assert group.is_subscribed("read")
-    assert group.expires_from("read", 7) is None
-    assert group.expires_from("unread", 7) == 7
+    assert group.retention_start_ms("read", 7) is None
+    assert group.retention_start_ms("unread", 7) == 7
     talk.pass_time(5000)
     talk.send(leave(GROUP, member_id), 5)
-    assert group.expires_from("read", 7) == WALL_MS + 5000
+    assert group.retention_start_ms("read", 7) == WALL_MS + 5000
     assert not group.is_subscribed("read")
 
 
@@ -492,7 +492,7 @@ def test_an_unparsable_subscription_counts_as_subscribed_to_all_topics() -> None
     talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
     group = talk.shard._groups[GROUP]
     assert group.is_subscribed("anything")
-    assert group.expires_from("anything", 7) is None
+    assert group.retention_start_ms("anything", 7) is None
     talk.send(leave(GROUP, member_id), 5)
     assert not group.is_subscribed("anything")
 
@@ -501,7 +501,7 @@ def test_offsets_of_an_active_non_consumer_group_do_not_expire() -> None:
     """The coordinator cannot interpret a connector's subscription, so no offset expires while the group has members."""
     talk = ShardTalk()
     stable(talk, GROUP)
-    assert talk.shard._groups[GROUP].expires_from("anything", 7) is None
+    assert talk.shard._groups[GROUP].retention_start_ms("anything", 7) is None
 
 
 def test_describe_shows_assignments_and_shows_the_protocol_only_while_it_is_agreed() -> None:

@@ -62,12 +62,12 @@ class ClassicGroups(RuleBasedStateMachine):
 
     @rule(instance=st.sampled_from(["i", "j"]), version=st.sampled_from([5, 9]), metadata=metadata)
     def a_static_member_starts(self, instance: str, version: int, metadata: bytes) -> None:
-        old = self.group.members.static(instance)
+        old = self.group.members.static_member(instance)
         request = classic_table.join(GROUP, instance_id=instance, names=("range", "sticky"), metadata=metadata)
         request.session_timeout_ms = SESSION_TIMEOUT_MS
         request.rebalance_timeout_ms = REBALANCE_TIMEOUTS_MS[0]
         self.join(request, version)
-        new = self.group.members.static(instance)
+        new = self.group.members.static_member(instance)
         if old is not None and new is not None and old is not new:
             self.replaced_by[new.member_id] = old.member_id
 
@@ -118,7 +118,7 @@ class ClassicGroups(RuleBasedStateMachine):
         try:
             effects = self.group.sync_group(self.now, Caller("c", "/h", 4), request, box)
         except KafkaError as error:
-            box.refuse(error.code)
+            box.fail(error.code)
             return
         if leads and completing:
             self.assigned[self.life, generation] = parts
@@ -134,7 +134,7 @@ class ClassicGroups(RuleBasedStateMachine):
         try:
             self.run(self.group.heartbeat(self.now, Caller("c", "/h", 4), request, box))
         except KafkaError as error:
-            box.refuse(error.code)
+            box.fail(error.code)
         assert not box.waits(), "heartbeats never wait"
 
     @precondition(lambda self: len(self.group.members) > 2)
@@ -187,7 +187,7 @@ class ClassicGroups(RuleBasedStateMachine):
         try:
             effects = self.group.join_group(self.now, Caller("c", "/h", version), request, box)  # type: ignore[arg-type]
         except KafkaError as error:
-            box.refuse(error.code)
+            box.fail(error.code)
             return
         self.run(effects)
         if not box.waits() and box.response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -200,7 +200,7 @@ class ClassicGroups(RuleBasedStateMachine):
     def run(self, effects: Effects) -> None:
         self.log.extend(effects.records)
         for waiter, response in effects.replies:
-            waiter.answer(response)
+            waiter.respond(response)
             if isinstance(response, JoinGroupResponse) and not response.error_code:
                 self.on_joined(response)
             elif isinstance(response, SyncGroupResponse) and not response.error_code:
@@ -276,7 +276,7 @@ class ClassicGroups(RuleBasedStateMachine):
         assert replayed.protocol_name == self.group.protocol_name
         assert replayed.members.leader_id == self.group.members.leader_id
         assert facts(replayed) == facts(self.group)
-        assert replayed.expires_from("t", 0) == self.group.expires_from("t", 0)
+        assert replayed.retention_start_ms("t", 0) == self.group.retention_start_ms("t", 0)
 
     def teardown(self) -> None:
         self.group.unload(ErrorCode.NOT_COORDINATOR)

@@ -97,7 +97,7 @@ def test_a_member_that_does_not_give_up_partitions_is_fenced_after_its_rebalance
     assert [member.member_id for member in rig.describe().members] == ["m2"]
     assert assigned(rig.beat("m2", 3)) == ALL
     assert rig.beat("m1", 2).error_code == ErrorCode.UNKNOWN_MEMBER_ID
-    assert any("did not give up" in happening.text for happening in rig.consumer_group().history)
+    assert any("did not revoke" in happening.text for happening in rig.consumer_group().history)
 
 
 def test_a_member_that_keeps_its_partitions_is_fenced_by_the_next_coordinator_too() -> None:
@@ -178,7 +178,7 @@ def test_a_lost_response_that_revokes_more_partitions_is_tolerated() -> None:
     converge(first)
     rig.join("m2", "a")
     first.beat()
-    first.settle()
+    first.apply_heartbeat()
     rig.join("m3", "a")
     epoch, owned, told = first.epoch, first.owned, first.told
     assert first.beat() is ErrorCode.NONE
@@ -306,7 +306,7 @@ class TestPatterns:
         topics = {"log-1": 1, "log-2": 1, "log-3": 1}
         rig = Rig(topics)
         known = {"log-1"}
-        rig.context.may_know = lambda caller, topic: topic in known
+        rig.context.may_describe_topic = lambda caller, topic: topic in known
         joined = rig.join("m1", pattern="log-.*")
         assert assigned(joined) == {topic_id("log-1"): (0,)}
         known.add("log-2")
@@ -483,8 +483,8 @@ class TestOffsets:
 
     def test_offsets_of_subscribed_topics_do_not_expire(self) -> None:
         group = one_member().group()
-        assert group.expires_from("a", 5) is None
-        assert group.expires_from("b", 5) == 5
+        assert group.retention_start_ms("a", 5) is None
+        assert group.retention_start_ms("b", 5) == 5
 
 
 class TestLargeGroups:
@@ -519,7 +519,7 @@ def test_explain_says_what_a_group_is_waiting_for() -> None:
     rig.join("m2", "a")
     rig.beat("m1", 2, owned=ALL)
     words = rig.consumer_group().explain()
-    assert "member m1 has to give up a-3, a-4, a-5" in words
+    assert "member m1 must revoke a-3, a-4, a-5" in words
     assert "member m2 waits for a-3 of m1, a-4 of m1, a-5 of m1" in words
     assert words[-1] == "members m1 and m2 joined"
 

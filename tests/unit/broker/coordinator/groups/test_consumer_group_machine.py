@@ -73,12 +73,12 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         if client.beat() is ErrorCode.NONE:
             assert client.epoch >= before, "member epochs never fall"
             if settles:
-                client.settle()
+                client.apply_heartbeat()
 
     @precondition(lambda self: self.clients)
     @rule(data=st.data())
-    def settle(self, data: st.DataObject) -> None:
-        self.client(data).settle()
+    def apply_heartbeat(self, data: st.DataObject) -> None:
+        self.client(data).apply_heartbeat()
 
     @precondition(lambda self: self.clients)
     @rule(data=st.data())
@@ -147,7 +147,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         for _ in range(6):
             for client in self.clients.values():
                 client.beat()
-                client.settle()
+                client.apply_heartbeat()
         if not self.clients:
             return
         group = self.group()

@@ -31,7 +31,7 @@ def mixed_group() -> tuple[Rig, str, Client]:
     joined = rig.join_classic(member_id, "a")
     rig.sync_classic(member_id, joined.generation_id)
     client.beat()
-    client.settle()
+    client.apply_heartbeat()
     return rig, member_id, client
 
 
@@ -52,7 +52,7 @@ class TestUpgrade:
         rig.join("new", "a")
         assert [each.text for each in rig.consumer_group().history] == [
             f"member {member_id} joined",
-            "upgraded from a classic group: a member of the consumer protocol came",
+            "upgraded from a classic group: a member joined with the consumer protocol",
             "member new joined",
         ]
 
@@ -206,13 +206,13 @@ class TestClassicMembers:
         rig = Rig({"a": 4})
         client = Client(rig, "new", "a")
         client.beat()
-        client.settle()
+        client.apply_heartbeat()
         assert rig.join_classic("", "a").error_code == ErrorCode.MEMBER_ID_REQUIRED
         joined = rig.join_classic("old", "a")
         assert (joined.error_code, joined.protocol_name) == (0, "range")
         assert rig.sync_classic("old", joined.generation_id) == {}
         client.beat()
-        client.settle()
+        client.apply_heartbeat()
         client.beat()
         assert rig.beat_classic("old", joined.generation_id) is ErrorCode.REBALANCE_IN_PROGRESS
         joined = rig.join_classic("old", "a")
@@ -287,7 +287,7 @@ class TestDowngrade:
         assert isinstance(group, ClassicGroup)
         assert [each.text for each in group.history][-2:] == [
             "member new was not heard of within its session timeout",
-            "downgraded from a consumer group: the last member of the consumer protocol went",
+            "downgraded from a consumer group: the last member with the consumer protocol left",
         ]
 
     def test_a_downgrade_survives_a_log_replay(self) -> None:

@@ -92,7 +92,7 @@ async def test_keys_of_other_types_have_no_coordinator(tmp_path: Path) -> None:
 
 def topic_of_groups(rig: Rig, nodes_expected: int = 3) -> InternalTopic:
     return InternalTopic(
-        wanted=offsets_topic(OFFSETS, BrokerProperties.of({})),
+        spec=offsets_topic(OFFSETS, BrokerProperties.of({})),
         broker_id=1,
         controller=rig.controller,
         clock=rig.clock,

@@ -131,7 +131,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
     def beat(self, data: st.DataObject, settles: bool) -> None:
         client = self.new[data.draw(st.sampled_from(sorted(self.new)))]
         if client.beat() is ErrorCode.NONE and settles:
-            client.settle()
+            client.apply_heartbeat()
 
     @precondition(lambda self: self.old)
     @rule(data=st.data(), count=st.integers(1, 6))
@@ -160,7 +160,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
         for _ in range(rounds):
             for client in self.new.values():
                 client.beat()
-                client.settle()
+                client.apply_heartbeat()
             for old in self.old.values():
                 old.step()
             self.rig.pass_ms(100)

@@ -1,7 +1,13 @@
 """The rebalance history is bounded, and stays readable when many members cause the same event."""
 
 from broker.coordinator.effects import Now
-from broker.coordinator.groups.rebalance_history import HISTORY_LINES_MAX, Cause, HistoryEntry, RebalanceHistory, news
+from broker.coordinator.groups.rebalance_history import (
+    HISTORY_LINES_MAX,
+    Cause,
+    HistoryEntry,
+    RebalanceHistory,
+    format_log_line,
+)
 
 NOW = Now(monotonic_ms=0, wall_ms=1_000_000)
 
@@ -50,17 +56,19 @@ def test_the_history_survives_a_group_type_change() -> None:
     before, after = RebalanceHistory(), RebalanceHistory()
     before.record_cause(NOW, 1, Cause("joined", "one"))
     before.record_cause(NOW, 2, Cause("left", "two"))
-    after.follow(before)
+    after.prepend(before)
     after.record_cause(NOW, 2, Cause("upgraded"))
     assert [each.text for each in after] == ["member one joined", "member two left", "upgraded"]
 
 
 def test_causes_of_one_step_are_logged_in_one_line() -> None:
     causes = [Cause("left", name) for name in ("one", "two", "three")]
-    assert news("g", "1 -> 2", []) == "group g: 1 -> 2"
-    assert news("g", "1 -> 2", causes[:1]) == "group g: 1 -> 2: member one left"
-    assert news("g", "1 -> 2", causes[:2]) == "group g: 1 -> 2: member one left, and 1 other at the same time"
-    assert news("g", "1 -> 2", causes) == "group g: 1 -> 2: member one left, and 2 others at the same time"
+    assert format_log_line("g", "1 -> 2", []) == "group g: 1 -> 2"
+    assert format_log_line("g", "1 -> 2", causes[:1]) == "group g: 1 -> 2: member one left"
+    assert (
+        format_log_line("g", "1 -> 2", causes[:2]) == "group g: 1 -> 2: member one left, and 1 other at the same time"
+    )
+    assert format_log_line("g", "1 -> 2", causes) == "group g: 1 -> 2: member one left, and 2 others at the same time"
 
 
 def test_client_text_is_sanitized_and_truncated() -> None:
@@ -69,6 +77,6 @@ def test_client_text_is_sanitized_and_truncated() -> None:
     happenings = RebalanceHistory()
     happenings.record_cause(NOW, 1, cause)
     (told,) = happenings
-    for text in (told.text, news("g\n", "1 -> 2", [cause])):
+    for text in (told.text, format_log_line("g\n", "1 -> 2", [cause])):
         assert text.isprintable()
         assert len(text) < 1200

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from broker.coordinator.open_transactions import Producer
-from broker.coordinator.transactions.markers import Markers
-from broker.coordinator.transactions.shard import Decided
+from broker.coordinator.transactions.markers import MarkerSender
+from broker.coordinator.transactions.shard import Decision
 from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier, TransactionalProducer
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
@@ -20,7 +20,7 @@ from tests.unit.broker.api.rig import LoopSpawner, StillClock, cluster_image, pa
 from tests.unit.broker.network.wire_rig import on_loop
 
 A0, A1, B0 = TopicPartition("a", 0), TopicPartition("a", 1), TopicPartition("b", 0)
-DECIDED = Decided("copier", Producer(7, 3), True, (A0, A1, B0), 2)
+DECIDED = Decision("copier", Producer(7, 3), True, (A0, A1, B0), 2)
 
 
 def image(coordinator=1, coordinator_epoch=5, leader_of_b=3):
@@ -53,10 +53,10 @@ class Brokers:
         self.image, self.clock = image(), StillClock()
         self.in_flight, self.completed = [], []
         parts = {"peers": self, "images": self, "clock": self.clock, "spawner": LoopSpawner()}
-        self.markers, self.verifier = Markers(broker_id=1, **parts), CoordinatorTxnVerifier(**parts)
+        self.markers, self.verifier = MarkerSender(broker_id=1, **parts), CoordinatorTxnVerifier(**parts)
         self.markers.coordinator = self
 
-    async def ask(self, broker_id, request, version, timeout_ms):
+    async def send(self, broker_id, request, version, timeout_ms):
         response = asyncio.get_running_loop().create_future()
         received = decode_message(type(request), version, encode_message(request, version))
         self.in_flight.append((broker_id, received, response))
@@ -101,7 +101,7 @@ class Brokers:
 @on_loop
 async def test_a_marker_carries_every_field_of_the_decision(committed, version):
     brokers = Brokers()
-    brokers.markers.answer(DECIDED._replace(committed=committed, version=version))
+    brokers.markers.respond(DECIDED._replace(committed=committed, version=version))
     await brokers.settle()
     request = next(request for broker_id, request, _ in brokers.in_flight if broker_id == 2)
     assert request.markers == [
@@ -121,7 +121,7 @@ async def test_a_marker_carries_every_field_of_the_decision(committed, version):
 async def test_markers_are_repeated_until_all_are_written_and_only_then_the_transaction_completes():
     brokers = Brokers()
     for _ in range(2):
-        brokers.markers.answer(DECIDED)
+        brokers.markers.respond(DECIDED)
     assert await brokers.respond_to_markers(Unavailable) == {2: [A0, A1], 3: [B0]}
     await brokers.settle(1000)
     codes = {A0: ErrorCode.INVALID_PRODUCER_EPOCH, A1: ErrorCode.NOT_LEADER_OR_FOLLOWER}
@@ -131,17 +131,17 @@ async def test_markers_are_repeated_until_all_are_written_and_only_then_the_tran
     assert await brokers.respond_to_markers() == {2: [A1]}
     ((key, decided, waiter),) = brokers.completed
     assert (key, decided) == ("copier", DECIDED)
-    waiter.refuse(ErrorCode.REQUEST_TIMED_OUT)
+    waiter.fail(ErrorCode.REQUEST_TIMED_OUT)
     await brokers.settle(1000)
-    brokers.completed[1][2].answer(None)
-    assert not brokers.markers._endings
+    brokers.completed[1][2].respond(None)
+    assert not brokers.markers._pending
 
 
 @on_loop
 async def test_a_marker_waits_for_a_leader_and_a_deleted_partition_needs_none(caplog):
     brokers = Brokers()
     brokers.image = image(leader_of_b=-1)
-    brokers.markers.answer(DECIDED._replace(partitions=(TopicPartition("gone", 0), TopicPartition("a", 2), B0)))
+    brokers.markers.respond(DECIDED._replace(partitions=(TopicPartition("gone", 0), TopicPartition("a", 2), B0)))
     await brokers.settle(10_000)
     assert not brokers.completed
     assert "b-0" in caplog.text
@@ -155,11 +155,11 @@ async def test_a_marker_waits_for_a_leader_and_a_deleted_partition_needs_none(ca
 @on_loop
 async def test_a_broker_that_no_longer_coordinates_in_that_epoch_sends_and_completes_nothing(later):
     brokers = Brokers()
-    brokers.markers.answer(DECIDED)
+    brokers.markers.respond(DECIDED)
     await brokers.respond_to_markers({B0: ErrorCode.NOT_LEADER_OR_FOLLOWER})
     brokers.image = image(**later)
     await brokers.settle(1000)
-    assert (brokers.in_flight, brokers.completed, brokers.markers._endings) == ([], [], {})
+    assert (brokers.in_flight, brokers.completed, brokers.markers._pending) == ([], [], {})
 
 
 @pytest.mark.parametrize("join", [False, True])
@@ -167,8 +167,8 @@ async def test_a_broker_that_no_longer_coordinates_in_that_epoch_sends_and_compl
 async def test_a_verification_carries_the_producer_and_gets_the_code_of_its_own_partition(join):
     brokers, told = Brokers(), []
     for partition in (A0, A1, B0):
-        brokers.verifier.ask(TransactionalProducer("copier", 7, 3), partition, join=join, done=told.append)
-    brokers.verifier.ask(TransactionalProducer("copier", 7, 4), A0, join=join, done=told.append)
+        brokers.verifier.verify(TransactionalProducer("copier", 7, 3), partition, join=join, done=told.append)
+    brokers.verifier.verify(TransactionalProducer("copier", 7, 4), A0, join=join, done=told.append)
     await brokers.settle()
     ((_, request, response),) = brokers.in_flight
     (transaction,) = request.transactions
@@ -190,9 +190,9 @@ async def test_a_verification_carries_the_producer_and_gets_the_code_of_its_own_
 @on_loop
 async def test_a_repeated_decision_does_not_restart_its_markers():
     brokers = Brokers()
-    brokers.markers.answer(DECIDED)
+    brokers.markers.respond(DECIDED)
     await brokers.respond_to_markers({B0: ErrorCode.NOT_LEADER_OR_FOLLOWER})
-    brokers.markers.answer(DECIDED)
+    brokers.markers.respond(DECIDED)
     await brokers.settle(1000)
     assert await brokers.respond_to_markers() == {3: [B0]}
 
@@ -201,7 +201,7 @@ async def test_a_repeated_decision_does_not_restart_its_markers():
 @on_loop
 async def test_markers_of_an_earlier_coordinator_epoch_are_not_retried(later):
     brokers = Brokers()
-    brokers.markers.answer(DECIDED)
+    brokers.markers.respond(DECIDED)
     await brokers.respond_to_markers(Unavailable)
     brokers.image = later
     await brokers.settle(1000)
@@ -214,12 +214,12 @@ async def test_a_verification_goes_to_the_coordinator_or_fails_later_without_one
     brokers, codes = Brokers(), []
     producer = TransactionalProducer("copier", 7, 3)
     brokers.image = image(coordinator=-1)
-    brokers.verifier.ask(producer, A0, join=True, done=codes.append)
+    brokers.verifier.verify(producer, A0, join=True, done=codes.append)
     assert not codes
     await brokers.settle(1)
     assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE]
     brokers.image = image(coordinator=3)
-    brokers.verifier.ask(producer, A0, join=True, done=codes.append)
+    brokers.verifier.verify(producer, A0, join=True, done=codes.append)
     await brokers.settle()
     ((broker_id, _, response),) = brokers.in_flight
     assert broker_id == 3

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.transactions.shard import (
-    Decided,
-    Joining,
+    AddPartitions,
+    Decision,
     TransactionConfig,
     TransactionContext,
     TransactionShard,
@@ -35,11 +35,11 @@ class Asker:
         self.response = None
         self.code = None
 
-    def answer(self, response) -> None:
+    def respond(self, response) -> None:
         assert self.response is self.code is None
         self.response = response
 
-    def refuse(self, code: ErrorCode) -> None:
+    def fail(self, code: ErrorCode) -> None:
         assert self.response is self.code is None
         self.code = code
 
@@ -48,12 +48,12 @@ class Bin:
     """Collects decisions in place of the marker sender."""
 
     def __init__(self) -> None:
-        self.decided: list[Decided] = []
+        self.decided: list[Decision] = []
 
-    def answer(self, decided: Decided) -> None:
+    def respond(self, decided: Decision) -> None:
         self.decided.append(decided)
 
-    def refuse(self, code: ErrorCode) -> None:
+    def fail(self, code: ErrorCode) -> None:
         raise AssertionError("everything is replicated here")
 
 
@@ -68,7 +68,7 @@ class Log:
         image = MetadataImage(features={"transaction.version": level})
         self.context = TransactionContext(TransactionConfig(**config), lambda: next(self.ids), self.markers, image)
         self.records: list = []
-        self.news: list[str] = []
+        self.log_lines: list[str] = []
         self.shard = self.load()
 
     def load(self) -> TransactionShard:
@@ -86,16 +86,16 @@ class Log:
     def carry_out(self, effects) -> None:
         for step in (effects,) if isinstance(effects, Effects) else effects:
             self.records += step.records
-            self.news += step.news
+            self.log_lines += step.log_lines
             for reply in step.replies:
-                reply.waiter.answer(reply.response)
+                reply.waiter.respond(reply.response)
 
     def ask(self, event) -> Asker:
         asker = Asker()
         try:
             self.carry_out(event(asker))
         except KafkaError as error:
-            asker.refuse(error.code)
+            asker.fail(error.code)
         return asker
 
     def init(self, timeout_ms: int = TIMEOUT_MS, **own) -> Asker:
@@ -107,7 +107,7 @@ class Log:
         return Producer(response.producer_id, response.producer_epoch)
 
     def join(self, producer: Producer, *partitions: TopicPartition, version: int = 2) -> Asker:
-        joining = Joining(ID, producer, partitions, version)
+        joining = AddPartitions(ID, producer, partitions, version)
         return self.ask(lambda asker: self.shard.join(self.now, joining, "joined", asker))
 
     def end(self, producer: Producer, *, commit: bool, version: int = 2) -> Asker:
@@ -141,7 +141,7 @@ def test_a_commit_is_sent_to_every_partition_and_acknowledged_immediately():
     assert log.join(producer, *PARTITIONS[:2]).response == "joined"
     ended = log.end(producer, commit=True)
     assert (ended.response.error_code, ended.response.producer_epoch) == (0, producer.producer_epoch + 1)
-    assert log.markers.decided == [Decided(ID, Producer(producer.producer_id, 1), True, PARTITIONS[:2], 2)]
+    assert log.markers.decided == [Decision(ID, Producer(producer.producer_id, 1), True, PARTITIONS[:2], 2)]
     assert log.state == "PrepareCommit"
     log.complete()
     assert log.state == "CompleteCommit"
@@ -297,7 +297,7 @@ def test_a_transaction_times_out_even_after_a_failover():
     log.shard = log.load()
     log.advance(1)
     assert log.state == "PrepareAbort"
-    assert "30000 ms" in log.news[-1]
+    assert "30000 ms" in log.log_lines[-1]
 
 
 def test_a_transaction_with_a_future_start_time_still_times_out():

@@ -26,7 +26,7 @@ LAST = 2**15 - 2
 A, B = TopicPartition("a", 0), TopicPartition("b", 3)
 
 
-def fresh_id() -> int:
+def new_producer_id() -> int:
     return 900
 
 
@@ -108,7 +108,7 @@ def test_a_late_write_cannot_enter_the_next_transaction():
 @pytest.mark.parametrize("epoch", [0, LAST])
 def test_a_producer_that_continues_before_the_markers_are_written_is_not_fenced(epoch):
     """The producer gets its next id and epoch from the EndTxn response. After the last epoch, the id changes."""
-    decided = ended(open_transaction(epoch), Producer(7, epoch), 2, 11, fresh_id, commit=True)
+    decided = ended(open_transaction(epoch), Producer(7, epoch), 2, 11, new_producer_id, commit=True)
     following = successor(decided)
     assert code_of(check_writer, decided, following) is ErrorCode.CONCURRENT_TRANSACTIONS
     for commit in (True, False):
@@ -134,16 +134,16 @@ def test_only_protocol_version_2_can_abort_after_a_timeout():
 
 def test_a_producer_with_exhausted_epochs_gets_a_new_id():
     last = Producer(7, LAST)
-    decided = ended(open_transaction(LAST), last, 2, 11, fresh_id, commit=True)
+    decided = ended(open_transaction(LAST), last, 2, 11, new_producer_id, commit=True)
     assert decided.producer == Producer(7, LAST + 1), "the markers need an epoch as well"
     assert successor(decided) == Producer(900, 0)
     done = completed(decided, 12)
     assert done.producer == successor(done) == Producer(900, 0)
     assert ended(done, last, 2, 13, no_id, commit=True) is done
     assert initialized(done, last, 5000, 13, no_id).producer == Producer(900, 0)
-    assert initialized(new(LAST), None, 5000, 13, fresh_id).producer == Producer(900, 0)
-    assert initialized(new(LAST), last, 5000, 13, fresh_id).producer == Producer(900, 0)
-    fenced = completed(timed_out(open_transaction(LAST, version=0), 11, fresh_id), 12)
+    assert initialized(new(LAST), None, 5000, 13, new_producer_id).producer == Producer(900, 0)
+    assert initialized(new(LAST), last, 5000, 13, new_producer_id).producer == Producer(900, 0)
+    fenced = completed(timed_out(open_transaction(LAST, version=0), 11, new_producer_id), 12)
     assert initialized(fenced, None, 5000, 13, no_id).producer == Producer(900, 1)
 
 

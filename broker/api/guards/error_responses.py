@@ -1,6 +1,6 @@
 """Error responses for admin requests that need more than a top-level error code."""
 
-from broker.api.guards.forms import error_message_for
+from broker.api.guards.common import error_message_for
 from cluster.errors import ErrorCode
 from cluster.wire.messages.acls import (
     AclCreationResult,
@@ -40,13 +40,13 @@ from cluster.wire.messages.scram import (
 )
 
 
-def no_acls_created(request: CreateAclsRequest, code: ErrorCode) -> CreateAclsResponse:
+def create_acls_error(request: CreateAclsRequest, code: ErrorCode) -> CreateAclsResponse:
     return CreateAclsResponse(
         results=[AclCreationResult(error_code=code, error_message=error_message_for(code)) for _ in request.creations]
     )
 
 
-def no_acls_deleted(request: DeleteAclsRequest, code: ErrorCode) -> DeleteAclsResponse:
+def delete_acls_error(request: DeleteAclsRequest, code: ErrorCode) -> DeleteAclsResponse:
     return DeleteAclsResponse(
         filter_results=[
             DeleteAclsFilterResult(error_code=code, error_message=error_message_for(code)) for _ in request.filters
@@ -54,7 +54,7 @@ def no_acls_deleted(request: DeleteAclsRequest, code: ErrorCode) -> DeleteAclsRe
     )
 
 
-def no_leaders_elected(request: ElectLeadersRequest, code: ErrorCode) -> ElectLeadersResponse:
+def elect_leaders_error(request: ElectLeadersRequest, code: ErrorCode) -> ElectLeadersResponse:
     return ElectLeadersResponse(
         error_code=code,
         replica_election_results=[
@@ -70,7 +70,7 @@ def no_leaders_elected(request: ElectLeadersRequest, code: ErrorCode) -> ElectLe
     )
 
 
-def nothing_reassigned(
+def alter_reassignments_error(
     request: AlterPartitionReassignmentsRequest, code: ErrorCode
 ) -> AlterPartitionReassignmentsResponse:
     return AlterPartitionReassignmentsResponse(
@@ -93,7 +93,7 @@ def nothing_reassigned(
     )
 
 
-def nothing_moved(request: AlterReplicaLogDirsRequest, code: ErrorCode) -> AlterReplicaLogDirsResponse:
+def alter_log_dirs_error(request: AlterReplicaLogDirsRequest, code: ErrorCode) -> AlterReplicaLogDirsResponse:
     return AlterReplicaLogDirsResponse(
         results=[
             AlterReplicaLogDirTopicResult(
@@ -109,11 +109,11 @@ def nothing_moved(request: AlterReplicaLogDirsRequest, code: ErrorCode) -> Alter
     )
 
 
-def quotas_not_described(request: DescribeClientQuotasRequest, code: ErrorCode) -> DescribeClientQuotasResponse:
+def describe_quotas_error(request: DescribeClientQuotasRequest, code: ErrorCode) -> DescribeClientQuotasResponse:
     return DescribeClientQuotasResponse(error_code=code, error_message=error_message_for(code), entries=None)
 
 
-def no_quotas_altered(request: AlterClientQuotasRequest, code: ErrorCode) -> AlterClientQuotasResponse:
+def alter_quotas_error(request: AlterClientQuotasRequest, code: ErrorCode) -> AlterClientQuotasResponse:
     return AlterClientQuotasResponse(
         entries=[
             AlteredQuotaEntry(error_code=code, error_message=error_message_for(code), entity=entry.entity)
@@ -122,7 +122,7 @@ def no_quotas_altered(request: AlterClientQuotasRequest, code: ErrorCode) -> Alt
     )
 
 
-def no_credentials_altered(
+def alter_credentials_error(
     request: AlterUserScramCredentialsRequest, code: ErrorCode
 ) -> AlterUserScramCredentialsResponse:
     users = dict.fromkeys([item.name for item in request.deletions] + [item.name for item in request.upsertions])

@@ -1,7 +1,7 @@
 """The broker's entry point for authorization decisions.
 
-The gate holds an authorizer for the latest ACLs. It knows nothing about APIs: the guards call it before a request is
-handled.
+`AccessControl` holds an authorizer for the latest ACLs. It knows nothing about APIs: the guards call it before a
+request is handled.
 """
 
 from collections.abc import Iterable
@@ -18,7 +18,7 @@ from cluster.seams import Clock
 from cluster.security.acls import AclOperation, AclResourceType
 
 #: The error code for a denial on each resource type.
-REFUSED: Final = {
+DENIAL_CODES: Final = {
     AclResourceType.TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     AclResourceType.GROUP: ErrorCode.GROUP_AUTHORIZATION_FAILED,
     AclResourceType.CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
@@ -27,28 +27,28 @@ REFUSED: Final = {
 }
 
 
-def gate_of(properties: BrokerProperties, clock: Clock) -> "Gate | None":
-    """Return the gate, or None if no authorizer is configured."""
+def access_control_of(properties: BrokerProperties, clock: Clock) -> "AccessControl | None":
+    """Return the access control, or None if no authorizer is configured."""
     rules = access_rules(properties)
     if rules is None:
         return None
-    return Gate(
+    return AccessControl(
         rules=rules,
-        refusals=AuditLog(clock),
+        audit_log=AuditLog(clock),
         creates_topics=properties.boolean("auto.create.topics.enable"),
         deletes_topics=properties.boolean("delete.topic.enable"),
     )
 
 
-class Gate:
+class AccessControl:
     """Authorizes clients against the latest ACLs. The owner must call `follow` with every new image.
 
     `creates_topics` is auto.create.topics.enable, `deletes_topics` is delete.topic.enable.
     """
 
-    def __init__(self, *, rules: AccessRules, refusals: AuditLog, creates_topics: bool, deletes_topics: bool) -> None:
+    def __init__(self, *, rules: AccessRules, audit_log: AuditLog, creates_topics: bool, deletes_topics: bool) -> None:
         self._rules = rules
-        self._refusals = refusals
+        self._audit_log = audit_log
         self.creates_topics: Final = creates_topics
         self.deletes_topics: Final = deletes_topics
         #: The metadata that guards use.
@@ -68,7 +68,7 @@ class Gate:
         """Return the permissions of the request's client. Checks made on it directly are not audit-logged."""
         return self._authorizer.subject(context.principal, context.host)
 
-    def may_know(self, caller: Caller, topic: str) -> bool:
+    def may_describe_topic(self, caller: Caller, topic: str) -> bool:
         """Return whether a group member may describe `topic`."""
         subject = self._authorizer.subject(caller.principal, caller.host.removeprefix("/"))
         return subject.may(AclOperation.DESCRIBE, (AclResourceType.TOPIC, topic))
@@ -80,11 +80,11 @@ class Gate:
         self.log_denial(context, operation, resource)
         return False
 
-    def hidden(self, context: RequestContext, topics: Iterable[str]) -> set[str]:
+    def hidden_topics(self, context: RequestContext, topics: Iterable[str]) -> set[str]:
         """Return the topics in `topics` that the client may not describe, and audit-log the denials."""
         return {
             name for name in topics if not self.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, name))
         }
 
     def log_denial(self, context: RequestContext, operation: AclOperation, resource: Resource) -> None:
-        self._refusals.tell(context.principal, context.host, operation, *resource)
+        self._audit_log.log_denial(context.principal, context.host, operation, *resource)

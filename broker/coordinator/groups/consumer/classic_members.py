@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from broker.coordinator.effects import Caller, Effects, Now, Reply, Waiter, size_bytes
-from broker.coordinator.groups.classic.answers import because, rebalance_timeout_ms_of
+from broker.coordinator.groups.classic.conversions import reason_suffix, rebalance_timeout_ms_of
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of
 from broker.coordinator.groups.consumer.rebalance import Rebalance
 from broker.coordinator.groups.consumer.reconciliation import MemberState
@@ -48,26 +48,28 @@ from cluster.wire.primitives import DecodeError
 #: The protocol type of consumers.
 CONSUMER_PROTOCOL: Final = "consumer"
 #: From this version of JoinGroup on, a member without an id is assigned one and must rejoin with it (KIP-394).
-_KNOWN_ID_FROM: Final = 4
+_FIRST_VERSION_REQUIRING_MEMBER_ID: Final = 4
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
-_BATCHED_LEAVE_FROM: Final = 3
+_FIRST_BATCHED_LEAVE_VERSION: Final = 3
 #: One member's record may take at most the batch size limit divided by this number.
-_MEMBER_SHARE: Final = 8
+_MEMBER_SIZE_DIVISOR: Final = 8
 _ASSIGNMENT_VERSION_MAX: Final = ConsumerProtocolAssignment.versions[-1]
 
 #: Removes members, given the reason for each member id.
-Lose = Callable[[Now, Effects, dict[str, str]], None]
+RemoveMembers = Callable[[Now, Effects, dict[str, str]], None]
 
 
-class ClassicSide:
+class ClassicMembers:
     """Serves the classic members of one group."""
 
-    def __init__(self, rebalance: Rebalance, on_static_replaced: Callable[[Now, Effects], None], lose: Lose) -> None:
+    def __init__(
+        self, rebalance: Rebalance, on_static_replaced: Callable[[Now, Effects], None], remove_members: RemoveMembers
+    ) -> None:
         """`on_static_replaced` is called when a classic member has replaced a static member."""
         self._rebalance = rebalance
         self._state = rebalance.state
         self._on_static_replaced = on_static_replaced
-        self._lose = lose
+        self._remove_members = remove_members
 
     def join(self, now: Now, caller: Caller, request: JoinGroupRequest, waiter: Waiter) -> Effects:
         """Join a member and respond at once. The other members are not paused.
@@ -79,9 +81,9 @@ class ClassicSide:
         member_id = request.member_id or format_uuid(self._rebalance.context.rng.uuid())
         instance_id = request.group_instance_id
         effects = Effects()
-        if not request.member_id and instance_id is None and caller.api_version >= _KNOWN_ID_FROM:
-            refusal = JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id)
-            effects.replies.append(Reply(waiter, refusal))
+        if not request.member_id and instance_id is None and caller.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
+            rejection = JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id)
+            effects.replies.append(Reply(waiter, rejection))
             return effects
         replaced = self._find_static(request, member_id)
         subscription = _subscription(request.protocols[0].metadata)
@@ -91,11 +93,11 @@ class ClassicSide:
         if replaced is not None:
             self._rebalance.replace(now, effects, replaced, member_id)
         owned = owned_partitions(subscription.owned_partitions, self._rebalance.context.image)
-        ownership = self._rebalance.settle(now, effects, caller, member_id, member, owned)
+        ownership = self._rebalance.apply_heartbeat(now, effects, caller, member_id, member, owned)
         self._rebalance.revocations.cancel(member_id)
         self._rebalance.joins.cancel(member_id)
         self._rebalance.syncs.set(member_id, now.monotonic_ms + member.rebalance_timeout_ms)
-        self._rebalance.touch(now, member_id)
+        self._rebalance.restart_session(now, member_id)
         if replaced is not None:
             self._on_static_replaced(now, effects)
         response = JoinGroupResponse(
@@ -114,7 +116,7 @@ class ClassicSide:
         REBALANCE_IN_PROGRESS.
         """
         member_id = request.member_id
-        member = self._known(member_id, request.group_instance_id, request.generation_id)
+        member = self._get_member(member_id, request.group_instance_id, request.generation_id)
         protocol = _classic(member).supported_protocols[0]
         for ours, theirs in ((CONSUMER_PROTOCOL, request.protocol_type), (protocol.name, request.protocol_name)):
             if theirs is not None and theirs != ours:
@@ -125,7 +127,7 @@ class ClassicSide:
             self._expect_join(now, member_id, member)
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "there is a new assignment: rejoin")
         self._rebalance.syncs.cancel(member_id)
-        self._rebalance.touch(now, member_id)
+        self._rebalance.restart_session(now, member_id)
         response = SyncGroupResponse(
             protocol_type=request.protocol_type,
             protocol_name=request.protocol_name,
@@ -139,8 +141,8 @@ class ClassicSide:
         Raises UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID and ILLEGAL_GENERATION.
         """
         member_id = request.member_id
-        member = self._known(member_id, request.group_instance_id, request.generation_id)
-        self._rebalance.touch(now, member_id)
+        member = self._get_member(member_id, request.group_instance_id, request.generation_id)
+        self._rebalance.restart_session(now, member_id)
         code = ErrorCode.NONE
         if self._should_join(member_id):
             code = ErrorCode.REBALANCE_IN_PROGRESS
@@ -149,26 +151,26 @@ class ClassicSide:
 
     def leave(self, now: Now, caller: Caller, request: LeaveGroupRequest, waiter: Waiter) -> Effects:
         """Remove members. The response has one result for each of `request.members`, in order."""
-        batched = caller.api_version >= _BATCHED_LEAVE_FROM
+        batched = caller.api_version >= _FIRST_BATCHED_LEAVE_VERSION
         leaving = request.members if batched else (MemberIdentity(member_id=request.member_id),)
-        gone: dict[str, str] = {}
-        outcomes = [self._leave(identity, gone) for identity in leaving]
+        removed: dict[str, str] = {}
+        outcomes = [self._leave(identity, removed) for identity in leaving]
         effects = Effects()
-        if gone:
-            self._lose(now, effects, gone)
+        if removed:
+            self._remove_members(now, effects, removed)
         effects.replies.append(Reply(waiter, LeaveGroupResponse(members=outcomes)))
         return effects
 
-    def _leave(self, identity: MemberIdentity, gone: dict[str, str]) -> MemberResponse:
+    def _leave(self, identity: MemberIdentity, removed: dict[str, str]) -> MemberResponse:
         code, member_id, instance_id = ErrorCode.NONE, identity.member_id, identity.group_instance_id
         try:
             if instance_id is not None:
                 # An operator removes static members by their instance ids alone.
-                member_id = self._holder(instance_id, member_id or None)
-            if member_id in gone:
+                member_id = self._static_member_id(instance_id, member_id or None)
+            if member_id in removed:
                 raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} left in the same request")
             _classic(self._member(member_id))
-            gone[member_id] = f"left{because(identity.reason)}"
+            removed[member_id] = f"left{reason_suffix(identity.reason)}"
         except KafkaError as error:
             code, member_id = error.code, identity.member_id
         return MemberResponse(member_id=member_id, group_instance_id=instance_id, error_code=code)
@@ -207,19 +209,19 @@ class ClassicSide:
         if instance_id is None:
             return None
         if request.member_id:
-            self._holder(instance_id, member_id)
+            self._static_member_id(instance_id, member_id)
             return None
         return self._state.static_ids.get(instance_id)
 
     def _check_size(self, member_id: str, member: ConsumerGroupMemberMetadataValue) -> None:
         key = ConsumerGroupMemberMetadataKey(group_id=self._rebalance.group_id, member_id=member_id)
-        size_max = self._rebalance.context.config.batch_bytes_max // _MEMBER_SHARE
+        size_max = self._rebalance.context.config.batch_bytes_max // _MEMBER_SIZE_DIVISOR
         if size_bytes((record_of(key, member),)) > size_max:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"the subscription is larger than {size_max} bytes")
 
-    def _known(self, member_id: str, instance_id: str | None, generation: int) -> ConsumerGroupMemberMetadataValue:
+    def _get_member(self, member_id: str, instance_id: str | None, generation: int) -> ConsumerGroupMemberMetadataValue:
         if instance_id is not None:
-            self._holder(instance_id, member_id)
+            self._static_member_id(instance_id, member_id)
         member = self._member(member_id)
         _classic(member)
         epoch = self._state.ownership(member_id).epoch
@@ -236,7 +238,7 @@ class ClassicSide:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group_id}.")
         return member
 
-    def _holder(self, instance_id: str, member_id: str | None) -> str:
+    def _static_member_id(self, instance_id: str, member_id: str | None) -> str:
         """Return the member with `instance_id`. Raises FENCED_INSTANCE_ID if `member_id` is given and differs."""
         holder = self._state.static_ids.get(instance_id)
         if holder is None:

@@ -6,12 +6,12 @@ Source: KIP-62 (rebalance timeout in v1), KIP-800 (reasons).
 from typing import Final
 
 from broker.coordinator.effects import Caller
-from broker.coordinator.groups.classic.members import Member, Supported
+from broker.coordinator.groups.classic.members import Member, SupportedProtocol
 from cluster.errors import ErrorCode
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupResponse
 
 #: Text from clients is truncated to this many characters.
-WORDS_MAX: Final = 255
+CLIENT_TEXT_CHARS_MAX: Final = 255
 
 
 def member_of(caller: Caller, request: JoinGroupRequest, member_id: str) -> Member:
@@ -26,8 +26,8 @@ def member_of(caller: Caller, request: JoinGroupRequest, member_id: str) -> Memb
     )
 
 
-def protocols_of(request: JoinGroupRequest) -> tuple[Supported, ...]:
-    return tuple(Supported(protocol.name, protocol.metadata) for protocol in request.protocols)
+def protocols_of(request: JoinGroupRequest) -> tuple[SupportedProtocol, ...]:
+    return tuple(SupportedProtocol(protocol.name, protocol.metadata) for protocol in request.protocols)
 
 
 def rebalance_timeout_ms_of(request: JoinGroupRequest) -> int:
@@ -35,14 +35,14 @@ def rebalance_timeout_ms_of(request: JoinGroupRequest) -> int:
     return request.session_timeout_ms if request.rebalance_timeout_ms < 0 else request.rebalance_timeout_ms
 
 
-def join_refusal(code: ErrorCode, member_id: str) -> JoinGroupResponse:
+def join_error(code: ErrorCode, member_id: str) -> JoinGroupResponse:
     return JoinGroupResponse(error_code=code, member_id=member_id)
 
 
-def because(reason: str | None) -> str:
+def reason_suffix(reason: str | None) -> str:
     """Format the client's reason, if any, for appending to a message (KIP-800)."""
-    return f": {reason[:WORDS_MAX]}" if reason else ""
+    return f": {reason[:CLIENT_TEXT_CHARS_MAX]}" if reason else ""
 
 
-def seconds(duration_ms: int) -> str:
+def format_seconds(duration_ms: int) -> str:
     return f"{duration_ms / 1000:g} s"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from broker.api.produce.refused_batches import REFUSED_MAX, ProducerPartition, RefusedBatches
+from broker.api.produce.rejected_batches import ENTRIES_MAX, ProducerPartition, RejectedBatches
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import BatchHeader, parse_header
 from tests.unit.broker.api.rig import batch
@@ -15,9 +15,9 @@ def header(sequence: int, epoch: int = 0) -> BatchHeader:
     return parse_header(batch("a", producer_id=5, producer_epoch=epoch, base_sequence=sequence))
 
 
-def refused_at(sequence: int, code: ErrorCode = REFUSED) -> RefusedBatches:
-    refused = RefusedBatches()
-    refused.on_refused(WAY, header(sequence), code)
+def refused_at(sequence: int, code: ErrorCode = REFUSED) -> RejectedBatches:
+    refused = RejectedBatches()
+    refused.on_rejected(WAY, header(sequence), code)
     return refused
 
 
@@ -58,7 +58,7 @@ def test_the_sequence_check_takes_over_if_the_rejected_batch_is_never_retried() 
     for sequence in range(8, 12):
         with pytest.raises(KafkaError):
             refused.check(WAY, header(sequence), 7)
-        refused.on_refused(WAY, header(sequence), REFUSED)
+        refused.on_rejected(WAY, header(sequence), REFUSED)
     refused.check(WAY, header(12), 7)
 
 
@@ -67,8 +67,8 @@ def test_a_non_retriable_rejection_does_not_block_later_batches() -> None:
 
 
 def test_the_memory_is_bounded() -> None:
-    refused = RefusedBatches()
-    for partition in range(REFUSED_MAX + 1):
-        refused.on_refused(ProducerPartition("t", partition, 5), header(0), REFUSED)
-    assert len(refused) == REFUSED_MAX
+    refused = RejectedBatches()
+    for partition in range(ENTRIES_MAX + 1):
+        refused.on_rejected(ProducerPartition("t", partition, 5), header(0), REFUSED)
+    assert len(refused) == ENTRIES_MAX
     refused.check(ProducerPartition("t", 0, 5), header(1), None)

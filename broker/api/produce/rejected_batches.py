@@ -30,7 +30,7 @@ _RETRIED_ERRORS: Final = frozenset(
     )
 )
 #: The number of (producer, partition) entries. Beyond it the oldest entry is dropped.
-REFUSED_MAX: Final = 10_000
+ENTRIES_MAX: Final = 10_000
 
 
 class ProducerPartition(NamedTuple):
@@ -43,36 +43,36 @@ class ProducerPartition(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Refused:
+class _RejectedBatch:
     """The first rejected batch that has not been retried yet."""
 
     epoch: int
     sequence: int
     code: ErrorCode
     #: How many more batches may be in flight behind it.
-    followers: int = WINDOW - 1
+    later_batches_left: int = WINDOW - 1
 
 
-class RefusedBatches:
+class RejectedBatches:
     def __init__(self) -> None:
-        self._first: dict[ProducerPartition, _Refused] = {}
+        self._first: dict[ProducerPartition, _RejectedBatch] = {}
 
     def __len__(self) -> int:
         return len(self._first)
 
-    def on_refused(self, key: ProducerPartition, header: BatchHeader, code: ErrorCode) -> None:
+    def on_rejected(self, key: ProducerPartition, header: BatchHeader, code: ErrorCode) -> None:
         """Record that a batch was rejected with `code` before anything was written."""
-        known = self._first.get(key)
-        if known is not None and _follows(header, known):
-            known.followers -= 1
-            if known.followers <= 0:
+        rejected = self._first.get(key)
+        if rejected is not None and _follows(header, rejected):
+            rejected.later_batches_left -= 1
+            if rejected.later_batches_left <= 0:
                 del self._first[key]
             return
         self._first.pop(key, None)
         if code in _RETRIED_ERRORS:
-            if len(self._first) >= REFUSED_MAX:
+            if len(self._first) >= ENTRIES_MAX:
                 del self._first[next(iter(self._first))]
-            self._first[key] = _Refused(header.producer_epoch, header.base_sequence, code)
+            self._first[key] = _RejectedBatch(header.producer_epoch, header.base_sequence, code)
 
     def check(self, key: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
         """Raise the error of an earlier rejected batch if this batch must wait for its retry.
@@ -80,21 +80,21 @@ class RefusedBatches:
         `next_sequence` is the sequence that the log expects from this producer and epoch, or None if it does not know
         them.
         """
-        known = self._first.get(key)
-        if known is None:
+        rejected = self._first.get(key)
+        if rejected is None:
             return
         # The previous leader may have written the rejected batch after all, so check for a gap in the log itself.
-        if _follows(header, known) and (next_sequence is None or _is_after(header.base_sequence, next_sequence)):
+        if _follows(header, rejected) and (next_sequence is None or _is_after(header.base_sequence, next_sequence)):
             raise KafkaError(
-                known.code, f"the batch with sequence {known.sequence} was rejected and must be retried first"
+                rejected.code, f"the batch with sequence {rejected.sequence} was rejected and must be retried first"
             )
         # The rejected batch was retried, here or with another leader, or never will be.
         del self._first[key]
 
 
-def _follows(header: BatchHeader, refused: _Refused) -> bool:
-    """Return whether the batch comes after `refused` in the same producer epoch."""
-    return header.producer_epoch == refused.epoch and _is_after(header.base_sequence, refused.sequence)
+def _follows(header: BatchHeader, rejected: _RejectedBatch) -> bool:
+    """Return whether the batch comes after `rejected` in the same producer epoch."""
+    return header.producer_epoch == rejected.epoch and _is_after(header.base_sequence, rejected.sequence)
 
 
 def _is_after(sequence: int, other: int) -> bool:

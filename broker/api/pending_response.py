@@ -7,37 +7,37 @@ from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
 from broker.coordinator.effects import Caller, Waiter
-from broker.requests.responses import Answer, Later, RequestContext, ResponseT
+from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, ResponseT
 from cluster.errors import ErrorCode
 
 PartT = TypeVar("PartT")
 
 
-class PendingResponse(Later[ResponseT]):
+class PendingResponse(DeferredResponse[ResponseT]):
     """A `Waiter` for a whole request.
 
-    `refusal` builds an error response. It is None for responses that have error codes only in their parts.
+    `make_error` builds an error response. It is None for responses that have error codes only in their parts.
     """
 
-    __slots__ = ("_refusal", "_response")
+    __slots__ = ("_make_error", "_response")
 
-    def __init__(self, refusal: Callable[[ErrorCode], ResponseT] | None = None) -> None:
+    def __init__(self, make_error: Callable[[ErrorCode], ResponseT] | None = None) -> None:
         super().__init__()
-        self._refusal = refusal
+        self._make_error = make_error
         self._response: ResponseT | None = None
 
-    def answer(self, response: ResponseT) -> None:
+    def respond(self, response: ResponseT) -> None:
         assert self._response is None, "a request gets only one response"
         self._response = response
         if self._deliver is not None:
             self.complete(response)
 
-    def refuse(self, code: ErrorCode) -> None:
-        assert self._refusal is not None, "this response has no top-level error code"
-        self.answer(self._refusal(code))
+    def fail(self, code: ErrorCode) -> None:
+        assert self._make_error is not None, "this response has no top-level error code"
+        self.respond(self._make_error(code))
 
     @property
-    def outcome(self) -> Answer[ResponseT]:
+    def result(self) -> HandlerResult[ResponseT]:
         """The handler's return value: the response if it is ready, and otherwise this object."""
         return self if self._response is None else self._response
 
@@ -46,40 +46,40 @@ class PartCollector(Generic[PartT, ResponseT]):
     """Collects the parts of one response. `assemble` builds the response from them, in request order."""
 
     def __init__(
-        self, count: int, whole: PendingResponse[ResponseT], assemble: Callable[[Sequence[PartT]], ResponseT]
+        self, count: int, pending: PendingResponse[ResponseT], assemble: Callable[[Sequence[PartT]], ResponseT]
     ) -> None:
         self._parts: list[PartT | None] = [None] * count
         self._missing = count
-        self._whole = whole
+        self._pending = pending
         self._assemble = assemble
         if not count:
-            whole.answer(assemble(()))
+            pending.respond(assemble(()))
 
-    def part(self, index: int, refusal: Callable[[ErrorCode], PartT]) -> Waiter:
+    def part(self, index: int, make_error: Callable[[ErrorCode], PartT]) -> Waiter:
         """Return the waiter for the part at `index`."""
-        return _Part(self, index, refusal)
+        return _Part(self, index, make_error)
 
-    def on_part(self, index: int, part: PartT) -> None:
+    def on_part_done(self, index: int, part: PartT) -> None:
         assert self._parts[index] is None, "each part gets only one result"
         self._parts[index] = part
         self._missing -= 1
         if not self._missing:
-            self._whole.answer(self._assemble([part for part in self._parts if part is not None]))
+            self._pending.respond(self._assemble([part for part in self._parts if part is not None]))
 
 
 class _Part(Generic[PartT, ResponseT]):
     def __init__(
-        self, collector: PartCollector[PartT, ResponseT], index: int, refusal: Callable[[ErrorCode], PartT]
+        self, collector: PartCollector[PartT, ResponseT], index: int, make_error: Callable[[ErrorCode], PartT]
     ) -> None:
         self._collector = collector
         self._index = index
-        self._refusal = refusal
+        self._make_error = make_error
 
-    def answer(self, response: PartT) -> None:
-        self._collector.on_part(self._index, response)
+    def respond(self, response: PartT) -> None:
+        self._collector.on_part_done(self._index, response)
 
-    def refuse(self, code: ErrorCode) -> None:
-        self.answer(self._refusal(code))
+    def fail(self, code: ErrorCode) -> None:
+        self.respond(self._make_error(code))
 
 
 def caller_of(context: RequestContext) -> Caller:
