@@ -251,7 +251,7 @@ def test_client_reasons_are_recorded_in_the_history() -> None:
     assert text.startswith(f"member {scene.follower} left: the consumer is being closed!")
     assert len(text) < 400
     talk.send(join(GROUP, scene.leader, reason="a topic has more partitions"), 9)
-    assert history(talk)[-1] == f"member {scene.leader} joined again: a topic has more partitions"
+    assert history(talk)[-1] == f"member {scene.leader} rejoined: a topic has more partitions"
 
 
 def test_the_history_is_bounded() -> None:

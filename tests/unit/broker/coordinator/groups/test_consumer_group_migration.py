@@ -286,7 +286,7 @@ class TestDowngrade:
         group = rig.group()
         assert isinstance(group, ClassicGroup)
         assert [each.text for each in group.history][-2:] == [
-            "member new was not heard of within its session timeout",
+            "member new did not heartbeat within its session timeout",
             "downgraded from a consumer group: the last member with the consumer protocol left",
         ]
 
