@@ -47,6 +47,8 @@ _LEADER_EPOCH_AT: Final = 12
 _CRC_AT: Final = 17
 _ATTRIBUTES_AT: Final = 21
 _MAX_TIMESTAMP_AT: Final = 35
+#: The position of the low byte of the attributes, which holds the compression type and the transactional bit.
+FLAGS_AT: Final = 22
 
 
 class TimestampType(IntEnum):

@@ -10,7 +10,7 @@ from broker.security.authorizer import CLUSTER, Resource, Subject
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
-from cluster.records.batch import TRANSACTIONAL_BIT
+from cluster.records.batch import FLAGS_AT, TRANSACTIONAL_BIT
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import is_legal_name
 from cluster.wire.codec import records_view
@@ -38,9 +38,6 @@ from cluster.wire.messages.transactions import (
     DescribeProducersTopicResponse,
 )
 from cluster.wire.schema import Records
-
-#: The position of the low byte of a batch's attributes.
-_ATTRIBUTES_AT: Final = 22
 
 
 def _authorize_and_cache(
@@ -113,7 +110,7 @@ def _check_transactional_id(
 
 def _is_transactional(records: Records | None) -> bool:
     view = records_view(records)
-    return view is not None and len(view) > _ATTRIBUTES_AT and view[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT != 0
+    return view is not None and len(view) > FLAGS_AT and view[FLAGS_AT] & TRANSACTIONAL_BIT != 0
 
 
 def _produce_error(item: TopicProduceData, code: ErrorCode) -> TopicProduceResponse:

@@ -16,14 +16,13 @@ first batch of a transaction in a partition, which waits for the coordinator (`v
 
 from collections.abc import Iterable
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
+from broker.api.produce.appender import Appender, Replicas
 from broker.api.produce.pending_produce import PendingProduce
-from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
-from broker.log.partition_log import AppendInfo
-from broker.log.validator import AppendOrigin, RecordsRejected
+from broker.log.validator import AppendOrigin
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import ACKS_ALL, ACKS_LEADER, Partition
 from broker.requests.registry import serves
@@ -32,20 +31,18 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.batch import (
     COMPRESSION_MASK,
-    HEADER,
+    FLAGS_AT,
     HEADER_SIZE,
-    MAGIC,
     TRANSACTIONAL_BIT,
     BatchHeader,
     parse_header,
 )
 from cluster.records.compression import CompressionType
 from cluster.seams import Buffer, Clock
-from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import (
     PRODUCE,
-    BatchIndexAndErrorMessage,
     LeaderIdAndEpoch,
     NodeEndpoint,
     PartitionProduceData,
@@ -62,35 +59,8 @@ _FIRST_VERSION_WITH_LEADER_HINTS: Final = 10
 _FIRST_VERSION_WITH_ABORTABLE: Final = 11
 _FIRST_VERSION_THAT_ADDS_PARTITIONS: Final = 12
 _FIRST_VERSION_BY_ID: Final = 13
-#: The position of the low byte of a batch's attributes, which holds all flags that are checked here.
-_ATTRIBUTES_AT: Final = 22
 #: The upper limit for a request's `timeout_ms`.
 _TIMEOUT_MS_MAX: Final = 600_000
-
-
-class Replicas(Protocol):
-    """What Produce needs from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
-        ...
-
-    def append(
-        self,
-        partition: Partition,
-        records: bytearray | memoryview,
-        acks: int,
-        wall_ms: int,
-        *,
-        transaction_verified: bool = False,
-        origin: AppendOrigin = AppendOrigin.CLIENT,
-    ) -> AppendInfo:
-        """Append a client's batches, assigning their offsets in place. Raises KafkaError."""
-        ...
 
 
 class ProduceApi:
@@ -101,7 +71,7 @@ class ProduceApi:
         self._replicas = replicas
         self._images = images
         self._clock = clock
-        self._rejected = RejectedBatches()
+        self._appender = Appender(replicas, clock)
         self._verification = VerificationQueue(txn_verifier)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
@@ -116,7 +86,8 @@ class ProduceApi:
                 name=topic.name,
                 topic_id=topic.topic_id,
                 partition_responses=[
-                    self._append(topic, data, acks, context.api_version, pending) for data in topic.partition_data
+                    self._produce_partition(topic, data, acks, context.api_version, pending)
+                    for data in topic.partition_data
                 ],
             )
             for topic in request.topic_data
@@ -131,7 +102,7 @@ class ProduceApi:
         self.add_leader_hints(response, context)
         return response
 
-    def _append(
+    def _produce_partition(
         self,
         topic: TopicProduceData,
         data: PartitionProduceData,
@@ -139,11 +110,12 @@ class ProduceApi:
         version: int,
         pending: PendingProduce | None,
     ) -> PartitionProduceResponse:
-        """Append to one partition, and have `pending` wait for what `acks` requires. Raises BurstRefused."""
+        """Append one partition's batch, or queue it for verification. Raises BurstRejected."""
         number = data.index
+        topic_key = topic.name or topic.topic_id
         is_burst = isinstance(data.records, BurstBatches)
-        info: AppendInfo | None = None
         records = records_view(data.records)
+        response = PartitionProduceResponse(index=number)
         try:
             if version < _FIRST_VERSION_BY_ID:
                 partition = self._replicas.partition(topic.name, number)
@@ -155,48 +127,37 @@ class ProduceApi:
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is not -1, 0 or 1")
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
-            if self._rejected:
-                self._check_order(topic.name or topic.topic_id, partition, records)
-            if len(records) >= HEADER_SIZE and records[_ATTRIBUTES_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
-                _check_compression(records[_ATTRIBUTES_AT], version)
-                if records[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT:
-                    waiting = self._verify_transaction(topic, partition, records, version, pending)
-                    if waiting is not None:
-                        return waiting
-            wall_ms = self._clock.wall_ms()
-            if is_burst:
-                info = self._replicas.append(partition, records, acks, wall_ms, origin=AppendOrigin.BURST)
-            else:
-                info = self._replicas.append(partition, records, acks, wall_ms)
-            response = PartitionProduceResponse(
-                index=number,
-                base_offset=info.base_offset,
-                log_append_time_ms=info.log_append_time,
-                log_start_offset=partition.log.log_start_offset,
+            self._appender.check_order(topic_key, partition, records)
+            if len(records) >= HEADER_SIZE and records[FLAGS_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
+                flags = records[FLAGS_AT]
+                _check_compression(flags, version)
+                if flags & TRANSACTIONAL_BIT and self._queue_if_unverified(
+                    topic_key, partition, records, version, pending, response
+                ):
+                    return response
+            origin = AppendOrigin.BURST if is_burst else AppendOrigin.CLIENT
+            self._appender.append(
+                topic_key, partition, records, acks, pending, response, origin=origin, transaction_verified=False
             )
-            if pending is not None:
-                pending.wait_for(partition, info.last_offset + 1, response)
-            return response
         except KafkaError as error:
-            if is_burst and info is None:
+            if is_burst:
                 raise BurstRejected from None
-            self._record_rejection(topic.name or topic.topic_id, number, records, error.code)
-            response = PartitionProduceResponse(index=number)
-            _fail(response, error)
-            return response
+            self._appender.reject(topic_key, records, response, error)
+        return response
 
-    def _verify_transaction(
+    def _queue_if_unverified(
         self,
-        topic: TopicProduceData,
+        topic: str | Uuid,
         partition: Partition,
         records: Buffer,
         version: int,
         pending: PendingProduce | None,
-    ) -> PartitionProduceResponse | None:
-        """Return None if the batch can be appended at once, because its transaction is open in this partition.
+        response: PartitionProduceResponse,
+    ) -> bool:
+        """Queue a transactional batch for verification by its coordinator; `response` is then filled in later.
 
-        Otherwise queue the batch for verification by its coordinator, and return a response that is completed later.
-        Raises KafkaError.
+        Returns False if the batch can be appended at once, because its transaction is open in this partition. Raises
+        KafkaError.
         """
         header = parse_header(records)
         producer_id, producer_epoch = header.producer_id, header.producer_epoch
@@ -208,7 +169,7 @@ class ProduceApi:
                 ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a transactional batch needs a transactional id"
             )
         if self._verification.can_append(partition, producer_id, producer_epoch):
-            return None
+            return False
         if pending is None or transactional_id is None:
             # Differs from Kafka, which appends the batch. No client sends this, as its transactions could lose records.
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "a transactional batch cannot use acks=0")
@@ -219,11 +180,10 @@ class ProduceApi:
             join=version >= _FIRST_VERSION_THAT_ADDS_PARTITIONS,
             supports_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
         )
-        response = PartitionProduceResponse(index=partition.partition)
-        batch = _UnverifiedBatch(topic.name or topic.topic_id, partition, header, pending, response)
+        batch = _UnverifiedBatch(topic, partition, header, pending, response)
         self._verification.wait(partition, params, records, partial(self._on_verified, batch, params))
         pending.outstanding += 1
-        return response
+        return True
 
     def _on_verified(
         self, batch: "_UnverifiedBatch", params: VerificationParams, records: bytearray, failure: KafkaError | None
@@ -233,35 +193,22 @@ class ProduceApi:
         try:
             if failure is not None:
                 raise failure
-            if self._rejected:
-                self._check_order(topic, partition, records)
+            self._appender.check_order(topic, partition, records)
             if params.join and header.base_sequence != 0:
                 _check_first_sequence(partition, header)
-            info = self._replicas.append(
-                partition, records, pending.acks, self._clock.wall_ms(), transaction_verified=True
+            self._appender.append(
+                topic,
+                partition,
+                records,
+                pending.acks,
+                pending,
+                response,
+                origin=AppendOrigin.CLIENT,
+                transaction_verified=True,
             )
-            response.base_offset = info.base_offset
-            response.log_append_time_ms = info.log_append_time
-            response.log_start_offset = partition.log.log_start_offset
-            pending.wait_for(partition, info.last_offset + 1, response)
         except KafkaError as error:
-            self._record_rejection(topic, partition.partition, records, error.code)
-            _fail(response, error)
+            self._appender.reject(topic, records, response, error)
         pending.on_part_done()
-
-    def _check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
-        """Raise KafkaError if an earlier batch of this producer was rejected and must be retried first."""
-        header = _idempotent_header(records)
-        if header is not None:
-            next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
-            self._rejected.check(
-                ProducerPartition(topic, partition.partition, header.producer_id), header, next_sequence
-            )
-
-    def _record_rejection(self, topic: str | Uuid, number: int, records: Buffer | None, code: ErrorCode) -> None:
-        header = _idempotent_header(records)
-        if header is not None and (isinstance(topic, bytes) or is_legal_name(topic)):
-            self._rejected.on_rejected(ProducerPartition(topic, number, header.producer_id), header, code)
 
     def add_leader_hints(self, response: ProduceResponse, context: RequestContext) -> None:
         """Add the current leader for each partition that this broker does not lead (KIP-951)."""
@@ -312,25 +259,6 @@ def _check_first_sequence(partition: Partition, header: BatchHeader) -> None:
             ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
             f"producer {header.producer_id} begins a transaction with sequence {header.base_sequence}, not 0",
         )
-
-
-def _idempotent_header(records: Buffer | None) -> BatchHeader | None:
-    """Return the header of a batch that has a producer id. Its other fields are not validated."""
-    if records is None or len(records) < HEADER_SIZE:
-        return None
-    header = BatchHeader._make(HEADER.unpack_from(records))
-    return header if header.magic == MAGIC and header.producer_id >= 0 else None
-
-
-def _fail(response: PartitionProduceResponse, error: KafkaError) -> None:
-    response.error_code = error.code
-    response.base_offset = -1
-    response.error_message = error.message or None
-    if isinstance(error, RecordsRejected):
-        response.record_errors = [
-            BatchIndexAndErrorMessage(batch_index=item.batch_index, batch_index_error_message=item.message)
-            for item in error.record_errors
-        ]
 
 
 def _close_on_error(responses: Iterable[TopicProduceResponse]) -> None:

@@ -1,0 +1,115 @@
+"""Appends the batches of Produce requests, and fills in each partition's response.
+
+Every batch takes this path, whether it is appended at once or after its transaction was verified. Rejections are
+recorded here too, so that a producer's later batches cannot overtake a rejected one (`rejected_batches`).
+"""
+
+from typing import Protocol
+
+from broker.api.produce.pending_produce import PendingProduce
+from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
+from broker.log.partition_log import AppendInfo
+from broker.log.validator import AppendOrigin, RecordsRejected
+from broker.replication.partition import Partition
+from cluster.errors import KafkaError
+from cluster.ids import Uuid
+from cluster.records.batch import HEADER, HEADER_SIZE, MAGIC, BatchHeader
+from cluster.seams import Buffer, Clock
+from cluster.topic_names import is_legal_name
+from cluster.wire.messages.produce import BatchIndexAndErrorMessage, PartitionProduceResponse
+
+
+class Replicas(Protocol):
+    """What Produce needs from the replicas of this broker."""
+
+    def partition(self, topic: str, number: int) -> Partition:
+        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
+        ...
+
+    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
+        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
+        ...
+
+    def append(
+        self,
+        partition: Partition,
+        records: bytearray | memoryview,
+        acks: int,
+        wall_ms: int,
+        *,
+        transaction_verified: bool = False,
+        origin: AppendOrigin = AppendOrigin.CLIENT,
+    ) -> AppendInfo:
+        """Append a client's batches, assigning their offsets in place. Raises KafkaError."""
+        ...
+
+
+class Appender:
+    """Appends or rejects batches. In every method, `topic` is the topic's name or id as the request gave it."""
+
+    def __init__(self, replicas: Replicas, clock: Clock) -> None:
+        self._replicas = replicas
+        self._clock = clock
+        self._rejected = RejectedBatches()
+
+    def check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
+        """Raise KafkaError if an earlier batch of this producer was rejected and must be retried first."""
+        header = _idempotent_header(records) if self._rejected else None
+        if header is not None:
+            next_sequence = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
+            self._rejected.check(
+                ProducerPartition(topic, partition.partition, header.producer_id), header, next_sequence
+            )
+
+    def append(
+        self,
+        topic: str | Uuid,
+        partition: Partition,
+        records: bytearray | memoryview,
+        acks: int,
+        pending: PendingProduce | None,
+        response: PartitionProduceResponse,
+        *,
+        origin: AppendOrigin,
+        transaction_verified: bool,
+    ) -> None:
+        """Append `records`, fill in `response`, and make `pending` wait for what `acks` requires.
+
+        Raises KafkaError only if nothing was appended. A later failure is reported in `response`.
+        """
+        info = self._replicas.append(
+            partition, records, acks, self._clock.wall_ms(), origin=origin, transaction_verified=transaction_verified
+        )
+        if pending is not None:
+            try:
+                pending.wait_for(partition, info.last_offset + 1, response)
+            except KafkaError as error:
+                self.reject(topic, records, response, error)
+                return
+        response.base_offset = info.base_offset
+        response.log_append_time_ms = info.log_append_time
+        response.log_start_offset = partition.log.log_start_offset
+
+    def reject(
+        self, topic: str | Uuid, records: Buffer | None, response: PartitionProduceResponse, error: KafkaError
+    ) -> None:
+        """Put `error` in `response`, and record the rejection for `check_order`."""
+        header = _idempotent_header(records)
+        if header is not None and (isinstance(topic, bytes) or is_legal_name(topic)):
+            self._rejected.on_rejected(ProducerPartition(topic, response.index, header.producer_id), header, error.code)
+        response.error_code = error.code
+        response.base_offset = -1
+        response.error_message = error.message or None
+        if isinstance(error, RecordsRejected):
+            response.record_errors = [
+                BatchIndexAndErrorMessage(batch_index=item.batch_index, batch_index_error_message=item.message)
+                for item in error.record_errors
+            ]
+
+
+def _idempotent_header(records: Buffer | None) -> BatchHeader | None:
+    """Return the header of a batch that has a producer id. Its other fields are not validated."""
+    if records is None or len(records) < HEADER_SIZE:
+        return None
+    header = BatchHeader._make(HEADER.unpack_from(records))
+    return header if header.magic == MAGIC and header.producer_id >= 0 else None
