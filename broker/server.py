@@ -14,14 +14,10 @@ from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
-from broker.metadata.controller_link import (
-    BrokerIdentity,
-    ControllerLink,
-    LinkSettings,
-    discover_cluster_id,
-    wait_until_joined,
-)
+from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
+from broker.metadata.link.context import BrokerIdentity, LinkSettings
+from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
 from broker.network.connection import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort

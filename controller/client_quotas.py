@@ -20,7 +20,7 @@ from cluster.security.quotas import (
     QuotaEntity,
     is_address,
 )
-from controller.decision import Context, Decision, caused
+from controller.decision import Context, Decision, with_cause
 
 _NAME_CHARS_MAX: Final = 1000
 _CLIENT_KEYS: Final = frozenset((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, REQUEST_PERCENTAGE, CONTROLLER_MUTATION_RATE))
@@ -41,7 +41,7 @@ def decide_alter_client_quotas(context: Context, command: AlterClientQuotas) -> 
     records: list[CausedRecord] = []
     seen: set[QuotaEntity] = set()
     for item in command.entities:
-        problem = "this entity is in the request twice" if item.entity in seen else _problem(item)
+        problem = "duplicate entity in the request" if item.entity in seen else _validation_error(item)
         seen.add(item.entity)
         if problem:
             outcomes.append(Outcome(error_code=ErrorCode.INVALID_REQUEST, error_message=problem))
@@ -49,14 +49,17 @@ def decide_alter_client_quotas(context: Context, command: AlterClientQuotas) -> 
         outcomes.append(Outcome())
         current = context.image.client_quotas.get(item.entity, {})
         records += [
-            caused(ClientQuotaRecord(entity=item.entity, key=change.key, value=change.value), "an operator set it")
+            with_cause(
+                ClientQuotaRecord(entity=item.entity, key=change.key, value=change.value),
+                "an operator changed the quota",
+            )
             for change in item.changes
             if current.get(change.key) != change.value
         ]
     return Decision(result=Outcomes(items=tuple(outcomes)), records=() if command.validate_only else tuple(records))
 
 
-def _problem(item: QuotaChanges) -> str:
+def _validation_error(item: QuotaChanges) -> str:
     """Return why an entity's changes are invalid, or an empty string if they are valid."""
     parts = item.entity.parts
     if not parts:
@@ -64,10 +67,10 @@ def _problem(item: QuotaChanges) -> str:
     allowed = _KEYS.get(tuple(part.kind for part in parts))
     if allowed is None:
         kinds = ", ".join(part.kind[:_NAME_CHARS_MAX] for part in parts)
-        return f"there are no quotas for {kinds} together: they are for user, client-id, both of these, or ip"
+        return f"invalid quota entity types {kinds}: use user, client-id, both together, or ip"
     for part in parts:
         if not part.is_default and not 0 < len(part.name) <= _NAME_CHARS_MAX:
-            return f"Empty {part.kind} not supported" if not part.name else f"this {part.kind} is too long"
+            return f"Empty {part.kind} not supported" if not part.name else f"the {part.kind} name is too long"
         if part.kind == IP and not part.is_default and not is_address(part.name):
             return f"{part.name} is not a valid IP address"
     keys = [change.key for change in item.changes]
@@ -78,10 +81,10 @@ def _problem(item: QuotaChanges) -> str:
             continue
         if change.key not in allowed:
             key = change.key[:_NAME_CHARS_MAX]
-            return f"Invalid configuration key {key}: there are {', '.join(sorted(allowed))}"
+            return f"Invalid configuration key {key}: valid keys are {', '.join(sorted(allowed))}"
         if not math.isfinite(change.value) or (change.key in _INTEGER_KEYS and change.value != int(change.value)):
             return f"Configuration {change.key} must be a {'whole ' if change.key in _INTEGER_KEYS else ''}number"
         # Differs from Kafka, where a client with a zero quota is throttled forever without an explanation.
         if change.value < 0 or (change.value == 0 and change.key != CONNECTION_CREATION_RATE):
-            return f"{change.key} must be more than 0: an entry of the access control lists keeps somebody out"
+            return f"{change.key} must be greater than 0: to block a client, use an ACL"
     return ""

@@ -1,8 +1,9 @@
 """Cache the results of each client's commands, so that a retried command is applied only once. No I/O.
 
-The table is part of the replicated state, so every controller evicts the same client at the same command. A sequence
-number is *settled* once the client declares that it will not retry it. Results of settled commands are dropped, and a
-settled command that arrives late is not applied. Source: the Raft dissertation, section 6.3.
+The table is part of the replicated state, so every controller evicts the same client at the same command. With each
+command, a client sends `settled_below`: it will not retry any command with a lower sequence number. The results of
+these *settled* commands are dropped, and a settled command that arrives late is not applied. Source: the Raft
+dissertation, section 6.3.
 """
 
 from cluster.ids import Uuid
@@ -39,7 +40,7 @@ class ClientTable:
         state = self._clients.get(client)
         return state is not None and sequence < state.settled_below
 
-    def hear(self, client: Uuid, sequence: int, settled_below: int) -> None:
+    def touch(self, client: Uuid, sequence: int, settled_below: int) -> None:
         """Mark the client as recently active, and drop the results that it has settled."""
         state = self._clients.pop(client, None) or _Client(0, {})
         self._clients[client] = state
@@ -51,8 +52,8 @@ class ClientTable:
         if len(self._clients) > CLIENTS_MAX:
             del self._clients[next(iter(self._clients))]
 
-    def remember(self, client: Uuid, sequence: int, result: bytes) -> None:
-        """Cache the result of a command. `hear` must have been called for it."""
+    def store(self, client: Uuid, sequence: int, result: bytes) -> None:
+        """Cache the result of a command. `touch` must have been called for it."""
         self._clients[client].results[sequence] = result
 
     def snapshot(self) -> tuple[ClientSnapshot, ...]:
@@ -69,12 +70,12 @@ class ClientTable:
         )
 
     @classmethod
-    def restored(cls, clients: tuple[ClientSnapshot, ...]) -> "ClientTable":
+    def from_snapshot(cls, clients: tuple[ClientSnapshot, ...]) -> "ClientTable":
         """Build a table from a snapshot. Raises ValueError if a client appears twice or there are too many."""
         table = cls()
         for client in clients:
             results = {item.sequence: item.result for item in client.results}
             table._clients[client.client] = _Client(client.settled_below, results)
         if len(table._clients) < len(clients) or len(clients) > CLIENTS_MAX:
-            raise ValueError("a snapshot holds a client twice, or too many clients")
+            raise ValueError("the snapshot has a duplicate client or too many clients")
         return table

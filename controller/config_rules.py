@@ -22,7 +22,7 @@ from cluster.metadata.records import ResourceType
 RULES: Final = 3
 SECURITY_RULES: Final = 3
 #: Broker keys that were not dynamic under rules version 0.
-_FIXED_BEFORE: Final = frozenset(
+_STATIC_UNDER_RULES_0: Final = frozenset(
     (
         "background.threads",
         "group.consumer.assignment.interval.ms",
@@ -67,15 +67,15 @@ _FORMATS: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
 }
 
 
-def known_key(rules: int, resource_type: ResourceType, name: str) -> Key | None:
+def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | None:
     """Return the definition of a key, or None for an unknown broker key, which may belong to a plugin.
 
     Raises KafkaError if the resource has no such key, or the key is not dynamic.
     """
     table = KEYS_OF[resource_type]
     key = table.get(name)
-    if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _FIXED_BEFORE):
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} could not be altered")
+    if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:
         if resource_type is ResourceType.BROKER and name and len(name) <= NAME_CHARS_MAX:
             return None
@@ -86,16 +86,16 @@ def known_key(rules: int, resource_type: ResourceType, name: str) -> Key | None:
             f"{did_you_mean(name[:200], table)}",
         )
     if not key.dynamic:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is read when the broker starts and cannot be changed now")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is read at startup and cannot be changed dynamically")
     return key
 
 
 def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> None:
     """Validate one value. Raises KafkaError that names the key, the value and the allowed values."""
     code = ErrorCode.INVALID_REQUEST if resource_type is ResourceType.BROKER else ErrorCode.INVALID_CONFIG
-    key = known_key(rules, resource_type, name)
+    key = key_definition(rules, resource_type, name)
     if len(value) > VALUE_CHARS_MAX:
-        raise KafkaError(code, f"{name}: {len(value)} characters; {VALUE_CHARS_MAX} are allowed")
+        raise KafkaError(code, f"{name} has {len(value)} characters; at most {VALUE_CHARS_MAX} are allowed")
     if key is None:
         return
     try:
@@ -104,36 +104,36 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
         raise KafkaError(code, str(error)) from None
     if rules == 0:
         if value.strip().startswith("+") or (name == "retention.bytes" and int(value) < -1):
-            raise KafkaError(code, f"{name}={value!r} was not valid")
+            raise KafkaError(code, f"{name}={value!r} is not valid")
         return
     value_format = _FORMATS.get(name)
     if value_format is not None and value_format[0].fullmatch(value.strip()) is None:
-        raise KafkaError(code, f"{name}={value!r} is not valid: it takes {value_format[1]}")
+        raise KafkaError(code, f"{name}={value!r} is not valid: expected {value_format[1]}")
 
 
-def check_together(rules: int, resource_type: ResourceType, values: Mapping[str, str]) -> None:
+def check_consistency(rules: int, resource_type: ResourceType, values: Mapping[str, str]) -> None:
     """Check that the values of one resource are consistent with each other. Raises KafkaError INVALID_CONFIG."""
     if rules == 0 or resource_type is not ResourceType.TOPIC:
         return
-    shortest, longest = (_number(values, name) for name in ("min.compaction.lag.ms", "max.compaction.lag.ms"))
-    if shortest > longest:
+    min_lag, max_lag = (_number(values, name) for name in ("min.compaction.lag.ms", "max.compaction.lag.ms"))
+    if min_lag > max_lag:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"conflict: min.compaction.lag.ms={shortest} is more than max.compaction.lag.ms={longest}",
+            f"conflict: min.compaction.lag.ms={min_lag} is greater than max.compaction.lag.ms={max_lag}",
         )
 
 
 def _number(values: Mapping[str, str], name: str) -> int:
     key = KEYS_OF[ResourceType.TOPIC][name]
     value = key.parse(values.get(name) or key.default or "")
-    assert isinstance(value, int), "a number with a default"
+    assert isinstance(value, int), "the key must be an integer with a default"
     return value
 
 
-def elements(rules: int, resource_type: ResourceType, name: str, value: str | None) -> list[str]:
+def list_elements(rules: int, resource_type: ResourceType, name: str, value: str | None) -> list[str]:
     """Split the value of a list key, or its default if `value` is None. Raises KafkaError INVALID_CONFIG."""
-    key = known_key(rules, resource_type, name)
+    key = key_definition(rules, resource_type, name)
     if key is None or key.type is not ConfigType.LIST:
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is no list: nothing can be appended or subtracted")
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is not a list, so APPEND and SUBTRACT are not allowed")
     text = (key.default or "") if value is None else value
     return [part.strip() for part in text.split(",") if part.strip()]

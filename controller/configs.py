@@ -21,17 +21,17 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import CausedRecord, ConfigRecord, ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
-from controller.config_rules import check_together, elements, known_key, validate
+from controller.config_rules import check_consistency, key_definition, list_elements, validate
 from controller.decision import (
     MIN_INSYNC_REPLICAS,
     UNCLEAN_ELECTION,
     Context,
     Decision,
     apply_records,
-    caused,
-    refuse,
+    reject,
+    with_cause,
 )
-from controller.elections import Changes, eligibility_of
+from controller.elections import PartitionChanges, eligibility_of
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
@@ -60,20 +60,20 @@ class _Incremental:
     def values(self, rules: int, kind: ResourceType, old: Mapping[str, str]) -> dict[str, str]:
         keys = [change.key for change in self._changes]
         if len(keys) > CHANGES_MAX or len(set(keys)) < len(keys):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "a key is changed twice, or too many keys are changed at once")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the request has a duplicate key or too many keys")
         new = dict(old)
         for change in self._changes:
             if change.operation is ConfigOperation.DELETE:
                 # Deleting needs no validation: the key may be absent, or may have been stored by an older version.
                 if rules == 0 and change.key not in new:
-                    known_key(rules, kind, change.key)
+                    key_definition(rules, kind, change.key)
                 new.pop(change.key, None)
                 continue
             if change.value is None:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"{change.key}: this operation needs a value")
             value = change.value
             if change.operation is not ConfigOperation.SET:
-                value = _combined(rules, kind, change, old.get(change.key))
+                value = _apply_list_operation(rules, kind, change, old.get(change.key))
             validate(rules, kind, change.key, value)
             new[change.key] = value
         return new
@@ -88,24 +88,24 @@ class _Replacement:
     def values(self, rules: int, kind: ResourceType, old: Mapping[str, str]) -> dict[str, str]:
         configs = self._replacement.configs
         if len(configs) > CHANGES_MAX or len({config.key for config in configs}) < len(configs):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "a key is there twice, or there are too many keys")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the request has a duplicate key or too many keys")
         new = {}
         for config in configs:
             if config.value is None and rules == 0:
-                known_key(rules, kind, config.key)
+                key_definition(rules, kind, config.key)
                 continue
             if config.value is None:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"{config.key} has no value: leave it out to unset it")
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"{config.key} has no value: omit the key to unset it")
             if old.get(config.key) != config.value:
                 validate(rules, kind, config.key, config.value)
             new[config.key] = config.value
         return new
 
 
-def _combined(rules: int, kind: ResourceType, change: ConfigChange, old: str | None) -> str:
+def _apply_list_operation(rules: int, kind: ResourceType, change: ConfigChange, old: str | None) -> str:
     """Return the list value after an APPEND, which skips existing elements, or a SUBTRACT."""
-    current = elements(rules, kind, change.key, old)
-    given = elements(rules, kind, change.key, change.value)
+    current = list_elements(rules, kind, change.key, old)
+    given = list_elements(rules, kind, change.key, change.value)
     if change.operation is ConfigOperation.APPEND:
         return ",".join([*current, *(element for element in given if element not in current)])
     return ",".join(element for element in current if element not in given)
@@ -115,22 +115,24 @@ def _decide(
     context: Context, requests: Sequence[tuple[ConfigKey, _Incremental | _Replacement]], validate_only: bool
 ) -> Decision:
     if len(requests) > RESOURCES_MAX:
-        return refuse(ErrorCode.INVALID_REQUEST, f"{len(requests)} resources; {RESOURCES_MAX} are allowed")
+        return reject(
+            ErrorCode.INVALID_REQUEST, f"{len(requests)} resources in one request; at most {RESOURCES_MAX} are allowed"
+        )
     rules = context.stamp.rules
-    mentions = Counter(resource for resource, _ in requests)
+    occurrences = Counter(resource for resource, _ in requests)
     records: list[CausedRecord] = []
     results: list[AlteredConfigs] = []
     for (kind, name), request in requests:
         try:
-            if mentions[(kind, name)] > 1:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, "the resource is in the request twice")
+            if occurrences[(kind, name)] > 1:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "duplicate resource in the request")
             _check_resource(context.image, kind, name)
             old = context.image.configs.get((kind, name), {})
             new = request.values(rules, kind, old)
             if new != old:
-                check_together(rules, kind, new)
+                check_consistency(rules, kind, new)
             _check_min_insync(kind, name, old, new)
-            records += _difference(kind, name, old, new)
+            records += _config_records(kind, name, old, new)
         except KafkaError as error:
             result = AlteredConfigs(
                 resource_type=kind, resource_name=name, error_code=error.code, error_message=error.message
@@ -147,7 +149,7 @@ def _decide(
 def _check_resource(image: MetadataImage, kind: ResourceType, name: str) -> None:
     if kind is ResourceType.TOPIC:
         if not name:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "there are no defaults of all topics: set them on brokers")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic name is empty: set topic defaults as broker configs")
         if image.topic(name) is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name[:250]}")
     elif kind is ResourceType.BROKER:
@@ -155,10 +157,10 @@ def _check_resource(image: MetadataImage, kind: ResourceType, name: str) -> None
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"there is no broker {name[:20]!r}")
     elif not name or len(name.encode()) > NAME_BYTES_MAX:
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, f"the name of a resource has 1 to {NAME_BYTES_MAX} bytes, not {len(name)}"
+            ErrorCode.INVALID_REQUEST, f"a resource name must have 1 to {NAME_BYTES_MAX} bytes, not {len(name)}"
         )
     elif (kind, name) not in image.configs and len(image.configs) >= CONFIGURED_MAX:
-        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{CONFIGURED_MAX} resources have configurations already")
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"the limit of {CONFIGURED_MAX} resources with configs is reached")
 
 
 def _check_min_insync(kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]) -> None:
@@ -168,19 +170,21 @@ def _check_min_insync(kind: ResourceType, name: str, old: Mapping[str, str], new
     if name and MIN_INSYNC_REPLICAS in new:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"{MIN_INSYNC_REPLICAS} is the same on all brokers: set it on the default of all brokers, or on topics",
+            f"{MIN_INSYNC_REPLICAS} cannot be set per broker: set the cluster-wide default, or set it per topic",
         )
     if not name and MIN_INSYNC_REPLICAS in old and MIN_INSYNC_REPLICAS not in new:
         raise KafkaError(
-            ErrorCode.INVALID_CONFIG, f"{MIN_INSYNC_REPLICAS} of all brokers can be changed, but not be removed"
+            ErrorCode.INVALID_CONFIG, f"the cluster-wide {MIN_INSYNC_REPLICAS} can be changed but not removed"
         )
 
 
-def _difference(kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]) -> list[CausedRecord]:
+def _config_records(
+    kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]
+) -> list[CausedRecord]:
     return [
-        caused(
+        with_cause(
             ConfigRecord(resource_type=kind, resource_name=name, key=key, value=new.get(key)),
-            "a client altered the configuration",
+            "a client changed the config",
         )
         for key in sorted({*old, *new})
         if old.get(key) != new.get(key)
@@ -190,20 +194,20 @@ def _difference(kind: ResourceType, name: str, old: Mapping[str, str], new: Mapp
 def _partition_changes(context: Context, records: list[CausedRecord]) -> list[CausedRecord]:
     """Return the partition changes, such as elections, that the new configs cause."""
     topics: set[str] = set()
-    everywhere = False
+    is_cluster_wide = False
     for item in records:
         record = item.record
         if isinstance(record, ConfigRecord) and record.key in (UNCLEAN_ELECTION, MIN_INSYNC_REPLICAS):
             if record.resource_type is ResourceType.TOPIC:
                 topics.add(record.resource_name)
             else:
-                everywhere = everywhere or record.resource_name == ""
-    if not topics and not everywhere:
+                is_cluster_wide = is_cluster_wide or record.resource_name == ""
+    if not topics and not is_cluster_wide:
         return []
     after = apply_records(context, records)
-    event = f"{UNCLEAN_ELECTION} or {MIN_INSYNC_REPLICAS} was altered"
-    chosen = _partitions_of(after.image, None if everywhere else topics)
-    return Changes(after, eligibility_of(after.image)).reelect(chosen, event)
+    event = f"{UNCLEAN_ELECTION} or {MIN_INSYNC_REPLICAS} was changed"
+    chosen = _partitions_of(after.image, None if is_cluster_wide else topics)
+    return PartitionChanges(after, eligibility_of(after.image)).reelect(chosen, event)
 
 
 def _partitions_of(image: MetadataImage, topics: set[str] | None) -> Iterable[tuple[TopicImage, int]]:

@@ -46,11 +46,11 @@ class Decision:
     records: tuple[CausedRecord, ...] = ()
 
 
-def refuse(code: ErrorCode, message: str) -> Decision:
+def reject(code: ErrorCode, message: str) -> Decision:
     return Decision(result=CommandFailed(error_code=code, message=message))
 
 
-def caused(record: MetadataRecord, event: str, rule: str = "", rejected: tuple[Rejected, ...] = ()) -> CausedRecord:
+def with_cause(record: MetadataRecord, event: str, rule: str = "", rejected: tuple[Rejected, ...] = ()) -> CausedRecord:
     return CausedRecord(record=record, cause=Cause(event=event, rule=rule, rejected=rejected))
 
 
@@ -67,9 +67,9 @@ def current_broker(context: Context, broker_id: int, broker_epoch: int) -> Broke
     """Return the broker if `broker_epoch` is its current epoch, otherwise a decision that rejects the command."""
     broker = context.image.brokers.get(broker_id)
     if broker is None:
-        return refuse(ErrorCode.BROKER_ID_NOT_REGISTERED, f"broker {broker_id} is not registered")
+        return reject(ErrorCode.BROKER_ID_NOT_REGISTERED, f"broker {broker_id} is not registered")
     if broker.broker_epoch != broker_epoch:
-        return refuse(
+        return reject(
             ErrorCode.STALE_BROKER_EPOCH,
             f"broker {broker_id} has epoch {broker.broker_epoch} now; epoch {broker_epoch} is stale",
         )
@@ -82,17 +82,17 @@ def in_replica_order(replicas: Sequence[int], members: Iterable[int]) -> tuple[i
     return tuple([replica for replica in replicas if replica in member_set])
 
 
-def cluster_number(context: Context, key: str, fallback: int) -> int:
+def cluster_config_int(context: Context, key: str, fallback: int) -> int:
     """Return a numeric cluster-wide dynamic config, or `fallback` if it is not set."""
     text = context.image.configs.get((ResourceType.BROKER, ""), {}).get(key)
-    return fallback if text is None else _number(key, text, fallback)
+    return fallback if text is None else _parse_int(key, text, fallback)
 
 
 def min_insync_replicas(context: Context, topic: str) -> int:
     """Return the topic's effective min.insync.replicas, which may exceed its replication factor."""
-    fallback = cluster_number(context, MIN_INSYNC_REPLICAS, context.stamp.min_insync_replicas)
+    fallback = cluster_config_int(context, MIN_INSYNC_REPLICAS, context.stamp.min_insync_replicas)
     text = context.image.topic_config(topic).get(MIN_INSYNC_REPLICAS)
-    return fallback if text is None else _number(MIN_INSYNC_REPLICAS, text, fallback)
+    return fallback if text is None else _parse_int(MIN_INSYNC_REPLICAS, text, fallback)
 
 
 def unclean_election_allowed(context: Context, topic: str) -> bool:
@@ -104,11 +104,11 @@ def unclean_election_allowed(context: Context, topic: str) -> bool:
     return context.stamp.unclean_leader_election_enable
 
 
-def _number(key: str, text: str, fallback: int) -> int:
+def _parse_int(key: str, text: str, fallback: int) -> int:
     """Parse a stored value. Return `fallback` if it is invalid, as another version may have stored it."""
-    known = TOPIC_KEYS.get(key) or BROKER_KEYS[key]
+    definition = TOPIC_KEYS.get(key) or BROKER_KEYS[key]
     try:
-        value = known.parse(text)
+        value = definition.parse(text)
     except ConfigError:
         return fallback
     return value if isinstance(value, int) else fallback

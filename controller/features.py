@@ -10,7 +10,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import UpdateFeature
 from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_MAX
 from cluster.metadata.records import FeatureLevelRecord
-from controller.decision import Context, Decision, caused, refuse
+from controller.decision import Context, Decision, reject, with_cause
 
 BLUMFELD_VERSION = "blumfeld.version"
 #: The highest level of `blumfeld.version` that this software knows.
@@ -30,22 +30,23 @@ def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
         return _decide_transaction_version(context, command)
     image = context.image
     if command.name != BLUMFELD_VERSION:
-        return refuse(ErrorCode.INVALID_REQUEST, f"there is no feature {command.name!r}")
+        return reject(ErrorCode.INVALID_REQUEST, f"there is no feature {command.name!r}")
     current = image.features.get(command.name, 0)
     if command.level == current:
         return Decision()
     if command.level < current:
-        return refuse(ErrorCode.FEATURE_UPDATE_FAILED, f"{command.name} is at level {current} and cannot be lowered")
-    lacking = [
+        return reject(ErrorCode.FEATURE_UPDATE_FAILED, f"{command.name} is at level {current} and cannot be lowered")
+    outdated_brokers = [
         broker_id for broker_id in sorted(image.brokers) if image.brokers[broker_id].feature_level_max < command.level
     ]
-    if lacking or not supported_by_software(command.level):
-        who = "the controller" if not lacking else "broker " + ", ".join(map(str, lacking))
-        return refuse(
-            ErrorCode.FEATURE_UPDATE_FAILED, f"{command.name} level {command.level} is not supported by {who}"
+    if outdated_brokers or not supported_by_software(command.level):
+        unsupported_by = "the controller" if not outdated_brokers else "broker " + ", ".join(map(str, outdated_brokers))
+        return reject(
+            ErrorCode.FEATURE_UPDATE_FAILED,
+            f"{command.name} level {command.level} is not supported by {unsupported_by}",
         )
     record = FeatureLevelRecord(name=command.name, level=command.level)
-    return Decision(records=(caused(record, "an operator raised the feature level"),))
+    return Decision(records=(with_cause(record, "an operator raised the feature level"),))
 
 
 def _decide_transaction_version(context: Context, command: UpdateFeature) -> Decision:
@@ -55,13 +56,11 @@ def _decide_transaction_version(context: Context, command: UpdateFeature) -> Dec
     if not 0 <= command.level <= TRANSACTION_VERSION_MAX:
         problem = f"The controllers only support versions 0-{TRANSACTION_VERSION_MAX}."
     elif command.level < current and not command.downgrade:
-        problem = (
-            f"It is at {current}, and is lowered only when the upgrade type says so: either safe or unsafe downgrade."
-        )
+        problem = f"The current level is {current}; lowering it needs a safe or unsafe downgrade type."
     elif command.level > current and command.downgrade:
-        problem = f"It is at {current}: that would be no downgrade."
+        problem = f"The current level is {current}, so this is not a downgrade."
     if problem:
-        return refuse(
+        return reject(
             ErrorCode.INVALID_UPDATE_VERSION,
             f"Invalid update version {command.level} for feature {command.name}. {problem}",
         )
@@ -69,4 +68,4 @@ def _decide_transaction_version(context: Context, command: UpdateFeature) -> Dec
         return Decision()
     record = FeatureLevelRecord(name=command.name, level=command.level)
     verb = "lowered" if command.downgrade else "raised"
-    return Decision(records=(caused(record, f"an operator {verb} the feature level"),))
+    return Decision(records=(with_cause(record, f"an operator {verb} the feature level"),))

@@ -12,8 +12,8 @@ from cluster.metadata.commands import AlterPartitions, PartitionAlteration
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RecoveryState
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
-from controller.decision import Context, Decision, LeaderEligibility, current_broker, in_replica_order, refuse
-from controller.elections import Changes, PartitionChangeRequest, eligibility_of
+from controller.decision import Context, Decision, LeaderEligibility, current_broker, in_replica_order, reject
+from controller.elections import PartitionChangeRequest, PartitionChanges, eligibility_of
 
 PARTITIONS_MAX = 10_000
 
@@ -22,11 +22,11 @@ def decide_alter_partitions(context: Context, command: AlterPartitions) -> Decis
     broker = current_broker(context, command.broker_id, command.broker_epoch)
     if isinstance(broker, Decision):
         # KIP-903: an unregistered leader gets the same error as one with a stale epoch.
-        return refuse(ErrorCode.STALE_BROKER_EPOCH, f"broker {command.broker_id} is not the current incarnation")
+        return reject(ErrorCode.STALE_BROKER_EPOCH, f"broker {command.broker_id} is not the current incarnation")
     requested = [(item.topic_id, item.partition) for item in command.partitions]
     if len(requested) > PARTITIONS_MAX or len(set(requested)) < len(requested):
-        return refuse(ErrorCode.INVALID_REQUEST, "a partition is there twice, or there are too many of them")
-    changes = Changes(context, eligibility_of(context.image))
+        return reject(ErrorCode.INVALID_REQUEST, "the request has a duplicate partition or too many partitions")
+    changes = PartitionChanges(context, eligibility_of(context.image))
     records: list[CausedRecord] = []
     results: list[AlteredPartition] = []
     for item in command.partitions:
@@ -38,9 +38,9 @@ def decide_alter_partitions(context: Context, command: AlterPartitions) -> Decis
 
 
 def _alter(
-    image: MetadataImage, leader: int, item: PartitionAlteration, changes: Changes
+    image: MetadataImage, leader: int, item: PartitionAlteration, changes: PartitionChanges
 ) -> tuple[AlteredPartition, CausedRecord | None]:
-    why_not = changes.why_not
+    ineligible_reason = changes.ineligible_reason
     topic = image.topics.get(item.topic_id)
     partition = image.partition(item.topic_id, item.partition)
     if topic is None or partition is None:
@@ -48,25 +48,27 @@ def _alter(
         return _failed(item, code), None
     isr = in_replica_order(partition.replicas, [member.broker_id for member in item.isr])
     code = _validate(leader, item, partition, isr)
-    if code is ErrorCode.INVALID_UPDATE_VERSION and _is_repeat(item, partition, isr):
-        return _current(item, partition), None
+    if code is ErrorCode.INVALID_UPDATE_VERSION and _is_retry(item, partition, isr):
+        return _current_state(item, partition), None
     if code is ErrorCode.NONE:
-        code = _ineligible(image, item, why_not, partition)
+        code = _check_eligibility(image, item, ineligible_reason, partition)
     if code is not ErrorCode.NONE:
         return _failed(item, code), None
     target = isr
-    if why_not(leader) is not None and len(isr) > 1:
+    if ineligible_reason(leader) is not None and len(isr) > 1:
         # A leader that is shutting down hands over as soon as another replica has caught up.
         target = tuple(member for member in isr if member != leader)
-    request = PartitionChangeRequest(_event(leader, partition, isr), isr=target, recovery_state=item.recovery_state)
+    request = PartitionChangeRequest(
+        _describe_change(leader, partition, isr), isr=target, recovery_state=item.recovery_state
+    )
     record = changes.change(topic, item.partition, request)
     if record is None:
-        return _current(item, partition), None
-    assert isinstance(record.record, PartitionChangeRecord), "a partition changes by its own record"
+        return _current_state(item, partition), None
+    assert isinstance(record.record, PartitionChangeRecord), "expected a PartitionChangeRecord"
     after = partition.changed(record.record)
     if after.leader_epoch != partition.leader_epoch:
         return _failed(item, ErrorCode.NEW_LEADER_ELECTED), record
-    return _current(item, after), record
+    return _current_state(item, after), record
 
 
 def _validate(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> ErrorCode:
@@ -89,7 +91,7 @@ def _validate(leader: int, item: PartitionAlteration, partition: PartitionImage,
     return ErrorCode.NONE
 
 
-def _is_repeat(item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> bool:
+def _is_retry(item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> bool:
     """Return whether the proposal is a retry of one that was already applied."""
     return (
         item.partition_epoch < partition.partition_epoch
@@ -99,30 +101,32 @@ def _is_repeat(item: PartitionAlteration, partition: PartitionImage, isr: tuple[
     )
 
 
-def _ineligible(
-    image: MetadataImage, item: PartitionAlteration, why_not: LeaderEligibility, partition: PartitionImage
+def _check_eligibility(
+    image: MetadataImage, item: PartitionAlteration, ineligible_reason: LeaderEligibility, partition: PartitionImage
 ) -> ErrorCode:
     for member in item.isr:
         broker = image.brokers.get(member.broker_id)
         is_stale = broker is None or member.broker_epoch not in (-1, broker.broker_epoch)
         joins = member.broker_id not in partition.isr
-        if is_stale or (joins and why_not(member.broker_id) is not None):
+        if is_stale or (joins and ineligible_reason(member.broker_id) is not None):
             return ErrorCode.INELIGIBLE_REPLICA
     return ErrorCode.NONE
 
 
-def _event(leader: int, partition: PartitionImage, isr: tuple[int, ...]) -> str:
-    joined = [str(member) for member in isr if member not in partition.isr]
-    left = [str(member) for member in partition.isr if member not in isr]
+def _describe_change(leader: int, partition: PartitionImage, isr: tuple[int, ...]) -> str:
+    joined = [f"broker {member}" for member in isr if member not in partition.isr]
+    left = [f"broker {member}" for member in partition.isr if member not in isr]
     changes = []
     if joined:
-        changes.append(f"{', '.join(joined)} caught up")
+        changes.append(f"{' and '.join(joined)} caught up")
     if left:
-        changes.append(f"{', '.join(left)} fell behind")
-    return f"leader {leader} altered the ISR: " + ("; ".join(changes) or "it has recovered")
+        changes.append(f"{' and '.join(left)} fell behind")
+    if not changes:
+        return f"leader {leader} completed its recovery"
+    return f"leader {leader} changed the ISR: " + "; ".join(changes)
 
 
-def _current(item: PartitionAlteration, partition: PartitionImage) -> AlteredPartition:
+def _current_state(item: PartitionAlteration, partition: PartitionImage) -> AlteredPartition:
     return AlteredPartition(
         topic_id=item.topic_id,
         partition=item.partition,

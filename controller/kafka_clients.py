@@ -28,10 +28,10 @@ _LIFETIME_S: Final = 10.0
 
 
 class KafkaClientRefusal(asyncio.Protocol):
-    """Handles one connection from a Kafka client. `complain` logs a warning."""
+    """Handles one connection from a Kafka client. `warn` logs a warning."""
 
-    def __init__(self, complain: Callable[[str], None]) -> None:
-        self._complain = complain
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn = warn
         self._received = bytearray()
         #: Where the next request begins in `_received`.
         self._position = 0
@@ -46,7 +46,7 @@ class KafkaClientRefusal(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if not self._received:
             host = (self._transport.get_extra_info("peername") or ("an unknown address",))[0]
-            self._complain(f"a client at {host} is refused: {REFUSAL}")
+            self._warn(f"a client at {host} was rejected: {REFUSAL}")
         self._received += data
         if len(self._received) > _RECEIVED_BYTES_MAX or not self._respond():
             self._transport.close()
@@ -62,10 +62,10 @@ class KafkaClientRefusal(asyncio.Protocol):
                 header = decode_request_header(received[frame.start : frame.end])
             except (FrameError, DecodeError):
                 return False
-            found = _response(header)
-            if found is None:
+            versioned_response = _response(header)
+            if versioned_response is None:
                 return False
-            self._transport.writelines(encode_response(*found, header.correlation_id))
+            self._transport.writelines(encode_response(*versioned_response, header.correlation_id))
             self._position = frame.end
 
 

@@ -18,8 +18,8 @@ from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
 from cluster.value_class import value_class
 
-_COMPETING_REGISTRATION = "another incarnation asks to be registered"
-_STOPPED = "its controlled shutdown is complete"
+_COMPETING_REGISTRATION = "another process tried to register with its id"
+_STOPPED = "it completed its controlled shutdown"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -79,9 +79,9 @@ class _BrokerState:
         self.catch_up_offset = catch_up_offset
         self.wants_shutdown = False
         #: The metadata offset at which the broker's controlled shutdown completed; None until then.
-        self.idle_offset: int | None = None
+        self.shutdown_offset: int | None = None
         self.was_allowed_to_stop = False
-        self.is_probed = False
+        self.is_probe_in_flight = False
         self.probe_at_ms = 0
         #: Why the broker is being probed. Becomes part of the reason if it is fenced.
         self.probe_reason = ""
@@ -106,7 +106,7 @@ class Liveness:
         self.on_image(image, now_ms)
         for state in self._brokers.values():
             state.probe_at_ms = now_ms + self._settings.connect_grace_ms
-            state.probe_reason = "it opened no session with the new controller"
+            state.probe_reason = "it did not connect to the new controller"
 
     def on_controller_replaced(self, node_id: int, now_ms: int) -> list[Effect]:
         """Probe the broker on node `node_id`, whose controller this one has just replaced."""
@@ -121,7 +121,7 @@ class Liveness:
         """Update the tracked brokers from a new metadata image."""
         if not self._active:
             return
-        for broker_id in [known for known in self._brokers if known not in image.brokers]:
+        for broker_id in [tracked for tracked in self._brokers if tracked not in image.brokers]:
             del self._brokers[broker_id]
         for broker_id, broker in image.brokers.items():
             state = self._brokers.get(broker_id)
@@ -136,8 +136,8 @@ class Liveness:
             state.broker = broker
 
     def on_heartbeat(self, session: int, heartbeat: Heartbeat, now_ms: int) -> list[Effect]:
-        """Handle a heartbeat received on `session`. `answer` builds the response."""
-        state = self._current(heartbeat)
+        """Handle a heartbeat received on `session`. `heartbeat_response` builds the response."""
+        state = self._state_for(heartbeat)
         if state is None:
             return []
         state.session = session
@@ -145,20 +145,20 @@ class Liveness:
         state.applied_offset = max(state.applied_offset, heartbeat.applied_offset)
         state.wants_shutdown = heartbeat.wants_shutdown
         broker = state.broker
-        if state.wants_shutdown and state.idle_offset is None:
+        if state.wants_shutdown and state.shutdown_offset is None:
             shutdown = ProposeShutdown(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch)
-            return self._unless_recent(state, shutdown, now_ms)
+            return self._rate_limited(state, shutdown, now_ms)
         stopping = state.wants_shutdown or broker.in_controlled_shutdown
         if broker.fenced and not stopping and state.applied_offset >= state.catch_up_offset:
             unfence = ProposeUnfence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch)
-            return self._unless_recent(state, unfence, now_ms)
+            return self._rate_limited(state, unfence, now_ms)
         return []
 
-    def answer(self, heartbeat: Heartbeat) -> HeartbeatAnswer:
-        state = self._current(heartbeat)
+    def heartbeat_response(self, heartbeat: Heartbeat) -> HeartbeatAnswer:
+        state = self._state_for(heartbeat)
         if state is None:
             return HeartbeatAnswer(registered=False, fenced=True, shutdown_allowed=False)
-        allowed = state.idle_offset is not None and self._others_applied(heartbeat.broker_id, state.idle_offset)
+        allowed = state.shutdown_offset is not None and self._others_applied(heartbeat.broker_id, state.shutdown_offset)
         state.was_allowed_to_stop = state.was_allowed_to_stop or allowed
         return HeartbeatAnswer(registered=True, fenced=state.broker.fenced, shutdown_allowed=allowed)
 
@@ -172,7 +172,7 @@ class Liveness:
             return []
         if state.was_allowed_to_stop:
             return self._fence(state, _STOPPED, now_ms)
-        state.probe_reason = "its session stream broke"
+        state.probe_reason = "its connection to the controller broke"
         return self._probe(state, now_ms)
 
     def on_competing_registration(self, broker_id: int, incarnation_id: Uuid, now_ms: int) -> list[Effect]:
@@ -185,42 +185,44 @@ class Liveness:
         state.probe_reason = _COMPETING_REGISTRATION
         return self._probe(state, now_ms)
 
-    def on_probe(self, broker_id: int, broker_epoch: int, found: Uuid | None, now_ms: int) -> list[Effect]:
-        """Handle a probe result. `found` is the incarnation that responded, or None if there was no response."""
+    def on_probe(self, broker_id: int, broker_epoch: int, responder: Uuid | None, now_ms: int) -> list[Effect]:
+        """Handle a probe result. `responder` is the incarnation that responded, or None if none did."""
         state = self._brokers.get(broker_id)
         if state is None or state.broker.broker_epoch != broker_epoch:
             return []
-        state.is_probed = False
+        state.is_probe_in_flight = False
         state.probe_at_ms = now_ms + self._settings.probe_interval_ms
-        if state.broker.fenced or found == state.broker.incarnation_id:
+        if state.broker.fenced or responder == state.broker.incarnation_id:
             return []
-        if found is not None:
-            return self._fence(state, f"{state.probe_reason} and another incarnation answers at its address", now_ms)
-        if state.session is not None or self._is_late(now_ms):
+        if responder is not None:
+            return self._fence(state, f"{state.probe_reason} and a new process responds at its address", now_ms)
+        if state.session is not None or self._was_stalled(now_ms):
             return []
-        return self._fence(state, f"{state.probe_reason} and the probe found nobody", now_ms)
+        return self._fence(state, f"{state.probe_reason} and it did not respond to a probe", now_ms)
 
     def on_shutdown_progress(self, broker_id: int, broker_epoch: int, remaining: int, offset: int) -> None:
         """Record that a broker that is shutting down has `remaining` leaderships left as of `offset`."""
         state = self._brokers.get(broker_id)
         if state is not None and state.broker.broker_epoch == broker_epoch and remaining == 0:
-            state.idle_offset = offset
+            state.shutdown_offset = offset
 
     def on_tick(self, now_ms: int) -> list[Effect]:
         """Expire leases and start the probes that are due. Called about every `tick_ms`."""
         if not self._active:
             return []
         timeout_ms = self._settings.session_timeout_ms
-        late_ms, is_late = self._late_ms(now_ms), self._is_late(now_ms)
+        late_ms, was_stalled = self._late_ms(now_ms), self._was_stalled(now_ms)
         self._ticked_ms = now_ms
-        fresh_ms = now_ms + timeout_ms
+        full_lease_until_ms = now_ms + timeout_ms
         effects: list[Effect] = []
         for _, state in sorted(self._brokers.items()):
-            state.lease_until_ms = fresh_ms if is_late else min(state.lease_until_ms + late_ms, fresh_ms)
+            state.lease_until_ms = (
+                full_lease_until_ms if was_stalled else min(state.lease_until_ms + late_ms, full_lease_until_ms)
+            )
             if state.broker.fenced:
                 continue
             if now_ms >= state.lease_until_ms:
-                effects += self._fence(state, f"nothing was heard of it for {timeout_ms} ms", now_ms)
+                effects += self._fence(state, f"it sent no heartbeat for {timeout_ms / 1000:.1f} s", now_ms)
             elif state.session is None and state.was_allowed_to_stop:
                 effects += self._fence(state, _STOPPED, now_ms)
             elif state.session is None and now_ms >= state.probe_at_ms:
@@ -236,11 +238,11 @@ class Liveness:
         """Return by how much the current tick is overdue."""
         return max(0, now_ms - self._ticked_ms - self._settings.tick_ms)
 
-    def _is_late(self, now_ms: int) -> bool:
-        """Return whether this process was stalled for so long that missing responses prove nothing."""
+    def _was_stalled(self, now_ms: int) -> bool:
+        """Return whether this process was stalled for so long that it may have missed the brokers' responses."""
         return self._late_ms(now_ms) > self._settings.session_timeout_ms // 2
 
-    def _current(self, heartbeat: Heartbeat) -> _BrokerState | None:
+    def _state_for(self, heartbeat: Heartbeat) -> _BrokerState | None:
         state = self._brokers.get(heartbeat.broker_id)
         if state is None:
             return None
@@ -258,17 +260,17 @@ class Liveness:
     def _fence(self, state: _BrokerState, reason: str, now_ms: int) -> list[Effect]:
         broker = state.broker
         fence = ProposeFence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch, reason=reason)
-        return self._unless_recent(state, fence, now_ms)
+        return self._rate_limited(state, fence, now_ms)
 
     def _probe(self, state: _BrokerState, now_ms: int) -> list[Effect]:
-        if state.is_probed:
+        if state.is_probe_in_flight:
             return []
-        state.is_probed = True
+        state.is_probe_in_flight = True
         state.probe_at_ms = now_ms + self._settings.probe_interval_ms
         broker = state.broker
         return [Probe(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch, endpoint=broker.node_endpoint)]
 
-    def _unless_recent(self, state: _BrokerState, proposal: Effect, now_ms: int) -> list[Effect]:
+    def _rate_limited(self, state: _BrokerState, proposal: Effect, now_ms: int) -> list[Effect]:
         """Return the proposal, unless one of the same type was made recently and may still be in flight."""
         kind = type(proposal)
         if now_ms < state.repeat_after_ms.get(kind, now_ms):

@@ -85,7 +85,7 @@ class MetadataLog:
         self._history: deque[_CachedEntry] = deque()
         self._record_count = 0
         self._base_offset = -1
-        self._changed: asyncio.Future[None] | None = None
+        self._change_future: asyncio.Future[None] | None = None
         self._snapshot: tuple[int, bytes] | None = None
         self._watchers = 0
 
@@ -138,7 +138,7 @@ class MetadataLog:
     async def serve_watch(self, peer: str, stream: Stream) -> None:
         """Serve a Watch stream."""
         if self._watchers >= WATCHERS_MAX:
-            log.warning("watch: %s is refused, there are %d watchers", peer, self._watchers)
+            log.warning("watch: rejecting %s: the limit of %d watchers is reached", peer, self._watchers)
             return
         self._watchers += 1
         try:
@@ -155,7 +155,7 @@ class MetadataLog:
         except StreamBroken:
             pass
         except ValueError as error:
-            log.warning("watch: %s is disconnected: %s", peer, error)
+            log.warning("watch: disconnecting %s: %s", peer, error)
         finally:
             self._watchers -= 1
 
@@ -170,7 +170,7 @@ class MetadataLog:
                 record = change.record
                 if isinstance(record, TopicRecord) and record.name == request.topic:
                     topic_ids.add(record.topic_id)
-                if _concerns(change, request, topic_ids):
+                if _matches(change, request, topic_ids):
                     items.append(
                         HistoryItem(
                             offset=entry.offset,
@@ -183,12 +183,12 @@ class MetadataLog:
 
     async def _push(self, stream: Stream, offset: int, end: "asyncio.Future[bytes]") -> None:
         while not end.done():
-            found = self.update_after(offset)
-            if found is None:
-                either: list[asyncio.Future[Any]] = [end, self._change()]
-                await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+            next_update = self.update_after(offset)
+            if next_update is None:
+                awaited: list[asyncio.Future[Any]] = [end, self._next_change()]
+                await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
                 continue
-            offset, update = found
+            offset, update = next_update
             data = _UPDATE.encode(update)
             for start in range(0, len(data), CHUNK_BYTES):
                 piece = data[start : start + CHUNK_BYTES]
@@ -199,16 +199,16 @@ class MetadataLog:
                 finally:
                     timer.cancel()
 
-    def _change(self) -> "asyncio.Future[None]":
+    def _next_change(self) -> "asyncio.Future[None]":
         """Return a future that completes at the next metadata change."""
-        if self._changed is None:
-            self._changed = asyncio.get_running_loop().create_future()
-        return self._changed
+        if self._change_future is None:
+            self._change_future = asyncio.get_running_loop().create_future()
+        return self._change_future
 
     def _wake(self) -> None:
-        if self._changed is not None:
-            self._changed.set_result(None)
-            self._changed = None
+        if self._change_future is not None:
+            self._change_future.set_result(None)
+            self._change_future = None
 
     def _encoded_snapshot(self) -> bytes:
         if self._snapshot is None or self._snapshot[0] != self._image.offset:
@@ -216,7 +216,7 @@ class MetadataLog:
         return self._snapshot[1]
 
 
-def _concerns(change: CausedRecord, request: HistoryRequest, topic_ids: set[Uuid]) -> bool:
+def _matches(change: CausedRecord, request: HistoryRequest, topic_ids: set[Uuid]) -> bool:
     match change.record:
         case PartitionRecord() | PartitionChangeRecord() as record:
             return record.topic_id in topic_ids and request.partition in (-1, record.partition)

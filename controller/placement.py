@@ -51,30 +51,30 @@ class _Rack:
         rng.shuffle(fenced)
         self._active = active
         self._fenced = fenced
-        self._leads = 0
-        self._follows = 0
-        self._left: list[int] = []
+        self._leader_turns = 0
+        self._follower_turns = 0
+        self._remaining: list[int] = []
 
     @property
     def has_active(self) -> bool:
         return bool(self._active)
 
-    def begin(self, leads: bool) -> None:
+    def begin(self, has_leader: bool) -> None:
         """Order the brokers for the next partition. Each full round is shifted, so that broker pairs vary."""
-        if leads:
-            turn, size = self._leads, len(self._active)
+        if has_leader:
+            turn, size = self._leader_turns, len(self._active)
             leader, *rest = _rotated(self._active, turn)
-            self._left = [leader, *_rotated(rest, turn // size)]
-            self._leads += 1
+            self._remaining = [leader, *_rotated(rest, turn // size)]
+            self._leader_turns += 1
         else:
-            turn, size = self._follows, max(1, len(self._active))
-            self._left = _rotated(self._active, turn + turn // size)
-            self._follows += 1
-        self._left += _rotated(self._fenced, turn)
+            turn, size = self._follower_turns, max(1, len(self._active))
+            self._remaining = _rotated(self._active, turn + turn // size)
+            self._follower_turns += 1
+        self._remaining += _rotated(self._fenced, turn)
 
     def take(self) -> int | None:
         """Return the next broker for this partition, active brokers first, or None if all are used."""
-        return self._left.pop(0) if self._left else None
+        return self._remaining.pop(0) if self._remaining else None
 
 
 def _rotated(items: list[int], turn: int) -> list[int]:
@@ -124,7 +124,7 @@ def _place_one(racks: list[_Rack], number: int, replication_factor: int) -> tupl
     step = (number // len(racks)) % len(others) if others else 0
     order = [first, *others[step:], *others[:step]]
     for position in order:
-        racks[position].begin(leads=position == first)
+        racks[position].begin(has_leader=position == first)
     replicas: list[int] = []
     while len(replicas) < replication_factor:
         for position in order:

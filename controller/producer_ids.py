@@ -4,7 +4,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.metadata.records import ProducerIdsRecord
 from cluster.metadata.results import ProducerIdBlock
-from controller.decision import Context, Decision, caused, current_broker, refuse
+from controller.decision import Context, Decision, current_broker, reject, with_cause
 
 BLOCK_SIZE = 1000
 PRODUCER_ID_MAX = 2**63 - 1
@@ -17,9 +17,9 @@ def decide_allocate_producer_ids(context: Context, command: AllocateProducerIds)
         return broker
     first = context.image.next_producer_id
     if first > PRODUCER_ID_MAX - BLOCK_SIZE:
-        return refuse(ErrorCode.UNKNOWN_SERVER_ERROR, "all producer ids are used up")
+        return reject(ErrorCode.UNKNOWN_SERVER_ERROR, "all producer ids are used up")
     record = ProducerIdsRecord(next_producer_id=first + BLOCK_SIZE)
     return Decision(
         result=ProducerIdBlock(first_producer_id=first, count=BLOCK_SIZE),
-        records=(caused(record, f"broker {broker.broker_id} asked for producer ids"),),
+        records=(with_cause(record, f"broker {broker.broker_id} requested a block of producer ids"),),
     )

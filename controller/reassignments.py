@@ -11,9 +11,15 @@ from cluster.metadata.commands import AlterPartitionReassignments, PartitionReas
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord
 from cluster.metadata.results import PartitionsReassigned, ReassignedPartition
-from controller.decision import Context, Decision, refuse
-from controller.elections import Changes, PartitionChangeRequest, eligibility_of
-from controller.replica_sets import is_reassigning, keeps_records, reassigned, replicas_before, reverted
+from controller.decision import Context, Decision, reject
+from controller.elections import PartitionChangeRequest, PartitionChanges, eligibility_of
+from controller.replica_sets import (
+    cancel_reassignment,
+    is_reassigning,
+    original_replicas,
+    preserves_acknowledged_records,
+    start_reassignment,
+)
 
 #: Maximum number of partitions per command.
 PARTITIONS_MAX = 10_000
@@ -21,11 +27,11 @@ PARTITIONS_MAX = 10_000
 
 def decide_alter_partition_reassignments(context: Context, command: AlterPartitionReassignments) -> Decision:
     if len(command.partitions) > PARTITIONS_MAX:
-        return refuse(
+        return reject(
             ErrorCode.INVALID_REQUEST,
-            f"{len(command.partitions)} reassignments in one request; {PARTITIONS_MAX} are allowed",
+            f"{len(command.partitions)} reassignments in one request; at most {PARTITIONS_MAX} are allowed",
         )
-    changes = Changes(context, eligibility_of(context.image))
+    changes = PartitionChanges(context, eligibility_of(context.image))
     seen: set[tuple[str, int]] = set()
     records: list[CausedRecord] = []
     results: list[ReassignedPartition] = []
@@ -33,7 +39,7 @@ def decide_alter_partition_reassignments(context: Context, command: AlterPartiti
         code, message = ErrorCode.NONE, ""
         try:
             if (item.topic, item.partition) in seen:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, "this partition is in the request twice")
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "duplicate partition in the request")
             seen.add((item.topic, item.partition))
             record = _alter(context.image, item, changes, allow_change=command.allow_replication_factor_change)
         except KafkaError as error:
@@ -47,7 +53,7 @@ def decide_alter_partition_reassignments(context: Context, command: AlterPartiti
 
 
 def _alter(
-    image: MetadataImage, item: PartitionReassignment, changes: Changes, *, allow_change: bool
+    image: MetadataImage, item: PartitionReassignment, changes: PartitionChanges, *, allow_change: bool
 ) -> CausedRecord | None:
     """Return the record for one reassignment, or None if nothing changes. Raises KafkaError."""
     topic, partition = _find(image, item)
@@ -55,23 +61,26 @@ def _alter(
     if target is None:
         if not is_reassigning(partition):
             raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, "")
-        moved, event = reverted(partition), "the reassignment was cancelled"
+        updated, event = cancel_reassignment(partition), "a client cancelled the reassignment"
     else:
         _check(image, target)
-        factor = len(replicas_before(partition))
+        factor = len(original_replicas(partition))
         if len(target) != factor and not allow_change:
             raise KafkaError(
                 ErrorCode.INVALID_REPLICATION_FACTOR,
-                f"the partition has {factor} replicas and {len(target)} are wanted, which this request does not allow",
+                f"the request does not allow changing the replication factor from {factor} to {len(target)}",
             )
-        moved, event = reassigned(partition, target), f"a reassignment to {list(target)} was asked for"
-    if not keeps_records(partition, moved, changes.why_not):
+        updated, event = (
+            start_reassignment(partition, target),
+            f"a client requested a reassignment to brokers {list(target)}",
+        )
+    if not preserves_acknowledged_records(partition, updated, changes.ineligible_reason):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-            "none of the replicas that would stay is in sync and able to lead; wait for them, or for the reassignment "
-            "that is under way",
+            "no remaining replica would be in sync and able to lead; wait until one is, or until the current "
+            "reassignment completes",
         )
-    return changes.change(topic, item.partition, PartitionChangeRequest(event, moved=moved))
+    return changes.change(topic, item.partition, PartitionChangeRequest(event, reassigned=updated))
 
 
 def _find(image: MetadataImage, item: PartitionReassignment) -> tuple[TopicImage, PartitionImage]:
@@ -88,7 +97,7 @@ def _check(image: MetadataImage, target: tuple[int, ...]) -> None:
     if not target:
         problem = "the list of replicas is empty"
     elif len(set(target)) < len(target):
-        problem = f"a broker is there twice: {list(target)}"
+        problem = f"duplicate broker in {list(target)}"
     elif unknown:
         problem = f"broker {unknown[0]} is not registered"
     else:

@@ -58,8 +58,8 @@ class Rebalancer:
         if image.brokers is before:
             return
         for broker_id, broker in image.brokers.items():
-            known = before.get(broker_id)
-            if broker.active and not (known is not None and known.active):
+            previous = before.get(broker_id)
+            if broker.active and not (previous is not None and previous.active):
                 self._quick_passes_left = self._settings.quick_passes
 
     async def run(self) -> None:
@@ -71,22 +71,22 @@ class Rebalancer:
                 continue
             if self._clock.now_ms() >= self._next_check_ms:
                 self._next_check_ms = self._clock.now_ms() + self._settings.check_interval_ms
-                await self._pass(image, self._settings.imbalance_percentage, "the regular check of leader balance")
+                await self._run_pass(image, self._settings.imbalance_percentage, "periodic leader balance check")
             elif self._quick_passes_left > 0:
                 self._quick_passes_left -= 1
-                await self._pass(image, 0, "a broker came back")
+                await self._run_pass(image, 0, "a broker rejoined the cluster")
 
-    async def _pass(self, image: MetadataImage, percentage: int, occasion: str) -> None:
+    async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
         partitions = partitions_to_move(image, percentage)
         if not partitions:
             return
-        log.info("moving %d partitions to their preferred leaders: %s", len(partitions), occasion)
+        log.info("moving %d partitions to their preferred leaders: %s", len(partitions), trigger)
         command = ElectLeaders(
             election=ElectionType.PREFERRED,
             partitions=partitions,
-            reason=f"leadership returns to the preferred replica: {occasion}",
+            reason=f"automatic preferred leader election: {trigger}",
         )
         try:
             await self._proposer.propose(command, PROPOSAL_TIMEOUT_MS)
         except (NotLeader, UnknownOutcome, TooManyInFlight) as error:
-            log.info("leaders were not moved this time: %r", error)
+            log.info("the preferred leader election failed and will be retried: %r", error)

@@ -15,14 +15,14 @@ from cluster.metadata.records import NO_LEADER
 from controller.decision import LeaderEligibility
 
 
-def replicas_before(partition: PartitionImage) -> tuple[int, ...]:
+def original_replicas(partition: PartitionImage) -> tuple[int, ...]:
     """Return the replicas, excluding any that a reassignment is adding."""
     return tuple(replica for replica in partition.replicas if replica not in partition.adding_replicas)
 
 
-def reassigned(partition: PartitionImage, target: Sequence[int]) -> PartitionImage:
+def start_reassignment(partition: PartitionImage, target: Sequence[int]) -> PartitionImage:
     """Return the partition with a reassignment to `target` started. `target` must be non-empty and unique."""
-    before = replicas_before(partition)
+    before = original_replicas(partition)
     removing = tuple(replica for replica in before if replica not in target)
     return replace(
         partition,
@@ -32,18 +32,22 @@ def reassigned(partition: PartitionImage, target: Sequence[int]) -> PartitionIma
     )
 
 
-def reverted(partition: PartitionImage) -> PartitionImage:
+def cancel_reassignment(partition: PartitionImage) -> PartitionImage:
     """Return the partition with its ongoing reassignment cancelled."""
-    return replace(partition, replicas=replicas_before(partition), adding_replicas=(), removing_replicas=())
+    return replace(partition, replicas=original_replicas(partition), adding_replicas=(), removing_replicas=())
 
 
-def settled(partition: PartitionImage, isr: Sequence[int], why_not: LeaderEligibility) -> PartitionImage:
+def complete_reassignment(
+    partition: PartitionImage, isr: Sequence[int], ineligible_reason: LeaderEligibility
+) -> PartitionImage:
     """Return the partition with its reassignment completed if `isr` allows that, otherwise unchanged."""
     if not is_reassigning(partition):
         return partition
     final = tuple(replica for replica in partition.replicas if replica not in partition.removing_replicas)
     staying = [member for member in isr if member in final]
-    if not set(partition.adding_replicas).issubset(staying) or all(why_not(member) is not None for member in staying):
+    if not set(partition.adding_replicas).issubset(staying) or all(
+        ineligible_reason(member) is not None for member in staying
+    ):
         return partition
     return replace(partition, replicas=final, adding_replicas=(), removing_replicas=())
 
@@ -52,9 +56,11 @@ def is_reassigning(partition: PartitionImage) -> bool:
     return bool(partition.adding_replicas or partition.removing_replicas)
 
 
-def keeps_records(old: PartitionImage, new: PartitionImage, why_not: LeaderEligibility) -> bool:
+def preserves_acknowledged_records(
+    old: PartitionImage, new: PartitionImage, ineligible_reason: LeaderEligibility
+) -> bool:
     """Return whether changing to the replicas of `new` keeps all acknowledged records and, if it has one, a leader."""
     if old.leader != NO_LEADER:
-        return any(member in new.replicas and why_not(member) is None for member in old.isr)
+        return any(member in new.replicas and ineligible_reason(member) is None for member in old.isr)
     holders = old.isr or old.elr or old.last_known_elr
     return not holders or any(member in new.replicas for member in holders)

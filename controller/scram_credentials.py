@@ -10,7 +10,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ScramCredentialRecord
 from cluster.metadata.results import Outcome, Outcomes
 from cluster.security.scram import ITERATIONS_MAX, ITERATIONS_MIN
-from controller.decision import Context, Decision, caused
+from controller.decision import Context, Decision, with_cause
 
 _NAME_CHARS_MAX: Final = 1000
 _BYTES_MAX: Final = 1000
@@ -20,17 +20,17 @@ def decide_alter_scram_credentials(context: Context, command: AlterScramCredenti
     """Decide each item independently. If a user appears more than once, all of that user's items fail."""
     counts = Counter(item.user for item in command.credentials)
     outcomes = [_outcome(context.image, item, counts) for item in command.credentials]
-    good = [item for item, outcome in zip(command.credentials, outcomes, strict=True) if not outcome.error_code]
+    accepted = [item for item, outcome in zip(command.credentials, outcomes, strict=True) if not outcome.error_code]
     return Decision(
         result=Outcomes(items=tuple(outcomes)),
         records=tuple(
-            caused(record, f"an operator {'removed' if record.credential is None else 'set'} it")
-            for record in records_of(good)
+            with_cause(record, f"an operator {'removed' if record.credential is None else 'set'} the credential")
+            for record in credential_records(accepted)
         ),
     )
 
 
-def records_of(credentials: Sequence[UserCredential]) -> Iterator[ScramCredentialRecord]:
+def credential_records(credentials: Sequence[UserCredential]) -> Iterator[ScramCredentialRecord]:
     for item in credentials:
         yield ScramCredentialRecord(user=item.user, mechanism=item.mechanism, credential=item.credential)
 
@@ -42,7 +42,7 @@ def _outcome(image: MetadataImage, item: UserCredential, counts: Mapping[str, in
             error_message="A user credential cannot be altered twice in the same request",
         )
     if not item.user or len(item.user) > _NAME_CHARS_MAX:
-        return _unacceptable(f"a user's name has 1 to {_NAME_CHARS_MAX} characters, this one has {len(item.user)}")
+        return _unacceptable(f"a user name must have 1 to {_NAME_CHARS_MAX} characters, not {len(item.user)}")
     if item.credential is None:
         if (item.user, item.mechanism) not in image.scram_credentials:
             return Outcome(
@@ -54,7 +54,7 @@ def _outcome(image: MetadataImage, item: UserCredential, counts: Mapping[str, in
         few_or_many = "few" if item.credential.iterations < ITERATIONS_MIN else "many"
         return _unacceptable(f"Too {few_or_many} iterations: {ITERATIONS_MIN} to {ITERATIONS_MAX} are allowed")
     if not 0 < len(item.credential.salt) <= _BYTES_MAX:
-        return _unacceptable(f"a salt has 1 to {_BYTES_MAX} bytes")
+        return _unacceptable(f"the salt must have 1 to {_BYTES_MAX} bytes")
     return Outcome()
 
 

@@ -50,7 +50,7 @@ class ControllerServer:
         quorum: Callable[[StateMachine], RunningQuorum] | None = None,
         is_new: bool = True,
     ) -> None:
-        assert config.controller_bind is not None, "this node is no controller"
+        assert config.controller_bind is not None, "this node is not a controller"
         self._listen = config.controller_bind
         self._net = net
         self._spawner = spawner
@@ -75,7 +75,7 @@ class ControllerServer:
             metadata_log=self._metadata_log,
             sessions=self._sessions,
             rebalancer=self._rebalancer,
-            founding=founding(config, rng),
+            bootstrap=bootstrap_command(config, rng),
         )
 
     @property
@@ -103,7 +103,7 @@ class ControllerServer:
         await self._net.stop()
 
 
-def founding(config: NodeConfig, rng: Rng) -> Bootstrap:
+def bootstrap_command(config: NodeConfig, rng: Rng) -> Bootstrap:
     """Return the Bootstrap command that creates the cluster if it does not exist yet."""
     users = first_users(config.properties.string("blumfeld.first.users") or "", rng.uuid)
     return Bootstrap(

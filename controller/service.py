@@ -100,16 +100,16 @@ class ControllerService:
         metadata_log: MetadataLog,
         sessions: Sessions,
         rebalancer: Rebalancer,
-        founding: Bootstrap,
+        bootstrap: Bootstrap,
     ) -> None:
-        """Register the handlers. `founding` is proposed if the cluster does not exist yet."""
+        """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
         self._clock = clock
         self._quorum = quorum
         self._proposer = proposer
         self._log = metadata_log
         self._sessions = sessions
         self._rebalancer = rebalancer
-        self._founding = founding
+        self._bootstrap = bootstrap
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
         self._former_leader: int | None = None
@@ -149,7 +149,7 @@ class ControllerService:
         try:
             await self._quorum.barrier(BARRIER_TIMEOUT_MS)
             if not self._log.image.cluster_id:
-                await self._proposer.propose(self._founding, BARRIER_TIMEOUT_MS)
+                await self._proposer.propose(self._bootstrap, BARRIER_TIMEOUT_MS)
         except NotLeader:
             return not self._quorum.is_leader
         except (UnknownOutcome, TooManyInFlight) as error:
@@ -160,12 +160,12 @@ class ControllerService:
         self._active_term = term
         self._sessions.activate(self._log.image, self._former_leader)
         self._rebalancer.activate(self._log.image)
-        log.info("controller %d -> active: it leads term %d", self._quorum.node_id, term)
+        log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)
         return True
 
     def _deactivate(self) -> None:
         if self._active_term is not None:
-            log.info("controller %d -> inactive: it no longer leads", self._quorum.node_id)
+            log.info("controller %d is no longer active: it lost the leadership", self._quorum.node_id)
             self._active_term = None
             self._sessions.deactivate()
             self._rebalancer.deactivate()
@@ -173,20 +173,20 @@ class ControllerService:
     async def _submit(self, peer: str, data: bytes) -> bytes:
         try:
             if len(data) > COMMAND_SIZE_BYTES_MAX:
-                raise ValueError(f"a command of {len(data)} bytes; {COMMAND_SIZE_BYTES_MAX} are allowed")
+                raise ValueError(f"the command has {len(data)} bytes; at most {COMMAND_SIZE_BYTES_MAX} are allowed")
             request = _REQUEST.decode(data)
             if isinstance(request.command, _OWN_BROKER_ONLY) and peer != f"broker-{request.command.broker_id}":
                 raise ValueError(f"only broker {request.command.broker_id} itself may send this command")
         except ValueError as error:
-            log.warning("a command of %s is refused: %s", peer, error)
-            return self._refused(str(error))
+            log.warning("rejected a command from %s: %s", peer, error)
+            return self._rejection(str(error))
         if not self.is_active:
             return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
         if isinstance(request.command, RegisterBroker):
             self._sessions.on_competing_registration(request.command.broker_id, request.command.incarnation_id)
-        return _RESPONSE.encode(await self._applied(request))
+        return _RESPONSE.encode(await self._propose(request))
 
-    async def _applied(self, request: SubmitRequest) -> SubmitResponse:
+    async def _propose(self, request: SubmitRequest) -> SubmitResponse:
         try:
             applied = await self._proposer.propose(
                 request.command,
@@ -203,12 +203,12 @@ class ControllerService:
             return SubmitResponse(outcome=Overloaded())
         result = applied.result
         if isinstance(result, CommandFailed) and result.error_code is ErrorCode.UNKNOWN_SERVER_ERROR:
-            log.error("a programming error refuses a command, and nothing was changed: %s", result.message)
+            log.error("a command failed with an internal error and changed nothing: %s", result.message)
         if request.wait_applied_ms > 0:
             await self._sessions.wait_applied(applied.offset, min(request.wait_applied_ms, WAIT_APPLIED_MS_MAX))
         return SubmitResponse(outcome=applied)
 
-    def _refused(self, message: str) -> bytes:
+    def _rejection(self, message: str) -> bytes:
         failed = CommandFailed(error_code=ErrorCode.INVALID_REQUEST, message=message)
         return _RESPONSE.encode(SubmitResponse(outcome=AppliedCommand(offset=self._log.image.offset, result=failed)))
 

@@ -40,15 +40,15 @@ from cluster.metadata.results import (
     TopicsDeleted,
 )
 from cluster.topic_names import CLUSTER_METADATA, check_topic_name
-from controller.config_rules import check_together, validate
+from controller.config_rules import check_consistency, validate
 from controller.decision import (
     DEFAULT_REPLICATION_FACTOR,
     NUM_PARTITIONS,
     Context,
     Decision,
-    caused,
-    cluster_number,
-    refuse,
+    cluster_config_int,
+    reject,
+    with_cause,
 )
 from controller.placement import Candidate, place
 
@@ -64,23 +64,25 @@ _PIECES_MAX = 8
 def decide_create_topics(context: Context, command: CreateTopics) -> Decision:
     names = [topic.name for topic in command.topics]
     if len(names) > TOPICS_MAX:
-        return refuse(ErrorCode.POLICY_VIOLATION, f"{len(names)} topics in one request; {TOPICS_MAX} are allowed")
-    twice = _repeated(names)
+        return reject(
+            ErrorCode.POLICY_VIOLATION, f"{len(names)} topics in one request; at most {TOPICS_MAX} are allowed"
+        )
+    duplicates = _duplicates(names)
     requested = sum(_partition_count(context, topic) for topic in command.topics)
     if requested > PARTITIONS_MAX:
-        return _too_many(requested)
+        return _too_many_partitions(requested)
     records: list[CausedRecord] = []
     results: list[CreatedTopic] = []
     #: Topics created by this request, by metric name. Only rules version 0 checks them for collisions.
-    earlier: dict[str, str] = {}
+    created_names: dict[str, str] = {}
     for position, topic in enumerate(command.topics):
         try:
-            if topic.name in twice:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} is in the request twice")
-            _check_name(context, topic.name, earlier)
+            if topic.name in duplicates:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} appears twice in the request")
+            _check_name(context, topic.name, created_names)
             created, topic_records = _create_topic(context, topic, _new_topic_id(context, position))
             if context.stamp.rules == 0:
-                earlier[_metric_name(topic.name)] = topic.name
+                created_names[_metric_name(topic.name)] = topic.name
         except KafkaError as error:
             results.append(CreatedTopic(name=topic.name, error_code=error.code, error_message=error.message))
             continue
@@ -98,14 +100,14 @@ def decide_create_partitions(context: Context, command: CreatePartitions) -> Dec
         existing = context.image.topic(topic.name)
         requested += max(0, topic.count - (len(existing.partitions) if existing else 0))
     if len(names) > TOPICS_MAX or requested > PARTITIONS_MAX:
-        return _too_many(requested)
+        return _too_many_partitions(requested)
     records: list[CausedRecord] = []
     results: list[ExtendedTopic] = []
-    twice = _repeated(names)
+    duplicates = _duplicates(names)
     for position, topic in enumerate({topic.name: topic for topic in command.topics}.values()):
         try:
-            if topic.name in twice:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} is in the request twice")
+            if topic.name in duplicates:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} appears twice in the request")
             records += _extend_topic(context, topic, _seed(context, position))
         except KafkaError as error:
             results.append(ExtendedTopic(name=topic.name, error_code=error.code, error_message=error.message))
@@ -119,17 +121,17 @@ def decide_create_partitions(context: Context, command: CreatePartitions) -> Dec
 def decide_delete_topics(context: Context, command: DeleteTopics) -> Decision:
     """Delete topics by name or id. A topic that appears twice in the request is not deleted."""
     if len(command.topics) > TOPICS_MAX:
-        return refuse(
-            ErrorCode.POLICY_VIOLATION, f"{len(command.topics)} topics in one request; {TOPICS_MAX} are allowed"
+        return reject(
+            ErrorCode.POLICY_VIOLATION, f"{len(command.topics)} topics in one request; at most {TOPICS_MAX} are allowed"
         )
     records: list[CausedRecord] = []
     results: list[DeletedTopic] = []
-    mentions = Counter(_topic_id(context.image, reference) for reference in command.topics)
+    occurrences = Counter(_topic_id(context.image, reference) for reference in command.topics)
     for reference in dict.fromkeys(command.topics):
         try:
             topic = _find(context.image, reference)
-            if mentions[topic.topic_id] > 1:
-                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} is in the request twice")
+            if occurrences[topic.topic_id] > 1:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"topic {topic.name} appears twice in the request")
         except KafkaError as error:
             results.append(
                 DeletedTopic(
@@ -140,18 +142,18 @@ def decide_delete_topics(context: Context, command: DeleteTopics) -> Decision:
                 )
             )
             continue
-        records.append(caused(RemoveTopicRecord(topic_id=topic.topic_id), "a client deleted the topic"))
+        records.append(with_cause(RemoveTopicRecord(topic_id=topic.topic_id), "a client deleted the topic"))
         results.append(DeletedTopic(name=topic.name, topic_id=topic.topic_id))
     return Decision(result=TopicsDeleted(topics=tuple(results)), records=tuple(records))
 
 
-def _check_name(context: Context, name: str, earlier: Mapping[str, str]) -> None:
+def _check_name(context: Context, name: str, created_names: Mapping[str, str]) -> None:
     check_topic_name(name)
     if name == CLUSTER_METADATA and context.stamp.rules > 0:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is the controllers' own log, and no topic")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is reserved for the controllers' metadata log")
     if name in context.image.topic_ids:
         raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-    other = earlier.get(_metric_name(name)) or _colliding_topic(context.image, name)
+    other = created_names.get(_metric_name(name)) or _colliding_topic(context.image, name)
     if other is not None:
         raise KafkaError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -164,18 +166,19 @@ def _create_topic(context: Context, topic: NewTopic, topic_id: Uuid) -> tuple[Cr
     if topic.assignments:
         if topic.partitions != -1 or topic.replication_factor != -1:
             raise KafkaError(
-                ErrorCode.INVALID_REQUEST, "a topic takes replica assignments or counts, and this one has both"
+                ErrorCode.INVALID_REQUEST,
+                "give either replica assignments or a partition count and replication factor, not both",
             )
-        replicas = _assigned(topic.assignments)
-        rule = "replicas as the client assigned them"
+        replicas = _manual_replicas(topic.assignments)
+        rule = "replicas assigned by the client"
     else:
-        replicas = _placed(context, topic, topic_id)
+        replicas = _place_replicas(context, topic, topic_id)
         rule = "replicas spread over racks and brokers"
-    records = [caused(TopicRecord(topic_id=topic_id, name=topic.name), event)]
+    records = [with_cause(TopicRecord(topic_id=topic_id, name=topic.name), event)]
     epoch = context.image.removed_topics.get(topic.name, 0)
     for number, brokers in enumerate(replicas):
         _check_assignment(context, number, brokers, len(replicas[0]))
-        records.append(caused(_partition_record(context, topic_id, number, brokers, epoch), event, rule))
+        records.append(with_cause(_partition_record(context, topic_id, number, brokers, epoch), event, rule))
     # If a key appears twice, the last value wins.
     configs: dict[str, str] = {}
     for config in topic.configs:
@@ -183,12 +186,12 @@ def _create_topic(context: Context, topic: NewTopic, topic_id: Uuid) -> tuple[Cr
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {config.key}")
         validate(context.stamp.rules, ResourceType.TOPIC, config.key, config.value)
         if context.stamp.rules == 0 and config.key in configs:
-            raise KafkaError(ErrorCode.INVALID_CONFIG, "a configuration key is there twice")
+            raise KafkaError(ErrorCode.INVALID_CONFIG, "duplicate config key")
         configs[config.key] = config.value
-    check_together(context.stamp.rules, ResourceType.TOPIC, configs)
+    check_consistency(context.stamp.rules, ResourceType.TOPIC, configs)
     for key, value in configs.items():
         record = ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=topic.name, key=key, value=value)
-        records.append(caused(record, event))
+        records.append(with_cause(record, event))
     created = CreatedTopic(
         name=topic.name, topic_id=topic_id, partitions=len(replicas), replication_factor=len(replicas[0])
     )
@@ -215,7 +218,7 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
                 f"{added} partition(s) are to be added, but {len(topic.assignments)} assignment(s) are given",
             )
         replicas = list(topic.assignments)
-        rule = "replicas as the client assigned them"
+        rule = "replicas assigned by the client"
     else:
         replicas = place(_candidates(context.image), added, replication_factor, seed)
         rule = "replicas spread over racks and brokers"
@@ -224,11 +227,11 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
     for offset, brokers in enumerate(replicas):
         _check_assignment(context, current + offset, brokers, replication_factor)
         record = _partition_record(context, existing.topic_id, current + offset, brokers, epoch)
-        records.append(caused(record, event, rule))
+        records.append(with_cause(record, event, rule))
     return records
 
 
-def _repeated(names: list[str]) -> set[str]:
+def _duplicates(names: list[str]) -> set[str]:
     return {name for name, count in Counter(names).items() if count > 1}
 
 
@@ -236,15 +239,15 @@ def _partition_count(context: Context, topic: NewTopic) -> int:
     if topic.assignments:
         return len(topic.assignments)
     if topic.partitions == -1:
-        return cluster_number(context, NUM_PARTITIONS, context.stamp.num_partitions)
+        return cluster_config_int(context, NUM_PARTITIONS, context.stamp.num_partitions)
     return max(0, topic.partitions)
 
 
-def _placed(context: Context, topic: NewTopic, topic_id: Uuid) -> list[tuple[int, ...]]:
+def _place_replicas(context: Context, topic: NewTopic, topic_id: Uuid) -> list[tuple[int, ...]]:
     count = _partition_count(context, topic)
     factor = topic.replication_factor
     if factor == -1:
-        factor = cluster_number(context, DEFAULT_REPLICATION_FACTOR, context.stamp.default_replication_factor)
+        factor = cluster_config_int(context, DEFAULT_REPLICATION_FACTOR, context.stamp.default_replication_factor)
     if topic.partitions < -1 or count < 1:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS, f"Number of partitions was set to an invalid value: {topic.partitions}."
@@ -257,12 +260,12 @@ def _placed(context: Context, topic: NewTopic, topic_id: Uuid) -> list[tuple[int
     return place(_candidates(context.image), count, factor, topic_id)
 
 
-def _assigned(assignments: tuple[Assignment, ...]) -> list[tuple[int, ...]]:
+def _manual_replicas(assignments: tuple[Assignment, ...]) -> list[tuple[int, ...]]:
     by_number = {assignment.partition: assignment.replicas for assignment in assignments}
     if sorted(by_number) != list(range(len(assignments))):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-            "manual assignments must name partitions 0, 1, 2 ... without gaps and each of them once",
+            "manual assignments must list partitions 0, 1, 2 ... without gaps or duplicates",
         )
     return [by_number[number] for number in range(len(assignments))]
 
@@ -273,7 +276,7 @@ def _check_assignment(context: Context, number: int, replicas: tuple[int, ...], 
     if not replicas:
         problem = "it has no replicas"
     elif len(set(replicas)) < len(replicas):
-        problem = f"a broker is there twice: {list(replicas)}"
+        problem = f"duplicate broker in {list(replicas)}"
     elif unknown:
         problem = f"broker {unknown[0]} is not registered"
     elif len(replicas) != replication_factor:
@@ -310,7 +313,7 @@ def _candidates(image: MetadataImage) -> list[Candidate]:
 
 def _find(image: MetadataImage, reference: TopicReference) -> TopicImage:
     if (reference.name is None) == (reference.topic_id is None):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "a topic to delete is named by its name or by its id")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "give either the name or the id of the topic to delete")
     if reference.name is not None:
         topic = image.topic(reference.name)
         if topic is None:
@@ -361,8 +364,8 @@ def _colliding_topic(image: MetadataImage, name: str) -> str | None:
     return same[-1] if same else None
 
 
-def _too_many(requested: int) -> Decision:
-    return refuse(
+def _too_many_partitions(requested: int) -> Decision:
+    return reject(
         ErrorCode.POLICY_VIOLATION,
         f"Excessively large number of partitions per request: {requested}; {PARTITIONS_MAX} are allowed.",
     )

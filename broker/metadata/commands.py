@@ -44,7 +44,9 @@ class Controller(Commands, Protocol):
         ...
 
 
-async def decided(controller: Controller, command: CommandOf[ResultT], timeout_ms: int) -> ResultT | CommandFailed:
+async def submit_and_wait(
+    controller: Controller, command: CommandOf[ResultT], timeout_ms: int
+) -> ResultT | CommandFailed:
     """Submit `command` and return its result once the live brokers have applied it.
 
     After a timeout, the command may or may not take effect.

@@ -14,17 +14,18 @@ from typing import Final, NamedTuple, Protocol
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
 
-#: The longest wait for the controllers' decision. It takes a tenth of this unless the active controller died too.
+#: The longest wait for the controllers to fence a dead broker. They usually need a tenth of this, unless the active
+#: controller died too.
 DECISION_MS: Final = 500
 #: How often a waiting response checks whether the suspected broker is alive after all.
 RECHECK_MS: Final = 50
 #: The longest time until the death of a process is visible on all its connections.
 DETECTION_MS: Final = 20
-#: The same for a client that has just connected, which has spent part of that time connecting.
+#: `DETECTION_MS` for a client that has just connected, and so has already spent part of that time.
 NEW_CLIENT_DETECTION_MS: Final = 5
-#: A client that repeats its request is delayed at most once in this time, so polling loops are not slowed down.
-WAITS_EVERY_MS: Final = 1000
-#: The most clients whose last response is remembered.
+#: A client that repeats its request is delayed at most once per interval, so polling loops are not slowed down.
+DELAY_INTERVAL_MS: Final = 1000
+#: Maximum number of clients whose last response is remembered.
 CLIENTS_MAX: Final = 10_000
 #: How long a fenced broker stays in the list of brokers.
 LISTED_MS: Final = 10_000
@@ -42,7 +43,7 @@ class _ClientState(NamedTuple):
 
     #: The hash of its last response.
     checksum: int
-    #: When it was last delayed, and when it sent its first request.
+    #: When the client was last delayed, and when it sent its first request.
     waited_ms: int
     first_ms: int
 
@@ -59,7 +60,7 @@ class FailoverTracker:
         self._next_change = next_change
         #: The brokers whose stream broke, each with the time and its broker epoch.
         self._suspected: dict[int, tuple[int, int]] = {}
-        self._seen = metadata.image
+        self._last_image = metadata.image
         self._clients: dict[str, _ClientState] = {}
         #: When each recently fenced broker was first seen as fenced.
         self._fenced_ms: dict[int, int] = {}
@@ -75,7 +76,7 @@ class FailoverTracker:
         self._suspected.pop(broker_id, None)
 
     @property
-    def is_undecided(self) -> bool:
+    def is_failover_pending(self) -> bool:
         """Whether a broker is suspected to be dead and the controllers have not decided yet."""
         if not self._suspected:
             return False
@@ -97,19 +98,17 @@ class FailoverTracker:
         is_new = state is None or self._clock.now_ms() - state.first_ms < NEW_CLIENT_DETECTION_MS
         return is_new and len(self._metadata.image.brokers) > 1
 
-    def should_wait(self, client: str, answer: bytes) -> bool:
-        """Return whether to delay `answer`: it equals the client's last response, and the client was not just
-        delayed.
-        """
-        checksum, now_ms = hash(answer), self._clock.now_ms()
-        state, waited_ms, first_ms = self._clients.get(client, (None, 0, now_ms))
-        is_same = state == checksum
-        if is_same and now_ms - waited_ms < WAITS_EVERY_MS:
+    def should_wait(self, client: str, response: bytes) -> bool:
+        """Return whether to delay `response`, because it repeats the client's last one. Delays are rate-limited."""
+        checksum, now_ms = hash(response), self._clock.now_ms()
+        last_checksum, waited_ms, first_ms = self._clients.get(client, (None, 0, now_ms))
+        is_same = last_checksum == checksum
+        if is_same and now_ms - waited_ms < DELAY_INTERVAL_MS:
             # Delay a second concurrent request too, or it could name the dead leader after the new one.
             return now_ms - waited_ms < DETECTION_MS
         if len(self._clients) >= CLIENTS_MAX and client not in self._clients:
             del self._clients[next(iter(self._clients))]
-        self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - WAITS_EVERY_MS, first_ms)
+        self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - DELAY_INTERVAL_MS, first_ms)
         return is_same
 
     def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> Awaitable[object]:
@@ -117,21 +116,21 @@ class FailoverTracker:
         return self._next_change(timeout_ms)
 
     def wait_for_recheck(self) -> Awaitable[object]:
-        """Wait until `is_undecided` is worth checking again."""
+        """Wait until `is_failover_pending` is worth checking again."""
         return self._next_change(RECHECK_MS)
 
     def on_image(self, image: MetadataImage) -> None:
         """Record which brokers were just fenced. Call it for every image: a broker may come and go between requests."""
-        before, self._seen = self._seen, image
+        before, self._last_image = self._last_image, image
         if image.brokers is not before.brokers:
             for broker_id, broker in image.brokers.items():
-                known = before.brokers.get(broker_id)
+                previous = before.brokers.get(broker_id)
                 if not broker.fenced:
                     self._fenced_ms.pop(broker_id, None)
-                elif known is not None and not known.fenced:
+                elif previous is not None and not previous.fenced:
                     self._fenced_ms[broker_id] = self._clock.now_ms()
 
-    def still_listed(self) -> tuple[int, ...]:
+    def recently_fenced(self) -> tuple[int, ...]:
         """Return the recently fenced brokers that Metadata responses should still list."""
         image = self._metadata.image
         self.on_image(image)

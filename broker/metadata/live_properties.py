@@ -11,15 +11,15 @@ from cluster.config.values import Value
 
 
 class LiveProperties(BrokerProperties):
-    """`altered` returns this broker's current dynamic configs. They were validated when they were set."""
+    """`dynamic_configs` returns this broker's current dynamic configs. They were validated when they were set."""
 
-    _altered: Callable[[], Mapping[str, str]]
+    _dynamic_configs: Callable[[], Mapping[str, str]]
 
-    def __init__(self, static: BrokerProperties, altered: Callable[[], Mapping[str, str]]) -> None:
+    def __init__(self, static: BrokerProperties, dynamic_configs: Callable[[], Mapping[str, str]]) -> None:
         super().__init__(static.explicit, static.warnings, static._values, static._of_listeners)
-        object.__setattr__(self, "_altered", altered)
+        object.__setattr__(self, "_dynamic_configs", dynamic_configs)
 
     def get(self, name: str) -> Value | None:
         key = BROKER_KEYS[name]
-        text = self._altered().get(name) if key.dynamic else None
+        text = self._dynamic_configs().get(name) if key.dynamic else None
         return super().get(name) if text is None else key.parse(text)

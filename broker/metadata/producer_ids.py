@@ -6,7 +6,7 @@ that are left when the broker stops are never used. Source: KIP-730.
 
 from typing import Final
 
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.metadata.results import CommandFailed, ProducerIdBlock
@@ -26,7 +26,7 @@ class ProducerIds:
         self._controller = controller
         #: The unused ids of the current block and of the prefetched one.
         self._current = range(0)
-        self._ahead = range(0)
+        self._prefetched = range(0)
         self._allocation = SingleFlight(
             spawner=spawner, name="allocation of producer ids", work=self._fetch_block, otherwise=None
         )
@@ -34,24 +34,24 @@ class ProducerIds:
     def take(self) -> int | None:
         """Return the next id, or None if there is none yet. Requests another block when few are left."""
         if not self._current:
-            self._current, self._ahead = self._ahead, range(0)
-        if len(self._current) <= PREFETCH_AT and not self._ahead:
+            self._current, self._prefetched = self._prefetched, range(0)
+        if len(self._current) <= PREFETCH_AT and not self._prefetched:
             self._allocation.begin()
         if not self._current:
             return None
-        taken, self._current = self._current[0], self._current[1:]
-        return taken
+        producer_id, self._current = self._current[0], self._current[1:]
+        return producer_id
 
     def fresh(self) -> int:
         """Return the next id. Raises KafkaError with COORDINATOR_LOAD_IN_PROGRESS if there is none yet."""
-        taken = self.take()
-        if taken is None:
-            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "there is no producer id here yet")
-        return taken
+        producer_id = self.take()
+        if producer_id is None:
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "this broker has no block of producer ids yet")
+        return producer_id
 
     @property
     def is_empty(self) -> bool:
-        return not self._current and not self._ahead
+        return not self._current and not self._prefetched
 
     async def refill(self) -> None:
         """If no ids are left, wait until the allocation of a block has succeeded or failed."""
@@ -60,6 +60,6 @@ class ProducerIds:
 
     async def _fetch_block(self) -> None:
         command = AllocateProducerIds(broker_id=self._broker_id, broker_epoch=self._controller.broker_epoch)
-        block: ProducerIdBlock | CommandFailed = await decided(self._controller, command, ALLOCATE_TIMEOUT_MS)
+        block: ProducerIdBlock | CommandFailed = await submit_and_wait(self._controller, command, ALLOCATE_TIMEOUT_MS)
         if isinstance(block, ProducerIdBlock):
-            self._ahead = range(block.first_producer_id, block.first_producer_id + block.count)
+            self._prefetched = range(block.first_producer_id, block.first_producer_id + block.count)

@@ -1,6 +1,6 @@
 """The RPC method names and messages that brokers and controllers exchange over `Net`.
 
-The protocol logic is in `controller/service.py` and `broker/metadata/controller_link.py`. Each class here has a message
+The protocol logic is in `controller/service.py` and `broker/metadata/link/`. Each class here has a message
 with the same name and fields in `controller.proto`.
 """
 

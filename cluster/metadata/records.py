@@ -45,7 +45,7 @@ class Rejected:
 class Cause:
     """A human-readable explanation of why a record was written. `blumfeld explain` displays it."""
 
-    #: The triggering event, such as "broker 1 fenced: its session stream broke and the probe found nobody".
+    #: The triggering event, such as "broker 1 was fenced: it sent no heartbeat for 2.0 s".
     event: str
     #: The rule that was applied, such as "first live ISR member in replica order".
     rule: str = ""

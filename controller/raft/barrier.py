@@ -1,4 +1,4 @@
-"""Sync barriers, which let the synchronous core of a voter wait for the disk without doing the waiting itself.
+"""Sync barriers: points at which the voter, which does no blocking I/O itself, needs a file to be synced.
 
 Code that must wait until a file is durable is a generator: it yields the file, and its driver syncs the file and
 resumes it. The same code can therefore run on an event loop, on a simulated disk, or with a driver that never syncs,
@@ -18,14 +18,15 @@ Barrier = Iterator[File]
 
 
 #: The advice appended to error messages about lost quorum metadata.
-SALVAGE: Final = "`blumfeld salvage --help` says how to go back to what was, and how to go on without it"
+SALVAGE_ADVICE: Final = "`blumfeld salvage --help` explains how to restore the old metadata or continue without it"
 
 
 def recovery_advice(disk: Disk, path: str) -> str:
     """Return advice for the operator when the voter's file at `path` is corrupt or missing."""
     return (
-        f"move the folder {disk.full_path(path.rpartition('/')[0])} away, and this controller copies everything from "
-        "the others; if there are none, `blumfeld salvage --help` says what is left"
+        f"move the directory {disk.full_path(path.rpartition('/')[0])} away, so that this controller copies the "
+        "metadata from "
+        "the other controllers; if there are none, see `blumfeld salvage --help`"
     )
 
 
@@ -46,10 +47,10 @@ def sync_each(barrier: Barrier) -> None:
             raise StorageFailed(f"sync of {file.path}: {error}") from error
 
 
-def write_aside(disk: Disk, path: str, content: list[Buffer]) -> File:
+def write_temporary(disk: Disk, path: str, content: list[Buffer]) -> File:
     """Write `content` to a temporary file next to `path`. Raises StorageFailed.
 
-    The caller must sync the returned file and then call `put_in_place`.
+    The caller must sync the returned file and then call `rename_into_place`.
     """
     try:
         file = disk.open(path + TEMPORARY_SUFFIX, create=True)
@@ -64,7 +65,7 @@ def write_aside(disk: Disk, path: str, content: list[Buffer]) -> File:
     return file
 
 
-def put_in_place(disk: Disk, path: str) -> None:
+def rename_into_place(disk: Disk, path: str) -> None:
     """Durably rename the synced temporary file to `path`. Raises StorageFailed."""
     try:
         disk.rename(path + TEMPORARY_SUFFIX, path)

@@ -9,9 +9,9 @@ from typing import Final
 from cluster.seams import Disk
 from cluster.storage import read_file, replace_file
 from controller.raft.barrier import StorageCorrupt
-from controller.raft.journal import FILE_BYTES_MAX, Identity, Journal, identity_in
+from controller.raft.journal import FILE_BYTES_MAX, Identity, Journal, parse_identity
 from controller.raft.settings import RaftSettings
-from controller.raft.voter import FOUNDING_BYTES_MAX
+from controller.raft.voter import FOUNDING_ID_BYTES_MAX
 
 _DIRECTORY: Final = RaftSettings().directory
 JOURNAL: Final = f"{_DIRECTORY}/journal"
@@ -19,14 +19,14 @@ FOUNDING: Final = f"{_DIRECTORY}/founding"
 _OTHER_FILES: Final = (f"{_DIRECTORY}/snapshot", FOUNDING)
 
 
-def voter_on(disk: Disk) -> Identity | None:
+def read_voter_identity(disk: Disk) -> Identity | None:
     """Return the identity of the voter stored on `disk`, or None if there is none."""
-    return identity_in(read_file(disk, JOURNAL, FILE_BYTES_MAX) or b"")
+    return parse_identity(read_file(disk, JOURNAL, FILE_BYTES_MAX) or b"")
 
 
-def founding_on(disk: Disk) -> bytes:
-    """Return the founding id stored on `disk`, or empty bytes if there is none."""
-    return read_file(disk, FOUNDING, FOUNDING_BYTES_MAX) or b""
+def read_founding_id(disk: Disk) -> bytes:
+    """Return the founding id (the random id chosen at bootstrap) stored on `disk`, or empty bytes."""
+    return read_file(disk, FOUNDING, FOUNDING_ID_BYTES_MAX) or b""
 
 
 def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
@@ -34,12 +34,12 @@ def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
 
     Returns the identity of the source. Raises StorageCorrupt, StorageFailed and OSError. Blocks.
     """
-    identity = voter_on(source)
+    identity = read_voter_identity(source)
     if identity is None:
-        raise StorageCorrupt("there is no metadata that can be read")
+        raise StorageCorrupt("the source has no readable metadata")
     if node_id not in identity.voters or node_id == identity.node_id:
         others = [voter for voter in identity.voters if voter != identity.node_id]
-        raise StorageCorrupt(f"node {node_id} is none of the other controllers of this cluster, which are {others}")
+        raise StorageCorrupt(f"node {node_id} is not one of the other controllers of this cluster: {others}")
     journal = Journal(source, JOURNAL, identity)
     journal.recover()
     target.mkdir(_DIRECTORY)

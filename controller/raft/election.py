@@ -1,11 +1,11 @@
 """PreVote and election timing: when a voter starts an election, and when it grants a pre-vote.
 
-A voter increments its term only after a majority has confirmed that it does not hear from a leader either. A voter that
-restarts or is partitioned therefore cannot disrupt the quorum, which makes short election timeouts safe. The library
-handles the actual votes.
+A voter increments its term only after a majority has confirmed that it has no contact with a leader either. A voter
+that restarts or is partitioned therefore cannot disrupt the quorum, which makes short election timeouts safe. The Raft
+library, pysyncobj, handles the actual votes.
 
 Source: Ongaro's dissertation, 9.6 (preventing disruptions when a server rejoins the cluster). A rejection carries the
-voter's term, because the voter with the better log may have an older term.
+voter's term, because the voter with the more complete log may have an older term.
 """
 
 from typing import Final
@@ -31,104 +31,106 @@ class Election:
         self._journal = journal
         self._rng = rng
         self._settings = settings
-        self._peers = len(list(raft.peers()))
+        self._peer_count = len(list(raft.peers()))
         #: The number of peers that form a majority together with this voter.
-        self._majority_of_peers = majority(self._peers + 1) - 1
+        self._majority_of_peers = majority(self._peer_count + 1) - 1
         #: When, and in which term, this voter last heard from a leader. The time is cleared if that stream breaks.
-        self._heard_ms: int | None = None
-        self._heard_term = 0
+        self._leader_contact_ms: int | None = None
+        self._leader_contact_term = 0
         #: Election attempts since this voter last heard from a leader.
         self._attempts = 0
         #: The peers that granted the current pre-vote; None if no pre-vote is in progress.
         self._granted: set[int] | None = None
         #: The number of grants that the current pre-vote needs.
-        self._needed = 0
-        self._won = False
+        self._grants_needed = 0
+        self._has_won_pre_vote = False
         self._term_before_tick = raft.term()
-        first = 0 if not self._peers else rng.randint(settings.boot_election_min_ms, settings.boot_election_max_ms)
+        first = 0 if not self._peer_count else rng.randint(settings.boot_election_min_ms, settings.boot_election_max_ms)
         raft.set_election_deadline(now_ms + first)
 
-    def on_leader_heard(self, now_ms: int) -> None:
-        self._heard_ms = now_ms
-        self._heard_term = self._raft.term()
+    def on_leader_contact(self, now_ms: int) -> None:
+        self._leader_contact_ms = now_ms
+        self._leader_contact_term = self._raft.term()
         self._attempts = 0
         self._granted = None
-        self._won = False
+        self._has_won_pre_vote = False
 
     def on_connected(self, connected: int, now_ms: int) -> None:
         """Handle a new connection. A new quorum starts its first election as soon as all peers are connected."""
-        if connected == self._peers and self._raft.term() == 0:
-            soon = now_ms + self._rng.randint(0, self._settings.founding_election_max_ms)
-            self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), soon))
+        if connected == self._peer_count and self._raft.term() == 0:
+            deadline_ms = now_ms + self._rng.randint(0, self._settings.bootstrap_election_max_ms)
+            self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), deadline_ms))
 
     def on_connection_lost(self, peer: int, now_ms: int) -> None:
         """Handle a broken stream. If `peer` is the leader, it has probably failed, so start an election soon."""
         if peer == self._raft.leader_id() and not self._raft.is_leader():
-            self._heard_ms = None
-            soon = now_ms + self._rng.randint(self._settings.suspicion_min_ms, self._settings.suspicion_max_ms)
-            self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), soon))
+            self._leader_contact_ms = None
+            deadline_ms = now_ms + self._rng.randint(
+                self._settings.fast_election_min_ms, self._settings.fast_election_max_ms
+            )
+            self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), deadline_ms))
 
     def before_tick(self, now_ms: int, connected: int) -> bool:
         """Return whether to send PreVote requests now. Also stop the library from starting an election without them."""
         raft = self._raft
         self._term_before_tick = raft.term()
-        if raft.is_leader() or not self._peers or self._won or raft.is_transfer_pending():
+        if raft.is_leader() or not self._peer_count or self._has_won_pre_vote or raft.is_transfer_pending():
             return False
         if raft.election_deadline_ms() > now_ms:
             return False
         raft.forget_leader()
         # The library starts an election in any tick after the deadline, so move the deadline into the future.
         raft.set_election_deadline(now_ms + self._attempt_timeout_ms())
-        if self._journal.standing is VoterMembership.OBSERVER or connected < self._majority_of_peers:
+        if self._journal.membership is VoterMembership.OBSERVER or connected < self._majority_of_peers:
             return False
         self._attempts += 1
         self._granted = set()
         # Two empty voters are a majority of three, but the third voter may have the log of an existing quorum.
-        needs_all_peers = self._journal.standing is VoterMembership.BLANK and self._attempts <= _UNANIMOUS_ATTEMPTS
-        self._needed = connected if needs_all_peers else self._majority_of_peers
+        needs_all_peers = self._journal.membership is VoterMembership.BLANK and self._attempts <= _UNANIMOUS_ATTEMPTS
+        self._grants_needed = connected if needs_all_peers else self._majority_of_peers
         return True
 
     def on_pre_vote_granted(self, peer: int, term: int, now_ms: int) -> None:
         if self._granted is None or term != self._raft.term() or self._raft.is_leader():
             return
         self._granted.add(peer)
-        if len(self._granted) >= self._needed and self._journal.standing is not VoterMembership.OBSERVER:
+        if len(self._granted) >= self._grants_needed and self._journal.membership is not VoterMembership.OBSERVER:
             self._granted = None
-            self._won = True
+            self._has_won_pre_vote = True
             self._raft.set_election_deadline(now_ms - 1)
 
-    def give_way(self) -> None:
+    def abandon_pre_vote(self) -> None:
         """Abandon the current pre-vote, if any. The next attempt starts at its usual time."""
         self._granted = None
 
     def after_tick(self, now_ms: int) -> None:
         """If the library started an election in this tick, set the timeout for that attempt."""
-        self._won = False
+        self._has_won_pre_vote = False
         if self._raft.is_candidate() and self._raft.term() != self._term_before_tick:
             self._raft.set_election_deadline(now_ms + self._attempt_timeout_ms())
 
     def would_vote(self, term: int, last_log_index: int, last_log_term: int, now_ms: int) -> bool:
         """Return whether to grant a pre-vote to a peer with this term and last log entry."""
         raft, last = self._raft, self._journal.last
-        if self._journal.standing is VoterMembership.OBSERVER or raft.is_leader() or term < raft.term():
+        if self._journal.membership is VoterMembership.OBSERVER or raft.is_leader() or term < raft.term():
             return False
         if (last_log_term, last_log_index) < (last.term, last.index):
             return False
-        if self._hears_leader(now_ms):
+        if self._has_live_leader(now_ms):
             return False
         # Delay this voter's own election, because simultaneous candidates split the vote.
-        pause = self._rng.randint(self._settings.suspicion_min_ms, self._settings.suspicion_max_ms)
+        pause = self._rng.randint(self._settings.fast_election_min_ms, self._settings.fast_election_max_ms)
         raft.set_election_deadline(max(raft.election_deadline_ms(), now_ms + pause))
         return True
 
-    def _hears_leader(self, now_ms: int) -> bool:
-        if self._heard_ms is None or self._heard_term != self._raft.term():
+    def _has_live_leader(self, now_ms: int) -> bool:
+        if self._leader_contact_ms is None or self._leader_contact_term != self._raft.term():
             return False
-        return now_ms - self._heard_ms < self._settings.election_timeout_min_ms
+        return now_ms - self._leader_contact_ms < self._settings.election_timeout_min_ms
 
     def _attempt_timeout_ms(self) -> int:
         """Return a randomized timeout for one attempt. It starts short and doubles up to the election timeout."""
         settings = self._settings
         factor = 1 << min(self._attempts, _DOUBLINGS_MAX)
-        high = min(settings.suspicion_max_ms * factor, settings.election_timeout_max_ms)
-        return self._rng.randint(max(settings.suspicion_min_ms, high // 2), high)
+        high = min(settings.fast_election_max_ms * factor, settings.election_timeout_max_ms)
+        return self._rng.randint(max(settings.fast_election_min_ms, high // 2), high)

@@ -6,7 +6,7 @@ tested one, because the patches rely on private names.
 These globals are replaced, because the library has no parameters for them:
 
 - `monotonicTime`, `random`: time and randomness come from `Clock` and `Rng`, so that a quorum can be simulated and
-  replayed. The library may read them only inside a `Sources` context.
+  replayed. The library may read them only inside a `ClockAndRng` context.
 - `createJournal`: the library's own journal file has no checksums and is never synced.
 - `pickle`: commands and messages are opaque bytes, so any use of pickle is a bug or an attack.
 """
@@ -61,14 +61,14 @@ class UnsupportedLibrary(ImportError):
     """The installed pysyncobj is not the one that the overlay was written for."""
 
 
-class Sources:
+class ClockAndRng:
     """Supplies one voter's clock and RNG to the library inside `with sources:`. The block must not await."""
 
     __slots__ = ("_clock", "_previous", "rng")
 
     def __init__(self, clock: Clock, rng: Rng) -> None:
         self._clock = clock
-        self._previous: Sources | None = None
+        self._previous: ClockAndRng | None = None
         self.rng = rng
 
     def now_s(self) -> float:
@@ -95,7 +95,7 @@ class Sources:
         _active, self._previous = self._previous, None
 
 
-_active: Sources | None = None
+_active: ClockAndRng | None = None
 
 
 class _RandomModule:
@@ -103,17 +103,17 @@ class _RandomModule:
 
     @staticmethod
     def random() -> float:
-        assert _active is not None, "the RNG is read outside of Sources"
+        assert _active is not None, "the RNG is read outside of ClockAndRng"
         return _active.rng.random()
 
 
 def _now_s() -> float:
-    assert _active is not None, "time is read outside of Sources"
+    assert _active is not None, "time is read outside of ClockAndRng"
     return _active.now_s()
 
 
-def _refuse_pickle(*_arguments: object, **_options: object) -> NoReturn:
-    raise AssertionError("the quorum does not pickle")
+def _forbid_pickle(*_arguments: object, **_options: object) -> NoReturn:
+    raise AssertionError("the quorum must not use pickle")
 
 
 def check(library: ModuleType, version: str) -> None:
@@ -126,8 +126,8 @@ def check(library: ModuleType, version: str) -> None:
     sync_obj: Any = getattr(library, "SyncObj", None)
     missing = [name for name in GLOBALS if not hasattr(library, name)]
     missing += [name for name in METHODS if not callable(getattr(sync_obj, name, None))]
-    known = getattr(getattr(getattr(sync_obj, "__init__", None), "__code__", None), "co_names", ())
-    missing += [name for name in ATTRIBUTES if name not in known]
+    constructor_names = getattr(getattr(getattr(sync_obj, "__init__", None), "__code__", None), "co_names", ())
+    missing += [name for name in ATTRIBUTES if name not in constructor_names]
     if missing:
         raise UnsupportedLibrary(f"pysyncobj {version} lacks {', '.join(missing)}: reinstall it from PyPI")
 
@@ -138,10 +138,10 @@ def _patch() -> None:
     library.random = _RandomModule
     library.createJournal = lambda journal: journal
     for name in ("load", "loads", "dump", "dumps"):
-        setattr(pysyncobj.pickle, name, _refuse_pickle)
+        setattr(pysyncobj.pickle, name, _forbid_pickle)
     # The library's journal module imported these two functions by name, so patch them there too.
-    pysyncobj.journal.loads = _refuse_pickle
-    pysyncobj.journal.dumps = _refuse_pickle
+    pysyncobj.journal.loads = _forbid_pickle
+    pysyncobj.journal.dumps = _forbid_pickle
 
 
 check(pysyncobj.syncobj, VERSION)

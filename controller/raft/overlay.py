@@ -7,7 +7,7 @@ state, because the library's constructor evaluates every attribute.
 Source: pysyncobj 0.3.17, as pinned by `guard`.
 """
 
-# The library's method names are overridden as they are.
+# The overrides must keep the library's camelCase names.
 # ruff: noqa: N802, N803
 
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ from pysyncobj.journal import Journal as LibraryJournal
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
-from controller.raft.guard import Sources
+from controller.raft.guard import ClockAndRng
 from controller.raft.journal import Entry, Journal
 from controller.raft.settings import RaftSettings
 
@@ -113,7 +113,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         peers: Iterable[int],
         journal: Journal,
         hooks: Hooks,
-        sources: Sources,
+        sources: ClockAndRng,
         settings: RaftSettings,
     ) -> None:
         self._hooks = hooks
@@ -145,7 +145,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         """Do nothing. Snapshots are taken between ticks, because a tick cannot wait for a sync."""
 
     def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:
-        raise AssertionError("the library is given no snapshot file and no chunks")
+        raise AssertionError("the library must never load a snapshot itself")
 
     def _SyncObj__sendAppendEntries(self) -> None:
         """Delegate to the hooks. The library's version sends without limit and floods peers that need a snapshot."""
@@ -230,7 +230,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         with self._sources:
             self._SyncObj__setCurrentTerm(self.term(), peer)
 
-    def hand_over(self) -> None:
+    def transfer_leadership(self) -> None:
         """Ask the most up-to-date connected peer, if there is one, to start an election immediately."""
         with self._sources:
             self.transferLeadership()
@@ -258,7 +258,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         """Reset the match index of `peer`, so that its earlier acknowledgements no longer count."""
         self._SyncObj__raftMatchIndex[self._nodes[peer]] = 0
 
-    def jump(self, index: int) -> None:
+    def skip_to(self, index: int) -> None:
         """Mark everything up to `index` as committed and applied, after a snapshot was restored."""
         commit_index = max(self.commit_index(), index)
         self._SyncObj__raftLastApplied = index

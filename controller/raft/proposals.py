@@ -27,9 +27,7 @@ class Proposal:
 
 
 class ProposalTable:
-    """The unfinished proposals. `take_finished` returns the others, whose callers must be notified only after a
-    sync.
-    """
+    """The unfinished proposals. Finished ones are kept for `take_finished`, to be reported after the next sync."""
 
     def __init__(self, settings: RaftSettings) -> None:
         self._settings = settings
@@ -38,7 +36,7 @@ class ProposalTable:
         self._finished: list[Proposal] = []
 
     @property
-    def has_admissible(self) -> bool:
+    def has_appendable(self) -> bool:
         return bool(self._waiting) and len(self._pending) < self._settings.in_flight_max
 
     def submit(self, proposal: Proposal) -> None:
@@ -52,20 +50,20 @@ class ProposalTable:
         if not proposal.index and proposal in self._waiting:
             self._waiting.remove(proposal)
 
-    def admissible(self) -> Iterator[list[Proposal]]:
+    def appendable(self) -> Iterator[list[Proposal]]:
         """Yield the groups that can be appended now. Each becomes one entry: a command, or consecutive barriers."""
-        while self.has_admissible:
+        while self.has_appendable:
             group = [self._waiting.popleft()]
             while group[0].command is None and self._waiting and self._waiting[0].command is None:
                 group.append(self._waiting.popleft())
             yield group
 
-    def appended(self, group: list[Proposal], index: int, term: int) -> None:
+    def on_appended(self, group: list[Proposal], index: int, term: int) -> None:
         for proposal in group:
             proposal.index, proposal.term = index, term
         self._pending[index] = group
 
-    def applied(self, index: int, term: int, result: bytes, leader_id: int | None) -> None:
+    def on_applied(self, index: int, term: int, result: bytes, leader_id: int | None) -> None:
         """Finish the proposals at `index`. They succeed only if the applied entry has their term."""
         for proposal in self._pending.pop(index, ()):
             if proposal.term == term:
@@ -74,7 +72,7 @@ class ProposalTable:
             else:
                 self._finish(proposal, NotLeader(leader_id))
 
-    def leadership_lost(self, leader_id: int | None) -> None:
+    def on_leadership_lost(self, leader_id: int | None) -> None:
         """Fail all proposals. The next leader may still commit the appended ones, but never the queued ones."""
         for index in sorted(self._pending):
             for proposal in self._pending[index]:

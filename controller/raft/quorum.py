@@ -12,19 +12,19 @@ from collections.abc import Callable, Mapping, Sequence
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, describe_outage, majority
 from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, UnknownOutcome, VoterState
-from controller.raft.barrier import SALVAGE, Barrier, StorageCorrupt, StorageFailed, sync_each
+from controller.raft.barrier import SALVAGE_ADVICE, Barrier, StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import StreamTransport
-from controller.raft.voter import HandOver, Role, Voter
+from controller.raft.voter import Role, TransferLeadership, Voter
 
 log = logging.getLogger(__name__)
 
 _DEFAULTS = RaftSettings()
-_NOT_ADMITTED = (
-    "this controller started without its metadata in a cluster that exists already, so it may not vote until a leader "
-    f"that the others elect has brought it up to date. If most controllers lost their disks, {SALVAGE}"
+_OBSERVER_EXPLANATION = (
+    "this controller started without its metadata in an existing cluster, so it may not vote until a leader "
+    f"elected by the others has brought it up to date. If most controllers lost their disks, {SALVAGE_ADVICE}"
 )
 
 
@@ -72,7 +72,7 @@ class PySyncObjQuorum:
         )
         self._role = self._voter.role
         #: The voter's status after the last round, which is durable.
-        self._standing = VoterMembership.BLANK
+        self._membership = VoterMembership.BLANK
         self._role_callbacks: list[Callable[[], None]] = []
         self._voters = dict(sorted(voters.items()))
         self._outage = WarningSchedule()
@@ -93,7 +93,7 @@ class PySyncObjQuorum:
 
     @property
     def is_joining(self) -> bool:
-        return self._standing is not VoterMembership.VOTER
+        return self._membership is not VoterMembership.VOTER
 
     @property
     def applied_index(self) -> int:
@@ -109,19 +109,20 @@ class PySyncObjQuorum:
         """Recover from the disk and join the quorum. Raises StorageCorrupt or StorageFailed."""
         self._voter.start()
         self._role = self._voter.role
-        stored = self._voter.founding
-        # The first round replays the journal, which repairs a corrupt founding id before it is sent to peers.
+        stored = self._voter.founding_id
+        # The first round replays the journal, which repairs a corrupt founding id (the random id chosen when the
+        # cluster was bootstrapped) before it is sent to peers.
         sync_each(self._voter.round())
-        if stored and stored != self._voter.founding:
-            log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_file)
-        self._transport.set_founding(self._voter.founding)
+        if stored and stored != self._voter.founding_id:
+            log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_id_file)
+        self._transport.set_founding_id(self._voter.founding_id)
         self._transport.start()
         self._spawner.spawn(self._run(), "raft")
 
     async def stop(self) -> None:
         """Transfer the leadership if possible, then close. Call once, after `start`."""
         if self.is_leader and len(self._voters) > 1:
-            self._voter.on_event(HandOver())
+            self._voter.on_event(TransferLeadership())
             self._wake.set()
             await self._wait_until(lambda: not self.is_leader, self._settings.transfer_timeout_ms)
         self._is_stopping = True
@@ -145,17 +146,17 @@ class PySyncObjQuorum:
             raise NotLeader(None)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-        def settle(_proposal: Proposal) -> None:
+        def on_done(_proposal: Proposal) -> None:
             if not waiter.done():
                 waiter.set_result(None)
 
-        def give_up() -> None:
+        def on_timeout() -> None:
             if not waiter.done():
                 waiter.set_exception(UnknownOutcome(f"no outcome within {timeout_ms} ms"))
 
-        proposal = self._voter.propose(command, settle)
+        proposal = self._voter.propose(command, on_done)
         self._wake.set()
-        timer = self._clock.call_later_ms(timeout_ms, give_up)
+        timer = self._clock.call_later_ms(timeout_ms, on_timeout)
         try:
             await waiter
         finally:
@@ -173,7 +174,7 @@ class PySyncObjQuorum:
                     voter.on_event(event)
                 voter.set_congested(transport.congested())
                 await _sync_each(voter.round())
-                transport.set_founding(voter.founding)
+                transport.set_founding_id(voter.founding_id)
                 self._check_foreign_peers(transport.foreign_peers)
                 transport.send(voter.take_outbox())
                 self._publish_role(voter.role)
@@ -190,10 +191,13 @@ class PySyncObjQuorum:
         """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""
         if 2 * len(foreign_peers) > len(self._voters):
             others = " and ".join(map(str, foreign_peers))
-            doubt = "" if self._voter.is_founding_confirmed else f"either {self._voter.founding_file} is damaged, or "
+            alternative = (
+                "" if self._voter.is_founding_id_confirmed else f"either {self._voter.founding_id_file} is damaged, or "
+            )
             raise StorageCorrupt(
-                f"{doubt}controllers {others} began a new cluster on empty disks, and controller {self.node_id} "
-                f"remembers the old one. It stops, and nothing on its disk was changed. {SALVAGE}"
+                f"{alternative}controllers {others} bootstrapped a new cluster on empty disks, but controller "
+                f"{self.node_id} "
+                f"has the old cluster's metadata. It is stopping without changing its disk. {SALVAGE_ADVICE}"
             )
 
     async def _wait_for_work(self) -> None:
@@ -217,20 +221,20 @@ class PySyncObjQuorum:
                 callback()
 
     def _log_status_change(self) -> None:
-        before, self._standing = self._standing, self._voter.standing
-        if self._standing is VoterMembership.OBSERVER and before is not VoterMembership.OBSERVER:
+        before, self._membership = self._membership, self._voter.membership
+        if self._membership is VoterMembership.OBSERVER and before is not VoterMembership.OBSERVER:
             log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
-        elif self._standing is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
-            log.info("raft: this voter caught up with the quorum and counts again")
+        elif self._membership is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
+            log.info("raft: this voter has caught up with the quorum and can vote again")
 
     def _log_outage(self) -> None:
         """Warn if the quorum is unavailable. A leader checks too, as it may not know yet that it lost its majority."""
         unreached = self._transport.unreached()
-        is_alone = len(self._voters) - len(unreached) < majority(len(self._voters))
-        lasts_ms = self._outage.due(is_alone or self.leader_id is None, self._clock.now_ms())
-        if lasts_ms is not None:
-            reason = f"; {_NOT_ADMITTED}" if self._standing is VoterMembership.OBSERVER else ""
-            log.warning("raft: %s%s", describe_outage(self._voters, unreached, lasts_ms), reason)
+        lacks_majority = len(self._voters) - len(unreached) < majority(len(self._voters))
+        duration_ms = self._outage.due(lacks_majority or self.leader_id is None, self._clock.now_ms())
+        if duration_ms is not None:
+            reason = f"; {_OBSERVER_EXPLANATION}" if self._membership is VoterMembership.OBSERVER else ""
+            log.warning("raft: %s%s", describe_outage(self._voters, unreached, duration_ms), reason)
 
     async def _wait_until(self, condition: Callable[[], bool], timeout_ms: int) -> None:
         deadline_ms = self._clock.now_ms() + timeout_ms

@@ -17,7 +17,7 @@ from controller.raft.snapshot import SnapshotStore
 
 
 @dataclass(slots=True)
-class _Transmission:
+class _SnapshotTransfer:
     """A snapshot transfer to one peer."""
 
     file: File
@@ -43,13 +43,13 @@ class Replication:
         self._store = store
         self._settings = settings
         self._send = send
-        self._transmissions: dict[int, _Transmission] = {}
+        self._transfers: dict[int, _SnapshotTransfer] = {}
         #: Index and term of the last entry in the stored snapshot; None if there is no snapshot.
         self.snapshot_last: tuple[int, int] | None = None
         #: Peers whose acknowledgements are not counted, each with the index whose commit makes it a voter again.
         self.observers: dict[int, int] = {}
 
-    def feed(self, peer: int) -> None:
+    def send_to(self, peer: int) -> None:
         """Send `peer` its missing entries or snapshot chunks, up to the limit, or else a heartbeat."""
         raft, journal = self._raft, self._journal
         budget = self._settings.batches_max
@@ -71,12 +71,12 @@ class Replication:
 
     def cancel(self, peer: int) -> None:
         """Cancel the snapshot transfer to `peer`. A new transfer starts from the first chunk."""
-        transmission = self._transmissions.pop(peer, None)
-        if transmission is not None:
-            transmission.file.close()
+        transfer = self._transfers.pop(peer, None)
+        if transfer is not None:
+            transfer.file.close()
 
     def cancel_all(self) -> None:
-        for peer in sorted(self._transmissions):
+        for peer in sorted(self._transfers):
             self.cancel(peer)
 
     def _send_entries(self, peer: int) -> None:
@@ -96,30 +96,30 @@ class Replication:
         self._send(peer, Message(append_entries=message))
 
     def _send_chunk(self, peer: int) -> None:
-        transmission = self._transmissions.get(peer)
-        if transmission is None:
-            transmission = self._transmissions[peer] = self._begin()
+        transfer = self._transfers.get(peer)
+        if transfer is None:
+            transfer = self._transfers[peer] = self._begin_transfer()
         try:
-            data = transmission.file.pread(self._settings.snapshot_chunk_bytes, transmission.offset)
+            data = transfer.file.pread(self._settings.snapshot_chunk_bytes, transfer.offset)
         except OSError as error:
-            raise StorageFailed(f"reading {transmission.file.path}: {error}") from error
+            raise StorageFailed(f"reading {transfer.file.path}: {error}") from error
         chunk = SnapshotChunk(
             term=self._raft.term(),
             commit_index=self._raft.commit_index(),
-            last_index=transmission.last_index,
-            last_term=transmission.last_term,
-            offset=transmission.offset,
-            size=transmission.size,
+            last_index=transfer.last_index,
+            last_term=transfer.last_term,
+            offset=transfer.offset,
+            size=transfer.size,
             data=data,
         )
-        transmission.offset += len(data)
-        if transmission.offset >= transmission.size:
+        transfer.offset += len(data)
+        if transfer.offset >= transfer.size:
             self.cancel(peer)
-            self._raft.set_next_index(peer, transmission.last_index + 1)
+            self._raft.set_next_index(peer, transfer.last_index + 1)
         self._send(peer, Message(snapshot_chunk=chunk))
 
-    def _begin(self) -> _Transmission:
+    def _begin_transfer(self) -> _SnapshotTransfer:
         assert self.snapshot_last is not None, "entries were trimmed without a snapshot"
         file = self._store.open()
         last_index, last_term = self.snapshot_last
-        return _Transmission(file=file, size=file.size(), last_index=last_index, last_term=last_term)
+        return _SnapshotTransfer(file=file, size=file.size(), last_index=last_index, last_term=last_term)

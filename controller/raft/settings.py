@@ -24,11 +24,11 @@ class RaftSettings:
     boot_election_min_ms: int = 50
     boot_election_max_ms: int = 200
     #: Maximum delay before a new quorum's first election, once a voter is connected to all others.
-    founding_election_max_ms: int = 20
+    bootstrap_election_max_ms: int = 20
     #: Range of the delay before an election after the leader's stream broke. It doubles with each failed attempt, up to
     #: the election timeout.
-    suspicion_min_ms: int = 50
-    suspicion_max_ms: int = 150
+    fast_election_min_ms: int = 50
+    fast_election_max_ms: int = 150
 
     #: Limits on uncommitted proposals in the log, and on proposals that are queued for it.
     in_flight_max: int = 256
@@ -50,7 +50,7 @@ class RaftSettings:
     redial_min_ms: int = 50
     redial_max_ms: int = 1000
     #: Maximum reconnect backoff for a peer whose incoming stream is open.
-    redial_heard_max_ms: int = 100
+    redial_live_peer_max_ms: int = 100
     #: Maximum number of unprocessed frames per peer. At this limit, the peer's stream is not read.
     inbox_frames_max: int = 16
     #: No entries are queued for a peer above this queue size. At four times this size, the peer is disconnected.
@@ -61,9 +61,9 @@ class RaftSettings:
     def __post_init__(self) -> None:
         assert 3 * self.append_entries_period_ms < self.election_timeout_min_ms < self.election_timeout_max_ms
         assert 0 < self.boot_election_min_ms <= self.boot_election_max_ms
-        assert 0 < self.suspicion_min_ms <= self.suspicion_max_ms <= self.election_timeout_max_ms
+        assert 0 < self.fast_election_min_ms <= self.fast_election_max_ms <= self.election_timeout_max_ms
         assert 0 < self.in_flight_max <= self.waiting_max
         assert 0 < self.command_bytes_max < self.batch_bytes_max
         assert self.snapshot_entries > 0
         assert self.retained_entries >= 0
-        assert 0 < self.redial_min_ms <= self.redial_heard_max_ms <= self.redial_max_ms
+        assert 0 < self.redial_min_ms <= self.redial_live_peer_max_ms <= self.redial_max_ms

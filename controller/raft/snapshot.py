@@ -11,7 +11,14 @@ import crc32c
 
 from cluster.seams import Disk, File
 from cluster.value_class import value_class
-from controller.raft.barrier import Barrier, StorageCorrupt, StorageFailed, put_in_place, recovery_advice, write_aside
+from controller.raft.barrier import (
+    Barrier,
+    StorageCorrupt,
+    StorageFailed,
+    recovery_advice,
+    rename_into_place,
+    write_temporary,
+)
 
 _MAGIC: Final = b"BLRAFTS1"
 _HEADER: Final = Struct("<8sIQQQ")  # magic, checksum of the rest, last index, last term, length of the state
@@ -38,7 +45,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 def decode_snapshot(data: bytes) -> Snapshot:
     """Parse the output of `encode_snapshot`. Raises ValueError if `data` is incomplete or corrupt."""
     if len(data) < _HEADER.size:
-        raise ValueError(f"a snapshot of {len(data)} bytes has no header")
+        raise ValueError(f"a snapshot of {len(data)} bytes is shorter than its header")
     magic, checksum, last_index, last_term, length = _HEADER.unpack_from(data)
     if magic != _MAGIC:
         raise ValueError("not a snapshot")
@@ -85,10 +92,10 @@ class SnapshotStore:
         """Replace the snapshot atomically. The old snapshot is kept until the new one is durable."""
         if len(snapshot.state) > self._size_bytes_max:
             raise StorageFailed(f"a state of {len(snapshot.state)} bytes exceeds {self._size_bytes_max}")
-        file = write_aside(self._disk, self._path, [encode_snapshot(snapshot)])
+        file = write_temporary(self._disk, self._path, [encode_snapshot(snapshot)])
         yield file
         file.close()
-        put_in_place(self._disk, self._path)
+        rename_into_place(self._disk, self._path)
 
     def open(self) -> File:
         """Open the snapshot for sending. The open file is unaffected by later saves. Raises StorageFailed."""
@@ -122,10 +129,10 @@ class IncomingSnapshot:
         if offset == 0:
             self.clear()
             self._source, self._size = source, size
-        fits = source == self._source and size == self._size and offset == self._received
-        if not fits or size > self._size_bytes_max or offset + len(data) > size or not data:
+        is_expected = source == self._source and size == self._size and offset == self._received
+        if not is_expected or size > self._size_bytes_max or offset + len(data) > size or not data:
             self.clear()
-            raise ValueError(f"chunk at {offset} of {size} bytes from {source} does not fit")
+            raise ValueError(f"unexpected chunk at offset {offset} of a {size}-byte snapshot from {source}")
         self._chunks.append(data)
         self._received += len(data)
         if self._received < size:

@@ -2,9 +2,11 @@
 
 Each voter has one outgoing stream to every peer, which is reconnected when it breaks, and one incoming stream from it.
 Frames are delivered in order and at most once. A broken stream loses only a suffix of its frames, and the break is
-always reported. Streams are accepted only from configured voters, identified by their Net name, that do not have a
-different founding id. All queues are bounded: an incoming stream is paused while too many of its frames are
-unprocessed, and a peer that stops reading is disconnected.
+always reported. All queues are bounded: an incoming stream is paused while too many of its frames are unprocessed, and
+a peer that stops reading is disconnected.
+
+Streams are accepted only from configured voters, identified by their Net name. A peer with a different founding id (the
+random id chosen when a cluster is bootstrapped) is rejected.
 """
 
 import asyncio
@@ -39,7 +41,7 @@ class _Link:
     def __init__(self) -> None:
         self.stream: Stream | None = None
         #: The last stream reported to the voter. Messages meant for it must not be sent on a newer stream.
-        self.known: Stream | None = None
+        self.reported_stream: Stream | None = None
         self.queue: deque[bytes] = deque()
         self.queue_bytes = 0
         #: Set when there is something to send, or the stream broke.
@@ -48,7 +50,7 @@ class _Link:
         self.dial_now = asyncio.Event()
         self.task: Task | None = None
         #: The last connection error.
-        self.failure = "not tried yet"
+        self.last_error = "not tried yet"
 
 
 class _Inbox:
@@ -88,9 +90,9 @@ class StreamTransport:
         self._inboxes = {peer: _Inbox() for peer in self._endpoints}
         self._incoming: dict[int, Stream] = {}
         self._events: deque[tuple[Event, Stream | None]] = deque()
-        self._founding = b""
+        self._founding_id = b""
         #: The last founding id received from each peer.
-        self._foundings: dict[int, bytes] = {}
+        self._peer_founding_ids: dict[int, bytes] = {}
         self._is_running = False
         net.serve_stream(METHOD, self._serve)
 
@@ -110,14 +112,14 @@ class StreamTransport:
         for stream in self._incoming.values():
             stream.abort()
 
-    def set_founding(self, founding: bytes) -> None:
+    def set_founding_id(self, founding_id: bytes) -> None:
         """Set this voter's founding id, send it to the peers, and disconnect peers that have a different one."""
-        if founding == self._founding:
+        if founding_id == self._founding_id:
             return
-        self._founding = founding
+        self._founding_id = founding_id
         for link in self._links.values():
             if link.stream is not None:
-                link.queue.append(_founding_frame(founding))
+                link.queue.append(_founding_id_frame(founding_id))
                 link.queue_bytes += len(link.queue[-1])
                 link.wake.set()
         for peer in self.foreign_peers:
@@ -127,27 +129,31 @@ class StreamTransport:
     @property
     def foreign_peers(self) -> list[int]:
         """The peers with a different founding id, whose logs are unrelated to this voter's."""
-        own = self._founding
-        return [peer for peer, founding in sorted(self._foundings.items()) if own and founding and founding != own]
+        own = self._founding_id
+        return [
+            peer
+            for peer, founding_id in sorted(self._peer_founding_ids.items())
+            if own and founding_id and founding_id != own
+        ]
 
     # Interface to the voter
 
     def take_events(self) -> Sequence[Event]:
         """Return the events since the last call, in order."""
-        taken = []
+        events = []
         while self._events:
             event, stream = self._events.popleft()
             match event:
                 case Connected(peer):
-                    self._links[peer].known = stream
+                    self._links[peer].reported_stream = stream
                 case Received(peer, _):
                     inbox = self._inboxes[peer]
                     inbox.frames -= 1
                     inbox.has_capacity.set()
                 case _:
                     pass
-            taken.append(event)
-        return taken
+            events.append(event)
+        return events
 
     def congested(self) -> frozenset[int]:
         """Return the peers whose send queue is too long to accept more entries."""
@@ -156,13 +162,13 @@ class StreamTransport:
 
     def unreached(self) -> dict[int, str]:
         """Return the peers that have no outgoing stream, each with its last error."""
-        return {peer: link.failure for peer, link in self._links.items() if link.stream is None}
+        return {peer: link.last_error for peer, link in self._links.items() if link.stream is None}
 
     def send(self, outbox: Mapping[int, Sequence[Message]]) -> None:
         """Queue the messages of one round. Messages meant for a stream that has since broken are dropped."""
         for peer, messages in outbox.items():
             link = self._links[peer]
-            if link.stream is None or link.stream is not link.known:
+            if link.stream is None or link.stream is not link.reported_stream:
                 continue
             for frame in pack_frames(messages, self._net.max_message_bytes):
                 link.queue.append(frame)
@@ -208,17 +214,17 @@ class StreamTransport:
                 inbox.has_capacity.clear()
                 await inbox.has_capacity.wait()
             frame = Frame.FromString(data)
-            if self._incoming.get(peer) is not stream or not self._is_related(peer, frame.founding):
+            if self._incoming.get(peer) is not stream or not self._accepts_founding_id(peer, frame.founding):
                 return
             inbox.frames += 1
             self._report(Received(peer, list(frame.messages)))
 
-    def _is_related(self, peer: int, founding: bytes) -> bool:
+    def _accepts_founding_id(self, peer: int, founding_id: bytes) -> bool:
         """Record the founding id that `peer` sent, if any, and return whether to accept its frames."""
-        if founding and founding != self._foundings.get(peer):
-            self._foundings[peer] = founding
+        if founding_id and founding_id != self._peer_founding_ids.get(peer):
+            self._peer_founding_ids[peer] = founding_id
             if peer in self.foreign_peers:
-                log.error("raft: controller %d is of another founding of this cluster and is not heard", peer)
+                log.error("raft: controller %d has a different founding id, so its messages are ignored", peer)
                 self._wake()
         return peer not in self.foreign_peers
 
@@ -232,23 +238,23 @@ class StreamTransport:
             try:
                 stream = await self._net.open(self._endpoints[peer], METHOD, settings.dial_timeout_ms)
             except NetError as error:
-                link.failure = str(error)
+                link.last_error = str(error)
                 if peer in self._incoming:
                     # The peer is up, so retry soon. gRPC may keep reporting an old connection error for a while.
-                    backoff_ms = min(backoff_ms, settings.redial_heard_max_ms)
+                    backoff_ms = min(backoff_ms, settings.redial_live_peer_max_ms)
                 await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
                 backoff_ms = min(2 * backoff_ms, settings.redial_max_ms)
                 continue
             backoff_ms = settings.redial_min_ms
-            if self._founding:
-                link.queue.append(_founding_frame(self._founding))
+            if self._founding_id:
+                link.queue.append(_founding_id_frame(self._founding_id))
                 link.queue_bytes += len(link.queue[-1])
             link.stream = stream
             self._report(Connected(peer), stream)
             try:
                 await self._send_loop(link, stream)
             except NetError as error:
-                link.failure = str(error)
+                link.last_error = str(error)
                 log.info("raft: stream to controller %d broke: %s", peer, error)
             finally:
                 stream.abort()
@@ -286,8 +292,8 @@ class StreamTransport:
             timer.cancel()
 
 
-def _founding_frame(founding: bytes) -> bytes:
-    return Frame(founding=founding).SerializeToString()
+def _founding_id_frame(founding_id: bytes) -> bytes:
+    return Frame(founding=founding_id).SerializeToString()
 
 
 def pack_frames(messages: Sequence[Message], size_bytes_max: int) -> list[bytes]:

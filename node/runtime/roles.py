@@ -16,7 +16,7 @@ from typing import Protocol
 import uvloop
 
 from broker.log.log_dir import check_owner
-from broker.metadata.controller_link import RegistrationRefused
+from broker.metadata.link.session import RegistrationRefused
 from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
 from broker.server import BrokerServer, StartRefused

@@ -21,7 +21,7 @@ from cluster.seams import Disk
 from cluster.storage import read_file
 from cluster.value_class import value_class
 from controller.raft.barrier import StorageCorrupt
-from controller.raft.copy import copy_voter, founding_on, voter_on
+from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity
 from node.runtime import node_lock
 from node.runtime.roles import CONTROLLER_DIRECTORY
 
@@ -78,7 +78,7 @@ def describe(disk: Disk) -> Iterator[str]:
     """Yield lines that describe the directory's node, cluster, metadata and logs."""
     owner = read_file(disk, names.META_PROPERTIES, 4096)
     yield from () if owner is None else owner.decode(errors="replace").splitlines()
-    voter = voter_on(_metadata_disk(disk))
+    voter = read_voter_identity(_metadata_disk(disk))
     yield "metadata   " + (
         "none" if voter is None else f"of controller {voter.node_id}, one of {', '.join(map(str, voter.voters))}"
     )
@@ -92,10 +92,10 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
 
     The target's old metadata is set aside, and so are its logs if they belong to a separately bootstrapped cluster.
     """
-    if voter_on(_metadata_disk(source)) is None:
+    if read_voter_identity(_metadata_disk(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
     owner = check_owner(target, cluster_id=None, node_id=node_id)
-    if owner is not None and (owner.founding_id or ZERO_UUID) != founding_on(_metadata_disk(source)):
+    if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
         reset_node(target)
     _set_metadata_aside(target)
     target.mkdir(CONTROLLER_DIRECTORY)

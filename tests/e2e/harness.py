@@ -101,7 +101,7 @@ class Cluster:
         latest: tuple[str, int] | None = None
         for node in self.local.nodes:
             for line in node.log_file.read_text(errors="replace").splitlines():
-                if "-> active: it leads term" in line and (latest is None or line[:23] > latest[0]):
+                if "is now active, as the leader of term" in line and (latest is None or line[:23] > latest[0]):
                     latest = (line[:23], node.node_id)
         return None if latest is None else latest[1]
 

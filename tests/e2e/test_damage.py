@@ -343,7 +343,7 @@ def test_a_damaged_journal_keeps_its_node_out_until_it_is_taken_away(cluster: Cl
     cluster.start(VICTIM)
     cluster.wait_full_isr("journal")
     # Until then there would be no majority without node 1.
-    wait_for(lambda: "counts again" in log_text(cluster, VICTIM)[said_before:] or None, "a voter that caught up")
+    wait_for(lambda: "can vote again" in log_text(cluster, VICTIM)[said_before:] or None, "a voter that caught up")
     cluster.kill(1)
     create_on(cluster, "without-node-1", 2, 3)
     fill(cluster, "without-node-1")

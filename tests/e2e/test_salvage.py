@@ -39,7 +39,7 @@ def data(cluster, node_id):
 def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everything(survivor):
     refused = blumfeld("node", "start", "1", "--dir", str(survivor.local.directory), check=False)
     assert refused.returncode != 0
-    assert "founded anew" in refused.stderr or "remembers the old one" in refused.stderr
+    assert "bootstrapped again" in refused.stderr or "has the old cluster's metadata" in refused.stderr
     assert "blumfeld salvage" in refused.stderr
     assert "Traceback" not in survivor.local.node(1).log_file.read_text()
 

@@ -168,8 +168,8 @@ NOT_COMPARED = {
     # To whom it refuses something, Kafka sometimes shows its insides.
     r"Request Request\(.*\) (is not authorized|needs \w+ permission)\.": "Cluster authorization failed.",
     # We say what to do instead.
-    r"Quota (\w+) must be greater than 0": r"\1 must be more than 0",
-    r"(must be more than 0): an entry of the access control lists keeps somebody out": r"\1",
+    r"Quota (\w+) must be greater than 0": r"\1 must be greater than 0",
+    r"(must be greater than 0): to block a client, use an ACL": r"\1",
     r"Configuration (\w+) must be a whole number": r"\1 cannot be a fractional value.",
 }
 

@@ -26,11 +26,11 @@ from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.serde import codec
 from cluster.records.batch import NO_PRODUCER_ID
 from cluster.seams import StateMachine
-from controller.invariants import check_image, check_step
 from controller.server import ControllerServer
 from tests.sim.disk import Medium
 from tests.sim.loop import Process, Violation
 from tests.sim.replicas import Committed, Mirror, StoredBatch
+from tests.unit.controller.invariants import check_image, check_step
 
 _ENVELOPE: Final = codec(CommandEnvelope)
 #: Images of the past that voters who lag are compared with.
@@ -105,8 +105,8 @@ class ObservedMachine:
         return self._inner.snapshot()
 
     @property
-    def founding(self) -> bytes:
-        return self._inner.founding
+    def founding_id(self) -> bytes:
+        return self._inner.founding_id
 
     def restore(self, snapshot: bytes) -> None:
         self._inner.restore(snapshot)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from broker.metadata import controller_link
+from broker.metadata.link import watch
 from broker.server import BrokerServer, StartRefused
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
@@ -40,7 +40,7 @@ CLUSTER_ID: Final = format_uuid(Uuid(b"simulated cluste"))
 RESTART_S: Final = 0.5
 
 # Small clusters have no updates that are large in earnest, and brokers shall read some beside their loop here, too.
-controller_link.LARGE_UPDATE_BYTES = 512
+watch.LARGE_UPDATE_BYTES = 512
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED
 from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, live_brokers
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode
@@ -90,7 +90,7 @@ class ElectionsApi:
             all_partitions=request.topic_partitions is None,
             reason="a client asked for an election",
         )
-        result = await decided(self._controller, command, request.timeout_ms)
+        result = await submit_and_wait(self._controller, command, request.timeout_ms)
         if isinstance(result, CommandFailed):
             return _all_failed(partitions, result.error_code, result.message)
         by_topic: dict[str, list[PartitionResult]] = {}
@@ -115,7 +115,9 @@ class UnregisterBrokerApi:
     async def unregister_broker(
         self, request: UnregisterBrokerRequest, context: RequestContext
     ) -> UnregisterBrokerResponse:
-        result = await decided(self._controller, UnregisterBroker(broker_id=request.broker_id), UNREGISTER_TIMEOUT_MS)
+        result = await submit_and_wait(
+            self._controller, UnregisterBroker(broker_id=request.broker_id), UNREGISTER_TIMEOUT_MS
+        )
         if isinstance(result, CommandFailed):
             return UnregisterBrokerResponse(error_code=result.error_code, error_message=result.message)
         return UnregisterBrokerResponse()

@@ -23,7 +23,7 @@ from broker.api.admin.config_entries import ConfigEntries, ConfigEntry, ConfigSo
 from broker.api.admin.resource_checks import check_values
 from broker.api.admin.store_renewals import StoreReader, renewal_keys
 from broker.metadata.cluster_view import live_brokers
-from broker.metadata.commands import TIMEOUT_MS_MIN, Controller, decided
+from broker.metadata.commands import TIMEOUT_MS_MIN, Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.config.properties import BrokerProperties
@@ -228,7 +228,7 @@ class ConfigsApi:
     async def _alter(self, command: IncrementalAlterConfigs | ReplaceConfigs) -> ConfigsAltered | CommandFailed:
         if not command.resources:
             return ConfigsAltered(resources=())
-        return await decided(self._controller, command, ALTER_TIMEOUT_MS)
+        return await submit_and_wait(self._controller, command, ALTER_TIMEOUT_MS)
 
     def _stored(self, item: AlterConfigsResource | IncrementalAlterConfigsResource) -> Mapping[str, str]:
         if item.resource_type not in _ALTERABLE:

@@ -11,7 +11,7 @@ they may use the APIs of KIP-848, and tools show `metadata.version` as the versi
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode
@@ -79,7 +79,7 @@ class FeaturesApi:
                 )
         # At most one command is needed: the fixed features already have the requested levels.
         if command is not None:
-            result = await decided(self._controller, command, request.timeout_ms)
+            result = await submit_and_wait(self._controller, command, request.timeout_ms)
             if isinstance(result, CommandFailed):
                 return _failed(result)
         return UpdateFeaturesResponse(

@@ -9,7 +9,7 @@ not exist, are omitted.
 
 from collections.abc import Iterable
 
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.metadata.commands import AlterPartitionReassignments, PartitionReassignment
@@ -49,7 +49,7 @@ class ReassignmentsApi:
             ),
             allow_replication_factor_change=request.allow_replication_factor_change,
         )
-        result = await decided(self._controller, command, request.timeout_ms)
+        result = await submit_and_wait(self._controller, command, request.timeout_ms)
         response = AlterPartitionReassignmentsResponse(
             allow_replication_factor_change=request.allow_replication_factor_change
         )

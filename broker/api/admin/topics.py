@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from broker.api.admin.config_entries import ConfigEntries
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from broker.quotas.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
@@ -114,7 +114,7 @@ class TopicsApi:
             command = CreateTopics(
                 topics=tuple(_new_topic(topic) for topic in requested), validate_only=request.validate_only
             )
-            result = await decided(self._controller, command, request.timeout_ms)
+            result = await submit_and_wait(self._controller, command, request.timeout_ms)
             if isinstance(result, CommandFailed):
                 failure = result
             else:
@@ -222,7 +222,7 @@ class TopicsApi:
             TopicReference(name=name) if name is not None else TopicReference(topic_id=topic_id)
             for name, topic_id in requested
         )
-        result = await decided(self._controller, DeleteTopics(topics=references), timeout_ms)
+        result = await submit_and_wait(self._controller, DeleteTopics(topics=references), timeout_ms)
         if isinstance(result, CommandFailed):
             return _deletion_errors(requested, result.error_code, result.message)
         return [
@@ -273,7 +273,7 @@ class TopicsApi:
             ),
             validate_only=request.validate_only,
         )
-        result = await decided(self._controller, command, request.timeout_ms)
+        result = await submit_and_wait(self._controller, command, request.timeout_ms)
         if isinstance(result, CommandFailed):
             return CreatePartitionsResponse(
                 results=[

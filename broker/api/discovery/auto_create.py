@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Final
 
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import CreateTopics, NewTopic
@@ -51,7 +51,7 @@ class TopicCreator:
     async def _create(self, names: tuple[str, ...]) -> Mapping[str, ErrorCode]:
         try:
             command = CreateTopics(topics=tuple(NewTopic(name=name) for name in names))
-            result = await decided(self._controller, command, CREATE_TIMEOUT_MS)
+            result = await submit_and_wait(self._controller, command, CREATE_TIMEOUT_MS)
         finally:
             for name in names:
                 del self._in_flight[name]

@@ -123,9 +123,9 @@ class MetadataApi:
         references: tuple[TopicNameOrId, ...] | None,
         context: RequestContext,
     ) -> MetadataResponse:
-        while failover.is_undecided:
+        while failover.is_failover_pending:
             await failover.wait_for_recheck()
-        return _ResponseBuilder(self._images.image, context, self._broker_id, failover.still_listed()).response(
+        return _ResponseBuilder(self._images.image, context, self._broker_id, failover.recently_fenced()).response(
             request, references
         )
 
@@ -155,7 +155,7 @@ class MetadataApi:
             self._cached_image = image
             self._cache.clear()
             self._cached_bytes = 0
-        listed = () if self._failover is None else self._failover.still_listed()
+        listed = () if self._failover is None else self._failover.recently_fenced()
         key = (
             context.api_version,
             context.listener,

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from broker.metadata.commands import Controller, decided
+from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -59,7 +59,7 @@ class QuotasApi:
         command = AlterClientQuotas(
             entities=tuple(_changes(entry) for entry in request.entries), validate_only=request.validate_only
         )
-        decision = await decided(self._controller, command, _TIMEOUT_MS)
+        decision = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = Outcome(error_code=decision.error_code, error_message=decision.message)
             outcomes = [failed] * len(request.entries)

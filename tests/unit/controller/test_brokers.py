@@ -124,11 +124,11 @@ def test_fencing_moves_leadership_to_the_first_live_isr_member() -> None:
     world = World()
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3))
-    world.fence(1, "its session stream broke and the probe found nobody")
+    world.fence(1, "its connection to the controller broke")
     partition = world.partition("t")
     assert (partition.leader, partition.leader_epoch, partition.isr) == (2, 1, (2, 3))
     cause = world.last_change().cause
-    assert cause.event == "broker 1 fenced: its session stream broke and the probe found nobody"
+    assert cause.event == "broker 1 was fenced: its connection to the controller broke"
     assert cause.rule == "first live ISR member in replica order"
     assert [(item.broker_id, item.reason) for item in cause.rejected] == [(1, "fenced")]
 
@@ -187,7 +187,7 @@ def test_an_unclean_stop_takes_a_broker_out_of_the_elr() -> None:
     assert world.partition("t").elr == ()
     register = world.last_entry.records[0]
     assert isinstance(register.record, RegisterBrokerRecord)
-    assert register.cause.event == "broker 2 registered after an unclean stop"
+    assert register.cause.event == "broker 2 registered after an unclean shutdown"
 
 
 def test_the_last_known_leader_is_elected_when_no_other_replica_can_have_more() -> None:
@@ -283,7 +283,7 @@ def test_only_clusters_bootstrapped_after_the_first_release_have_a_founding_id()
     assert World().image.founding_id is not None
     old = World(rules=0)
     assert old.image.founding_id is None
-    assert old.machine.founding == bytes(16)
+    assert old.machine.founding_id == bytes(16)
 
 
 def test_data_from_before_a_new_bootstrap_is_rejected():

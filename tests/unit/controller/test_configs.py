@@ -230,7 +230,7 @@ def test_allowing_unclean_election_elects_at_once(kind: ResourceType, name: str)
     world = _leaderless()
     _run(world, _steps(name, _change("unclean.leader.election.enable", SET, "true"), kind=kind))
     assert world.partition("t").leader == 3
-    assert "was altered" in world.last_change().cause.event
+    assert "was changed" in world.last_change().cause.event
 
 
 def test_a_lower_min_insync_empties_the_elr() -> None:

@@ -80,10 +80,10 @@ def test_unclean_election_is_the_last_resort_and_needs_permission() -> None:
 
 
 def test_a_leader_that_is_shutting_down_stays_while_it_has_no_successor() -> None:
-    def why_not(broker_id: int) -> str | None:
+    def ineligible_reason(broker_id: int) -> str | None:
         return SHUTTING_DOWN if broker_id == 1 else "fenced"
 
-    election = elect(_partition(1, (1,)), (1,), (2,), why_not)
+    election = elect(_partition(1, (1,)), (1,), (2,), ineligible_reason)
     assert (election.leader, election.rule) == (1, RULE_SHUTTING_DOWN)
 
 

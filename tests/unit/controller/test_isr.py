@@ -37,7 +37,7 @@ def test_a_leader_shrinks_and_expands_its_isr() -> None:
     )
     answer = _propose(world, world.alteration("t", (3, 1, 2)))
     assert (answer.isr, answer.partition_epoch) == ((1, 2, 3), 2)
-    assert world.last_change().cause.event == "leader 1 altered the ISR: 3 caught up"
+    assert world.last_change().cause.event == "leader 1 changed the ISR: broker 3 caught up"
 
 
 def test_a_repeated_proposal_returns_the_current_state() -> None:

@@ -76,7 +76,7 @@ def test_an_expired_lease_fences_the_broker_with_a_reason() -> None:
     case.heartbeat(2)
     assert _fences(case.tick(1900)) == []
     case.heartbeat(2)
-    assert _fences(case.tick(2000)) == [(1, "nothing was heard of it for 2000 ms")]
+    assert _fences(case.tick(2000)) == [(1, "it sent no heartbeat for 2.0 s")]
 
 
 def test_a_proposal_is_repeated_while_the_metadata_does_not_show_it() -> None:
@@ -104,7 +104,9 @@ def test_a_suspect_that_fails_its_probe_is_fenced() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
-    assert _fences(case.probed(1, None)) == [(1, "its session stream broke and the probe found nobody")]
+    assert _fences(case.probed(1, None)) == [
+        (1, "its connection to the controller broke and it did not respond to a probe")
+    ]
 
 
 def test_a_suspect_replaced_by_another_incarnation_is_fenced() -> None:
@@ -112,7 +114,7 @@ def test_a_suspect_replaced_by_another_incarnation_is_fenced() -> None:
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
-    assert "another incarnation answers" in reason
+    assert "a new process responds" in reason
 
 
 def test_a_suspect_that_answers_keeps_its_lease_and_is_probed_again() -> None:
@@ -126,7 +128,7 @@ def test_a_suspect_that_answers_keeps_its_lease_and_is_probed_again() -> None:
     assert case.tick(900) == [], "one probe at a time"
     case.probed(1, incarnation(1))
     case.heartbeat(2)
-    assert _fences(case.tick(2000)) == [(1, "nothing was heard of it for 2000 ms")]
+    assert _fences(case.tick(2000)) == [(1, "it sent no heartbeat for 2.0 s")]
 
 
 def test_a_broker_that_reconnects_is_no_suspect() -> None:
@@ -155,7 +157,7 @@ def test_a_new_controller_grants_leases_and_soon_probes_unconnected_brokers() ->
     assert isinstance(probe, Probe)
     assert probe.broker_id == 1
     assert _fences(case.probed(1, None)) == [
-        (1, "it opened no session with the new controller and the probe found nobody")
+        (1, "it did not connect to the new controller and it did not respond to a probe")
     ]
 
 
@@ -232,8 +234,8 @@ def test_a_heartbeat_of_an_unknown_incarnation_is_told_to_register() -> None:
     case.world.restart(1, life=2, clean=False)
     case.image()
     assert case.liveness.on_heartbeat(5, heartbeat, case.now) == []
-    assert not case.liveness.answer(heartbeat).registered
-    assert case.liveness.answer(case.message(1)).registered
+    assert not case.liveness.heartbeat_response(heartbeat).registered
+    assert case.liveness.heartbeat_response(case.message(1)).registered
 
 
 def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() -> None:
@@ -249,7 +251,7 @@ def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() ->
     case.now += 1000
     case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
-    assert "another incarnation asks to be registered" in reason
+    assert "another process tried to register with its id" in reason
 
 
 def test_a_shutdown_is_allowed_when_the_broker_leads_nothing_and_all_others_know() -> None:
@@ -260,13 +262,13 @@ def test_a_shutdown_is_allowed_when_the_broker_leads_nothing_and_all_others_know
     case.image()
     offset = case.world.image.offset
     case.liveness.on_shutdown_progress(1, case.world.epoch(1), 3, offset)
-    assert not case.liveness.answer(case.message(1)).shutdown_allowed
+    assert not case.liveness.heartbeat_response(case.message(1)).shutdown_allowed
     case.liveness.on_shutdown_progress(1, case.world.epoch(1), 0, offset)
-    assert not case.liveness.answer(case.message(1)).shutdown_allowed
+    assert not case.liveness.heartbeat_response(case.message(1)).shutdown_allowed
     case.heartbeat(2)
-    assert case.liveness.answer(case.message(1)).shutdown_allowed
+    assert case.liveness.heartbeat_response(case.message(1)).shutdown_allowed
     ((_, reason),) = _fences(case.liveness.on_session_broken(1, 1, case.now))
-    assert reason == "its controlled shutdown is complete"
+    assert reason == "it completed its controlled shutdown"
 
 
 def test_an_inactive_controller_tracks_no_brokers() -> None:

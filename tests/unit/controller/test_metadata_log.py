@@ -219,7 +219,7 @@ def test_a_partitions_history_lists_changes_and_their_causes() -> None:
     ]
     fencing = items[2]
     assert isinstance(fencing.change.record, PartitionChangeRecord)
-    assert fencing.change.cause.event == "broker 1 fenced: its lease ran out"
+    assert fencing.change.cause.event == "broker 1 was fenced: its lease ran out"
     assert fencing.offset == world.recorder.entries[-4].offset
 
 

@@ -23,8 +23,8 @@ from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, Part
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
 from cluster.metadata.serde import codec
 from controller.config_rules import RULES
-from controller.invariants import check_image, check_step
 from controller.machine import ControllerMachine
+from tests.unit.controller.invariants import check_image, check_step
 
 CLUSTER_ID = "wMBf8xL2QJ-q1lqGPcNkVA"
 

@@ -5,8 +5,9 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from broker.metadata import controller_link
-from broker.metadata.controller_link import BrokerIdentity, ControllerLink, LinkSettings
+from broker.metadata.controller_link import ControllerLink
+from broker.metadata.link import watch
+from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import CreateTopics, NewTopic, UnregisterBroker
@@ -144,7 +145,7 @@ def test_a_broker_that_is_slow_to_decode_an_update_keeps_its_lease(monkeypatch: 
             return work(*arguments)
 
         (broker, *_) = brokers = await _three(controllers)
-        monkeypatch.setattr(controller_link, "LARGE_UPDATE_BYTES", 0)
+        monkeypatch.setattr(watch, "LARGE_UPDATE_BYTES", 0)
         monkeypatch.setattr(asyncio, "to_thread", slowly)
         await broker.create("t")
         assert "t" not in broker.link.image.topic_ids

@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from broker.api.discovery.metadata import MetadataApi
-from broker.metadata.failover import DECISION_MS, DETECTION_MS, LISTED_MS, WAITS_EVERY_MS, FailoverTracker
+from broker.metadata.failover import DECISION_MS, DETECTION_MS, LISTED_MS, DELAY_INTERVAL_MS, FailoverTracker
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.responses import Encoded, RequestContext
@@ -143,7 +143,7 @@ def test_a_frequently_polling_client_is_delayed_only_occasionally() -> None:
             for _ in range(10):
                 assert await case.ask() == ([1, 2, 3], 2)
             assert loop.time() - began == pytest.approx(DETECTION_MS / 1000)
-            await asyncio.sleep(WAITS_EVERY_MS / 1000)
+            await asyncio.sleep(DELAY_INTERVAL_MS / 1000)
 
     run(main)
 
@@ -171,8 +171,8 @@ def test_a_broker_that_was_fenced_before_is_neither_waited_for_nor_listed() -> N
         case.failover = FailoverTracker(LoopClock(), case.metadata, LoopClock().sleep_ms)
         case.failover.on_stream_broken(2)
         case.failover.on_stream_broken(7)
-        assert not case.failover.is_undecided
-        assert case.failover.still_listed() == ()
+        assert not case.failover.is_failover_pending
+        assert case.failover.recently_fenced() == ()
 
     run(main)
 
@@ -182,10 +182,10 @@ def test_the_listing_period_restarts_when_a_broker_returns_and_leaves_again() ->
         case = Case()
         for offset in (2, 4):
             case.metadata.image = with_leader(3, fenced=(2,), offset=offset)
-            assert case.failover.still_listed() == (2,)
+            assert case.failover.recently_fenced() == (2,)
             await asyncio.sleep(LISTED_MS / 2000)
-            assert case.failover.still_listed() == (2,)
+            assert case.failover.recently_fenced() == (2,)
             case.metadata.image = with_leader(3, offset=offset + 1)
-            assert case.failover.still_listed() == ()
+            assert case.failover.recently_fenced() == ()
 
     run(main)

@@ -81,7 +81,7 @@ class ListMachine:
         return b"\n".join([b"list", *self.commands])
 
     @property
-    def founding(self) -> bytes:
+    def founding_id(self) -> bytes:
         return self.commands[0] if self.commands else b""
 
     def restore(self, snapshot: bytes) -> None:
@@ -289,8 +289,8 @@ class Rig:
         journal = self.voter(node_id)._journal
         return [(entry.index, entry.term) for entry in journal.entries(0, len(journal))]
 
-    def standing(self, node_id: int) -> VoterMembership:
-        return self.voter(node_id)._journal.standing
+    def membership(self, node_id: int) -> VoterMembership:
+        return self.voter(node_id)._journal.membership
 
     def is_converged(self) -> bool:
         voters = [node.voter for node in self.nodes.values()]

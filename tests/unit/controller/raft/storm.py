@@ -91,7 +91,7 @@ def _propose(rig: Rig, rng: random.Random, number: int) -> int:
 
 def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
     """Wipe one disk, but only after all voters have become full members again."""
-    whole |= {node_id for node_id in rig.nodes if rig.standing(node_id) is VoterMembership.VOTER}
+    whole |= {node_id for node_id in rig.nodes if rig.membership(node_id) is VoterMembership.VOTER}
     if rig.nodes and len(whole) == len(rig.ids):
         node_id = rng.choice(sorted(rig.nodes))
         whole.discard(node_id)

@@ -5,7 +5,7 @@ import pytest
 from cluster.rpc.raft_pb2 import Message, NextNodeIdx, PreVote, PreVoteResponse, RequestVote, ResponseVote, TimeoutNow
 from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
-from controller.raft.voter import HandOver
+from controller.raft.voter import TransferLeadership
 from tests.unit.controller.raft.rig import Rig
 
 
@@ -170,7 +170,7 @@ def test_a_stopping_leader_transfers_leadership() -> None:
     rig = Rig(10)
     old = rig.elect()
     rig.run(100)
-    rig.voter(old).on_event(HandOver())
+    rig.voter(old).on_event(TransferLeadership())
     assert rig.run(300, lambda: rig.leader() not in (old, None))
 
 
@@ -265,7 +265,7 @@ def test_two_empty_voters_do_not_bootstrap_while_another_voter_has_the_log(seed:
     for node_id in rig.ids:
         rig.start(node_id)
     assert not rig.run(3000, lambda: rig.leader() is not None)
-    assert [rig.standing(node_id) for node_id in rig.ids] == [
+    assert [rig.membership(node_id) for node_id in rig.ids] == [
         VoterMembership.VOTER,
         VoterMembership.OBSERVER,
         VoterMembership.OBSERVER,

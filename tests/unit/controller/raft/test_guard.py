@@ -34,21 +34,21 @@ def test_a_library_without_a_name_we_rely_on_is_refused() -> None:
 def test_nothing_is_pickled_or_unpickled() -> None:
     pickle = pysyncobj.pickle
     for function in (pickle.loads, pickle.dumps, pysyncobj.journal.loads, pysyncobj.journal.dumps):
-        with pytest.raises(AssertionError, match="does not pickle"):
+        with pytest.raises(AssertionError, match="must not use pickle"):
             function(b"")
 
 
 def test_time_and_randomness_come_from_the_running_voter() -> None:
     early, late = VirtualClock(), VirtualClock()
     late.at_ms = 5000
-    outer = guard.Sources(early, SimRng(1))
-    inner = guard.Sources(late, SimRng(2))
+    outer = guard.ClockAndRng(early, SimRng(1))
+    inner = guard.ClockAndRng(late, SimRng(2))
     library = pysyncobj.syncobj
     with outer:
         with inner:
-            assert library.monotonicTime() == guard.Sources.seconds(5000)
+            assert library.monotonicTime() == guard.ClockAndRng.seconds(5000)
             assert library.random.random() == SimRng(2).random()
-        assert library.monotonicTime() == guard.Sources.seconds(0)
+        assert library.monotonicTime() == guard.ClockAndRng.seconds(0)
     with pytest.raises(AssertionError):
         library.monotonicTime()
 

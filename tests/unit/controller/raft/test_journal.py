@@ -35,7 +35,7 @@ State = tuple[list[Entry], int, int | None, VoterMembership]
 
 
 def state(journal: Journal) -> State:
-    return list(journal.entries(0, len(journal))), journal.term, journal.voted_for, journal.standing
+    return list(journal.entries(0, len(journal))), journal.term, journal.voted_for, journal.membership
 
 
 def recorded(disk: MemoryDisk) -> tuple[bytes, list[tuple[int, State]]]:

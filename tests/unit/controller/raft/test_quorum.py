@@ -137,7 +137,7 @@ def test_a_voter_never_joins_a_quorum_that_was_bootstrapped_again_without_it(cap
             while not survivor.failures:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
         assert isinstance(survivor.failures[0], StorageCorrupt)
-        assert "controllers 2 and 3 began a new cluster" in str(survivor.failures[0])
+        assert "controllers 2 and 3 bootstrapped a new cluster" in str(survivor.failures[0])
         assert "Traceback" not in caplog.text
         await survivor.kill()
         assert all(command.startswith(b"old") for command in survivor.machine.commands)
@@ -165,7 +165,7 @@ def test_a_corrupt_founding_file_is_restored_without_reporting_a_foreign_quorum(
         assert [disk.read("raft/founding") for disk in cluster.disks.values()] == [b"first"] * 3
 
     scenario(3, story)
-    assert "another founding" not in caplog.text
+    assert "different founding id" not in caplog.text
     if damage.startswith(b"fir"):
         assert caplog.text.count("/disk/raft/founding was damaged") == len(damaged)
 

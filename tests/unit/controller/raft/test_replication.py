@@ -143,7 +143,7 @@ def test_a_raising_state_machine_stops_the_voter() -> None:
     with pytest.raises(Violation):
         rig.run(100)
     assert rig.commands(1) == []
-    with pytest.raises(AssertionError, match="did not come to its end"):
+    with pytest.raises(AssertionError, match="did not finish"):
         next(rig.voter(1).round())
 
 
@@ -355,7 +355,7 @@ def test_a_snapshot_that_the_state_machine_does_not_know_keeps_the_voter_from_st
     rig.crash(1)
     strange = Snapshot(last_index=20, last_term=1, state=b"of another version")
     rig.disks[1].put("raft/snapshot", encode_snapshot(strange))
-    with pytest.raises(StorageCorrupt, match="not understood"):
+    with pytest.raises(StorageCorrupt, match="cannot be decoded"):
         rig.start(1)
 
 
@@ -559,13 +559,13 @@ def test_a_wiped_voter_does_not_count_until_a_majority_without_it_confirms_the_l
     rig.crash(other)
     rig.wipe(wiped)
     rig.run(5_000)
-    assert rig.standing(wiped).name == "OBSERVER"
+    assert rig.membership(wiped).name == "OBSERVER"
     assert rig.leader() is None, "an observer is no majority"
     assert rig.voter(leader).role.term == rig.voter(wiped).role.term
     rig.start(other)
     rig.elect()
     rig.run(1_000)
-    assert rig.standing(wiped).name == "VOTER"
+    assert rig.membership(wiped).name == "VOTER"
     leader = rig.elect()
     again = RequestVote(term=rig.voter(wiped).role.term, last_log_index=999, last_log_term=999)
     rig.inject(rig.ids[rig.ids[0] == leader], wiped, Message(request_vote=again))
@@ -601,14 +601,14 @@ def test_an_empty_voter_in_an_existing_quorum_is_an_observer_even_if_configured_
     rig.disks[wiped].wipe()
     rig.start(wiped)
     rig.run(5_000)
-    assert rig.standing(wiped).name == "OBSERVER"
+    assert rig.membership(wiped).name == "OBSERVER"
     assert rig.leader() is None
     assert rig.commands(other) == [b"c%d" % number for number in range(10)]
 
 
 def test_a_lone_voter_without_its_data_refuses_to_start_unless_it_is_new() -> None:
     rig = Rig(13, 1)
-    with pytest.raises(StorageCorrupt, match="no other controller has it"):
+    with pytest.raises(StorageCorrupt, match="no other controller to copy it from"):
         rig.wipe(1)
 
 
@@ -639,10 +639,10 @@ def test_a_proposal_fails_when_another_entry_is_applied_at_its_index() -> None:
     mine, other = Proposal(b"a", lambda _: None), Proposal(b"b", lambda _: None)
     for index, proposal in enumerate((mine, other), 5):
         table.submit(proposal)
-        for group in table.admissible():
-            table.appended(group, index, 3)
-    table.applied(5, 3, b"result", None)
-    table.applied(6, 4, b"of another", 2)
+        for group in table.appendable():
+            table.on_appended(group, index, 3)
+    table.on_applied(5, 3, b"result", None)
+    table.on_applied(6, 4, b"of another", 2)
     assert table.take_finished() == [mine, other]
     assert (mine.error, mine.result) == (None, b"result")
     assert isinstance(other.error, NotLeader)

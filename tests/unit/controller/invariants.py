@@ -10,10 +10,10 @@ from cluster.metadata.records import NO_LEADER
 
 def check_image(image: MetadataImage) -> None:
     """Raise AssertionError, naming the partition and the problem, if `image` violates an invariant."""
-    assert set(image.topic_ids.values()) == set(image.topics), "names and ids of topics differ"
+    assert set(image.topic_ids.values()) == set(image.topics), "the topic name index does not match the topics"
     assert len(image.topic_ids) == len(image.topics), "two names for one topic"
     for name, topic_id in image.topic_ids.items():
-        assert image.topics[topic_id].name == name, f"{name} names another topic"
+        assert image.topics[topic_id].name == name, f"{name} maps to a topic with another name"
     for values in image.configs.values():
         assert values, "an empty configuration is stored"
     for topic, number, partition in image.partitions():
@@ -22,8 +22,8 @@ def check_image(image: MetadataImage) -> None:
 
 def check_step(old: MetadataImage, new: MetadataImage) -> None:
     """Raise AssertionError if `new` is not a valid successor of `old`."""
-    assert new.offset >= old.offset, "the offset fell"
-    assert new.next_producer_id >= old.next_producer_id, "producer ids were given back"
+    assert new.offset >= old.offset, "the offset decreased"
+    assert new.next_producer_id >= old.next_producer_id, "the next producer id decreased"
     assert old.cluster_id in ("", new.cluster_id), "the cluster id changed"
     for topic, number, before in old.partitions():
         after = new.partition(topic.topic_id, number)
@@ -35,7 +35,9 @@ def check_step(old: MetadataImage, new: MetadataImage) -> None:
         lowest = old.removed_topics.get(name, 0)
         if topic_id not in old.topics:
             for partition in new.topics[topic_id].partitions:
-                assert partition.leader_epoch >= lowest, f"{name} began below the leader epochs that its name had"
+                assert partition.leader_epoch >= lowest, (
+                    f"{name} starts below the leader epoch of the deleted topic with that name"
+                )
     _check_registrations(old, new)
 
 
@@ -52,17 +54,17 @@ def _check_partition(image: MetadataImage, where: str, partition: PartitionImage
     dead = [member for member in sorted(isr) if member not in image.brokers or image.brokers[member].fenced]
     assert not dead, f"{where}: {dead} are in the ISR and not alive"
     if partition.leader == NO_LEADER:
-        able = [member for member in sorted(isr or elr) if _active(image, member)]
-        assert not able, f"{where} has no leader although {able} could lead"
+        eligible = [member for member in sorted(isr or elr) if _active(image, member)]
+        assert not eligible, f"{where} has no leader although {eligible} could lead"
     else:
-        assert not partition.last_known_elr, f"{where}: a last known leader is remembered beside a leader"
+        assert not partition.last_known_elr, f"{where}: has both a leader and a last known leader"
 
 
 def _check_partition_step(where: str, before: PartitionImage, after: PartitionImage) -> None:
     if before == after:
         return
     assert after.partition_epoch > before.partition_epoch, f"{where} changed without a new partition epoch"
-    assert after.leader_epoch >= before.leader_epoch, f"{where}: the leader epoch fell"
+    assert after.leader_epoch >= before.leader_epoch, f"{where}: the leader epoch decreased"
     if after.leader != before.leader:
         assert after.leader_epoch > before.leader_epoch, f"{where}: a new leader without a new leader epoch"
 
@@ -72,7 +74,9 @@ def _check_registrations(old: MetadataImage, new: MetadataImage) -> None:
         before = old.brokers.get(broker_id)
         if before is None or before.incarnation_id != after.incarnation_id:
             assert after.fenced, f"broker {broker_id}: a new incarnation did not start fenced"
-            assert before is None or after.broker_epoch > before.broker_epoch, f"broker {broker_id}: its epoch fell"
+            assert before is None or after.broker_epoch > before.broker_epoch, (
+                f"broker {broker_id}: its epoch decreased"
+            )
         elif before.broker_epoch != after.broker_epoch:
             raise AssertionError(f"broker {broker_id}: one incarnation has two epochs")
         if before is not None and before.fenced and not after.fenced:
