@@ -18,7 +18,7 @@ CHECKPOINT_SIZE_MAX: Final = 64 * 1024 * 1024
 _VERSION: Final = "0"
 _META_VERSION: Final = "1"
 #: An extra key in meta.properties. Kafka ignores unknown keys.
-_FOUNDING: Final = "blumfeld.founding.id"
+_FOUNDING_ID_KEY: Final = "blumfeld.founding.id"
 
 
 def render_offsets(offsets: Mapping[TopicPartition, int]) -> bytes:
@@ -33,7 +33,7 @@ def parse_offsets(content: bytes) -> dict[TopicPartition, int]:
     offsets = {}
     for line in _parse_lines(content):
         topic, partition, offset = line.split(" ")
-        offsets[TopicPartition(topic, _natural(partition))] = _natural(offset)
+        offsets[TopicPartition(topic, _parse_unsigned(partition))] = _parse_unsigned(offset)
     return offsets
 
 
@@ -46,7 +46,7 @@ def parse_epochs(content: bytes) -> list[tuple[int, int]]:
     """The inverse of `render_epochs`. Raises ValueError, also unless epochs and offsets both increase."""
     entries: list[tuple[int, int]] = []
     for line in _parse_lines(content):
-        epoch, start_offset = (_natural(field) for field in line.split(" "))
+        epoch, start_offset = (_parse_unsigned(field) for field in line.split(" "))
         if entries and (epoch <= entries[-1][0] or start_offset <= entries[-1][1]):
             raise ValueError(f"epoch {epoch} at {start_offset} does not follow {entries[-1]}")
         entries.append((epoch, start_offset))
@@ -61,16 +61,16 @@ def _render_lines(lines: Iterable[str]) -> bytes:
 def _parse_lines(content: bytes) -> list[str]:
     text = content.decode("ascii")
     if not text.endswith("\n"):
-        raise ValueError("the last line is cut off")
+        raise ValueError("the last line is truncated")
     version, count, *body = text[:-1].split("\n")
     if version != _VERSION:
         raise ValueError(f"unknown version {version!r}")
-    if len(body) != _natural(count):
-        raise ValueError(f"{len(body)} lines where {count} were announced")
+    if len(body) != _parse_unsigned(count):
+        raise ValueError(f"{len(body)} lines, but the header says {count}")
     return body
 
 
-def _natural(text: str) -> int:
+def _parse_unsigned(text: str) -> int:
     if not text.isdecimal() or len(text) > 19:
         raise ValueError(f"not a number: {text!r}")
     return int(text)
@@ -85,7 +85,7 @@ def parse_partition_metadata(content: bytes) -> Uuid:
     lines = content.decode("ascii").splitlines()
     fields = dict(line.split(": ", 1) for line in lines if ": " in line)
     if fields.get("version") != _VERSION or "topic_id" not in fields:
-        raise ValueError("no version and topic id")
+        raise ValueError("the version or topic id is missing")
     return parse_uuid(fields["topic_id"])
 
 
@@ -96,7 +96,8 @@ class MetaProperties:
     cluster_id: str
     node_id: int
     directory_id: Uuid
-    #: Identifies the bootstrap of the cluster. None if an earlier release wrote the file, or the broker never served.
+    #: A random id chosen when the cluster was bootstrapped. None if an earlier release wrote the file, or the broker
+    #: never served.
     founding_id: Uuid | None = None
 
 
@@ -108,7 +109,7 @@ def render_meta_properties(meta: MetaProperties) -> bytes:
         "version": _META_VERSION,
     }
     if meta.founding_id is not None:
-        fields[_FOUNDING] = format_uuid(meta.founding_id)
+        fields[_FOUNDING_ID_KEY] = format_uuid(meta.founding_id)
     return "".join(f"{key}={value}\n" for key, value in fields.items()).encode("ascii")
 
 
@@ -126,9 +127,9 @@ def parse_meta_properties(content: bytes) -> MetaProperties:
             raise ValueError(f"unknown version {fields['version']!r}")
         return MetaProperties(
             cluster_id=fields["cluster.id"],
-            node_id=_natural(fields["node.id"]),
+            node_id=_parse_unsigned(fields["node.id"]),
             directory_id=parse_uuid(fields["directory.id"]),
-            founding_id=parse_uuid(fields[_FOUNDING]) if _FOUNDING in fields else None,
+            founding_id=parse_uuid(fields[_FOUNDING_ID_KEY]) if _FOUNDING_ID_KEY in fields else None,
         )
     except KeyError as error:
         raise ValueError(f"no {error.args[0]}") from error
@@ -142,7 +143,7 @@ def parse_clean_shutdown(content: bytes) -> int:
     """Return the broker epoch at the time of the shutdown. Raises ValueError."""
     fields = json.loads(content)
     if not isinstance(fields, dict) or fields.get("version") != 0 or not isinstance(fields.get("brokerEpoch"), int):
-        raise ValueError("no version and broker epoch")
+        raise ValueError("the version or broker epoch is missing")
     epoch = fields["brokerEpoch"]
     assert isinstance(epoch, int)
     return epoch

@@ -12,9 +12,7 @@ class RecordsTruncated(OSError):
 
 
 class UnreadRecords:
-    """An `FileRange` of `log`. A disk error is passed to `on_failure`; some of the records may have been sent by
-    then.
-    """
+    """A `FileRange` of `log`. A disk error is passed to `on_failure`, possibly after some records were sent."""
 
     __slots__ = ("_file", "_generation", "_log", "_on_failure")
 
@@ -49,7 +47,7 @@ class UnreadRecords:
     def _check(self) -> None:
         if self._log.generation != self._generation:
             raise RecordsTruncated(
-                f"the log of {self._log.partition} was cut or closed while its records were being sent"
+                f"the log of {self._log.partition} was truncated or closed while its records were being sent"
             )
 
 

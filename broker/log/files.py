@@ -29,7 +29,7 @@ class FileCache:
         return len(self._files)
 
     def get(self, path: str) -> File:
-        """Raises FileNotFoundError when there is no such file."""
+        """Return the open file at `path`. Raises FileNotFoundError."""
         file = self._files.get(path)
         if file is not None:
             self._files.move_to_end(path)

@@ -69,7 +69,7 @@ class LogDir:
         #: The contents of the offset checkpoints on disk, by file name.
         self._checkpoints = {name: _read_offsets(disk, name) for name in _OFFSET_CHECKPOINTS}
         #: Whether partition directories were renamed since the log directory was last synced.
-        self._has_unsynced_names = False
+        self._has_unsynced_renames = False
         #: A spare descriptor, closed when the process has run out of them: see `_with_spare_descriptor`.
         self._spare = disk.open(names.META_PROPERTIES)
         self._closed = False
@@ -95,7 +95,7 @@ class LogDir:
             if recovery_point > 0 and partition not in self.logs and partition not in self.corrupt:
                 # Do not create an empty log here: it would be mistaken for the complete one.
                 folder = names.partition_folder(partition)
-                self.corrupt[partition] = LogCorrupt(folder, 0, recovery_point, "the folder is gone")
+                self.corrupt[partition] = LogCorrupt(folder, 0, recovery_point, "the directory is missing")
 
     def _load(
         self,
@@ -113,7 +113,7 @@ class LogDir:
             log_start_offset=self._checkpoints[names.LOG_START_CHECKPOINT].get(partition, 0),
             clean_end_offset=self._checkpoints[names.CLEANER_CHECKPOINT].get(partition, 0 if may_have_gaps else None),
             summary=summary,
-            before_recovery_point_falls=self._on_recovery_point_falls,
+            before_recovery_point_falls=self._on_recovery_point_lowered,
             before_gaps=self._on_gaps,
         )
         try:
@@ -139,11 +139,11 @@ class LogDir:
         # The checkpoints may have entries for an earlier partition of this name, which do not apply to the new one.
         # Drop the entries of all deleted logs at once, as more partitions are usually created next.
         for name in _OFFSET_CHECKPOINTS:
-            known = self._checkpoints[name]
-            if partition in known:
-                self._write_offsets(name, {p: o for p, o in known.items() if p in self.logs and p != partition})
+            checkpointed = self._checkpoints[name]
+            if partition in checkpointed:
+                self._write_offsets(name, {p: o for p, o in checkpointed.items() if p in self.logs and p != partition})
         try:
-            log = create_log(self._files, partition, topic_id, config, self._on_recovery_point_falls, self._on_gaps)
+            log = create_log(self._files, partition, topic_id, config, self._on_recovery_point_lowered, self._on_gaps)
         except OSError:
             self._unlink_all(names.partition_folder(partition))
             raise
@@ -158,7 +158,7 @@ class LogDir:
         target = names.deleted_folder(partition, topic_id)
         if self.disk.exists(names.partition_folder(partition)) and self.disk.exists(target):
             self.remove_folder(target)
-        return self._retire(partition, target)
+        return self._close_and_rename(partition, target)
 
     def topic_id_of(self, partition: TopicPartition) -> Uuid:
         """Return the topic id of the log stored for `partition`, or ZERO_UUID if it is unknown."""
@@ -176,7 +176,7 @@ class LogDir:
         while (partition.partition, topic_id) in self.strays:
             # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
             topic_id = Uuid((int.from_bytes(topic_id) + 1).to_bytes(16))
-        folder = self._retire(partition, names.stray_folder(partition, topic_id))
+        folder = self._close_and_rename(partition, names.stray_folder(partition, topic_id))
         self.strays[partition.partition, topic_id] = folder
         return folder
 
@@ -190,7 +190,7 @@ class LogDir:
         self._load(partition, config, clean=False, may_have_gaps=True)
         return True
 
-    def _retire(self, partition: TopicPartition, target: str) -> str:
+    def _close_and_rename(self, partition: TopicPartition, target: str) -> str:
         """Close the log, rename its directory to `target` if it exists, and drop its checkpoint entries."""
         log = self.logs.pop(partition, None)
         damaged = self.corrupt.pop(partition, None) is not None
@@ -203,7 +203,7 @@ class LogDir:
         self._files.discard_folder(folder)
         if self.disk.exists(folder):
             self.disk.rename(folder, target)
-            self._has_unsynced_names = True
+            self._has_unsynced_renames = True
             if names.is_deleted_folder(target):
                 self._deleted[target] = None
         if damaged:
@@ -214,16 +214,16 @@ class LogDir:
 
     def sync_renames(self) -> None:
         """Make the renames of deleted and stray partitions durable."""
-        if self._has_unsynced_names:
+        if self._has_unsynced_renames:
             self._with_spare_descriptor(lambda: self.disk.fsync_dir(""))
-            self._has_unsynced_names = False
+            self._has_unsynced_renames = False
 
     def forget_recovery_points(self, partitions: Iterable[TopicPartition]) -> None:
         """Remove `partitions`, which are about to be deleted, from the recovery point checkpoint."""
-        known = self._checkpoints[names.RECOVERY_POINT_CHECKPOINT]
-        gone = {partition for partition in partitions if known.get(partition, 0) > 0}
-        if gone:
-            offsets = {partition: offset for partition, offset in known.items() if partition not in gone}
+        checkpointed = self._checkpoints[names.RECOVERY_POINT_CHECKPOINT]
+        removed = {partition for partition in partitions if checkpointed.get(partition, 0) > 0}
+        if removed:
+            offsets = {partition: offset for partition, offset in checkpointed.items() if partition not in removed}
             self._write_offsets(names.RECOVERY_POINT_CHECKPOINT, offsets)
 
     def force_full_recovery(self, path: str) -> None:
@@ -252,7 +252,7 @@ class LogDir:
             self.disk.rmdir(folder)
 
     def remember_founding(self, founding_id: Uuid) -> None:
-        """Durably record the bootstrap id of the cluster that this directory belongs to."""
+        """Durably record the random id that was chosen when this directory's cluster was bootstrapped."""
         self.meta = replace(self.meta, founding_id=founding_id)
         replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
 
@@ -290,9 +290,7 @@ class LogDir:
             self._checkpoints[name] = offsets
 
     def _with_spare_descriptor(self, work: Callable[[], None]) -> None:
-        """Run `work`, which briefly needs a file descriptor and must succeed even if the process has run out of
-        them.
-        """
+        """Run `work`. If the process is out of file descriptors, close the spare one and retry."""
         try:
             work()
         except OSError as error:
@@ -302,7 +300,7 @@ class LogDir:
             work()
             self._spare = self.disk.open(names.META_PROPERTIES)
 
-    def _on_recovery_point_falls(self, log: PartitionLog) -> None:
+    def _on_recovery_point_lowered(self, log: PartitionLog) -> None:
         if self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(log.partition, 0) > log.recovery_point:
             offsets = dict(self._checkpoints[names.RECOVERY_POINT_CHECKPOINT])
             offsets[log.partition] = log.recovery_point
@@ -364,9 +362,7 @@ class LogDir:
         self.abandon()
 
     def _write_summaries(self, content: bytes) -> None:
-        """Write the summaries, unless the disk is full. Without them the shutdown is still clean, but startup is
-        slower.
-        """
+        """Write the summaries, unless the disk is full. They only make the next startup faster."""
         try:
             replace_file(self.disk, names.SUMMARIES, content)
         except OSError as error:
@@ -411,21 +407,21 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
     if content is None:
         if any(names.parse_partition_folder(name) for name in disk.listdir("")):
             raise WrongDirectory(
-                f"there are partitions but no {names.META_PROPERTIES}, so whose they are is unknown: put that file "
-                "back, or empty the directory and let this node fetch everything again"
+                f"there are partitions but no {names.META_PROPERTIES}, so their owner is unknown: restore that file, "
+                "or empty the directory and let this node fetch everything again"
             )
         return None
     try:
         meta = parse_meta_properties(content)
     except ValueError as error:
         raise WrongDirectory(
-            f"{names.META_PROPERTIES} cannot be read ({error}), so whose this directory is is unknown: put the file "
-            "right, or empty the directory and let this node fetch everything again"
+            f"{names.META_PROPERTIES} cannot be read ({error}), so the directory's owner is unknown: repair the file, "
+            "or empty the directory and let this node fetch everything again"
         ) from error
     if meta.node_id != node_id or cluster_id not in (None, meta.cluster_id):
         own = f"node {node_id}" + ("" if cluster_id is None else f" in cluster {cluster_id}")
         raise WrongDirectory(
-            f"the directory is of node {meta.node_id} in cluster {meta.cluster_id}, this is {own}: give this node a "
+            f"the directory belongs to node {meta.node_id} in cluster {meta.cluster_id}, but this is {own}: give this node a "
             "directory of its own"
         )
     return meta

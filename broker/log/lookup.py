@@ -26,7 +26,7 @@ class TimestampOffset(NamedTuple):
 def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) -> TimestampOffset | None:
     """The first record at or above `log_start_offset` whose timestamp is at least `timestamp`."""
     for segment in segments.from_offset(log_start_offset):
-        if segment.max_timestamp < timestamp and not _may_be_later(segment):
+        if segment.max_timestamp < timestamp and not _has_unreliable_max_timestamp(segment):
             continue
         for position, header in segment.batches_since(timestamp):
             if header.last_offset < log_start_offset:
@@ -64,7 +64,7 @@ def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: i
     return sorted(found, key=lambda entry: entry.first_offset)
 
 
-def _may_be_later(segment: Segment) -> bool:
+def _has_unreliable_max_timestamp(segment: Segment) -> bool:
     """Return whether the segment's newest batch has an unreliable max timestamp in its header."""
     found = segment.locate(segment.offset_of_max_timestamp) if segment.size else None
     return found is not None and found[1].max_timestamp != found[1].latest_timestamp
@@ -106,5 +106,5 @@ def records_at(segment: Segment, position: int, header: BatchHeader) -> list[Rec
     """
     data = segment.file.pread(header.size, position)
     if len(data) != header.size or not checksum_matches(data, header):
-        raise LogCorrupt(segment.file.path, position, header.base_offset, "this batch was whole when it was written")
+        raise LogCorrupt(segment.file.path, position, header.base_offset, "the batch is corrupt")
     return decode_records(data, header)

@@ -89,6 +89,6 @@ def parse_stray_folder(name: str) -> tuple[TopicPartition, Uuid] | None:
     return None if match is None else (TopicPartition(match[1], int(match[2])), Uuid(bytes.fromhex(match[3])))
 
 
-def _renamed(partition: TopicPartition, topic_id: Uuid, why: str) -> str:
-    suffix = f"-{partition.partition}.{topic_id.hex()}-{why}"
+def _renamed(partition: TopicPartition, topic_id: Uuid, marker: str) -> str:
+    suffix = f"-{partition.partition}.{topic_id.hex()}-{marker}"
     return partition.topic[: FOLDER_NAME_MAX - len(suffix)] + suffix

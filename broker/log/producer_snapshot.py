@@ -13,7 +13,7 @@ from crc32c import crc32c
 from broker.log.producer_state import NO_TXN, WINDOW, ProducerBatch, ProducerEntry, ProducerStates
 from cluster.records.batch import NO_SEQUENCE
 
-_PREFIX: Final = Struct(">hI")  # version, checksum of everything behind
+_PREFIX: Final = Struct(">hI")  # version, checksum of the rest
 _COUNT: Final = Struct(">i")
 #: id, epoch, last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of open transaction
 _ENTRY: Final = Struct(">qhiqiqiq")
@@ -29,9 +29,9 @@ def render_snapshot(states: ProducerStates) -> bytes:
     """Return the contents of the snapshot file."""
     rows = []
     idle = len(states.entries) - WINDOWS_MAX
-    for place, (producer_id, entry) in enumerate(states.entries.items()):
+    for index, (producer_id, entry) in enumerate(states.entries.items()):
         state = (entry.coordinator_epoch, entry.txn_first_offset)
-        if place >= idle:
+        if index >= idle:
             for each in entry.batches[:-1]:
                 batch = (each.last_sequence, each.last_offset, each.offset_delta, each.timestamp)
                 rows.append(_ENTRY.pack(producer_id, entry.epoch, *batch, *state))
@@ -45,20 +45,20 @@ def parse_snapshot(content: bytes) -> ProducerStates:
     """The inverse of `render_snapshot`, for the fields that the format has. Raises ValueError."""
     fixed = _PREFIX.size + _COUNT.size
     if len(content) < fixed:
-        raise ValueError(f"{len(content)} bytes are no producer snapshot")
+        raise ValueError(f"{len(content)} bytes are too few for a producer snapshot")
     version, checksum = _PREFIX.unpack_from(content)
     if version != _VERSION:
-        raise ValueError(f"producer snapshot of version {version}")
+        raise ValueError(f"unknown producer snapshot version {version}")
     if crc32c(memoryview(content)[_PREFIX.size :]) != checksum:
         raise ValueError("the checksum of the producer snapshot does not match")
     (count,) = _COUNT.unpack_from(content, _PREFIX.size)
     if len(content) != fixed + count * _ENTRY.size:
-        raise ValueError(f"{count} entries in {len(content)} bytes")
+        raise ValueError(f"{count} entries do not match a size of {len(content)} bytes")
     entries: dict[int, ProducerEntry] = {}
     for fields in _ENTRY.iter_unpack(content[fixed:]):
         producer_id, epoch, sequence, offset, delta, timestamp, coordinator_epoch, txn_first_offset = fields
-        known = entries.get(producer_id)
-        batches = known.batches if known is not None and known.epoch == epoch else []
+        previous = entries.get(producer_id)
+        batches = previous.batches if previous is not None and previous.epoch == epoch else []
         if offset >= 0:
             batches.append(ProducerBatch(sequence, offset, delta, timestamp))
         entries[producer_id] = ProducerEntry(

@@ -21,13 +21,13 @@ from cluster.seams import Buffer, Payload
 
 #: From this size on, records are sent straight from the file rather than read into memory.
 UNREAD_SIZE_MIN: Final = 64 * 1024
-#: A leader keeps up to so many bytes of its latest appends in memory until they are replicated.
+#: A leader keeps up to this many bytes of its latest appends in memory until they are replicated.
 FRESH_SIZE_MAX: Final = 16 * 1024
 #: The number of read positions that are remembered.
 HINTS_MAX: Final = 64
 
 #: base offset, batch length, leader epoch, magic, crc, attributes, last offset delta.
-_STEP: Final = Struct(">qiibIhi")
+_HEADER_PREFIX: Final = Struct(">qiibIhi")
 
 
 class LogSlice(NamedTuple):
@@ -69,11 +69,11 @@ class LogReader:
         self._tail = tail
         self._epochs = epochs
         self._hints: dict[int, tuple[Segment, int]] = {}
-        #: (base offset, batches) of a leader's latest unreplicated appends, contiguous up to `_fresh_end`. They are
+        #: (base offset, batches) of a leader's latest unreplicated appends, contiguous up to `_recent_end`. They are
         #: about to be sent to every follower.
-        self._fresh: list[tuple[int, bytes]] = []
-        self._fresh_end = -1
-        self._fresh_size = 0
+        self._recent: list[tuple[int, bytes]] = []
+        self._recent_end = -1
+        self._recent_size = 0
 
     def forget(self) -> None:
         """Drop all cached positions and batches after a truncation or a segment removal."""
@@ -82,51 +82,51 @@ class LogReader:
 
     def forget_fresh(self) -> None:
         """Drop the cached batches. Call this when a segment is rolled, as a read never spans two."""
-        self._fresh.clear()
-        self._fresh_size = 0
+        self._recent.clear()
+        self._recent_size = 0
 
     def on_append(self, batches: Buffer, base_offset: int, next_offset: int) -> None:
         """Cache a copy of `batches`, which the leader has just appended, if they are small."""
         size = len(batches)
-        if base_offset != self._fresh_end or self._fresh_size + size > FRESH_SIZE_MAX:
+        if base_offset != self._recent_end or self._recent_size + size > FRESH_SIZE_MAX:
             self.forget_fresh()
         if size <= FRESH_SIZE_MAX:
-            self._fresh.append((base_offset, bytes(batches)))
-            self._fresh_size += size
-        self._fresh_end = next_offset
+            self._recent.append((base_offset, bytes(batches)))
+            self._recent_size += size
+        self._recent_end = next_offset
 
     def on_high_watermark(self, high_watermark: int) -> None:
         """Everything below `high_watermark` is replicated."""
-        fresh = self._fresh
-        while fresh and fresh[0][0] < high_watermark:
-            self._fresh_size -= len(fresh.pop(0)[1])
+        recent = self._recent
+        while recent and recent[0][0] < high_watermark:
+            self._recent_size -= len(recent.pop(0)[1])
 
     def read(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> LogSlice:
         """Implement `PartitionLog.read`."""
         if offset >= limit_offset:
-            return self._nothing(offset)
+            return self._empty_slice(offset)
         segment = self._segments.active
-        known = self._tail.batch_of(offset) if offset >= segment.base_offset else None
-        if known is not None:
-            found = self._range_in_tail(segment, known, max_bytes, limit_offset, log_end_offset, min_one_batch)
-            return self._nothing(offset) if found is None else self._read_range(found)
+        first_batch = self._tail.batch_of(offset) if offset >= segment.base_offset else None
+        if first_batch is not None:
+            found = self._range_in_tail(segment, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
+            return self._empty_slice(offset) if found is None else self._read_range(found)
         for segment in self._segments.from_offset(offset):
             start = self._position_in(segment, offset)
             if start is not None:
-                return self._read_walking(segment, start, offset, max_bytes, limit_offset, min_one_batch)
+                return self._read_by_scanning(segment, start, offset, max_bytes, limit_offset, min_one_batch)
             if segment.dense:
                 raise LogCorrupt(segment.path(LOG_SUFFIX), segment.size, offset, "the segment ends too early")
-        return self._nothing(offset)
+        return self._empty_slice(offset)
 
     def read_to_send(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> ToSend:
         """Return the batches that `read` would, or fewer. Large ranges stay in the file until they are sent."""
-        if self._fresh and limit_offset >= log_end_offset == self._fresh_end and self._fresh_size <= max_bytes:
+        if self._recent and limit_offset >= log_end_offset == self._recent_end and self._recent_size <= max_bytes:
             pieces: list[bytes] = []
-            for base_offset, batches in self._fresh:
+            for base_offset, batches in self._recent:
                 if pieces or base_offset == offset:
                     pieces.append(batches)
             if pieces:
@@ -147,9 +147,9 @@ class LogReader:
     ) -> _Range | None:
         """Return a range of batches that can be located without reading them, or None."""
         segment = self._segments.active
-        known = self._tail.batch_of(offset) if offset >= segment.base_offset else None
-        if known is not None:
-            return self._range_in_tail(segment, known, max_bytes, limit_offset, log_end_offset, min_one_batch)
+        first_batch = self._tail.batch_of(offset) if offset >= segment.base_offset else None
+        if first_batch is not None:
+            return self._range_in_tail(segment, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
         segment = self._segments.floor(offset)
         # An index lookup is only worthwhile for a large read of batches that need no verification.
         if max_bytes < UNREAD_SIZE_MIN or segment.trusted_from >= segment.size:
@@ -160,33 +160,33 @@ class LogReader:
         last = segment.indexed_before(start + max_bytes)
         if last is None or last[0] - start < UNREAD_SIZE_MIN or last[1] > limit_offset:
             return None
-        self._remember(last[1], segment, last[0])
+        self._add_hint(last[1], segment, last[0])
         return _Range(segment, start, last[0], offset, last[1])
 
-    def _nothing(self, offset: int) -> LogSlice:
+    def _empty_slice(self, offset: int) -> LogSlice:
         segment = self._segments.floor(offset)
         return LogSlice(b"", offset, offset, segment.base_offset, segment.size)
 
     def _range_in_tail(
         self,
         segment: Segment,
-        known: tuple[int, int],
+        first_batch: tuple[int, int],
         max_bytes: int,
         limit_offset: int,
         log_end_offset: int,
         min_one_batch: bool,
     ) -> _Range | None:
-        """Return the range of batches from `known` on, using the boundaries in the tail, or None if it is empty."""
-        base_offset, start = known
+        """Return the range of batches from `first_batch` on, using the boundaries in the tail, or None if it is empty."""
+        base_offset, start = first_batch
         if limit_offset >= log_end_offset:
             next_offset, end = log_end_offset, segment.size
         else:
             # The batch that contains the limit, or starts at it, is the first to exclude.
-            next_offset, end = self._tail.batch_of(limit_offset) or known
+            next_offset, end = self._tail.batch_of(limit_offset) or first_batch
         if end <= start:
             return None
         if end - start > max_bytes:
-            fitting = self._tail.batch_at(start + max_bytes) or known
+            fitting = self._tail.batch_at(start + max_bytes) or first_batch
             if fitting[1] > start:
                 next_offset, end = fitting
             elif min_one_batch:
@@ -211,7 +211,7 @@ class LogReader:
         found = segment.locate(offset)
         return found[0] if found is not None else None
 
-    def _read_walking(
+    def _read_by_scanning(
         self, segment: Segment, start: int, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
     ) -> LogSlice:
         """Read a chunk, and follow the batch headers to find the end of its last whole batch."""
@@ -220,7 +220,7 @@ class LogReader:
         data = file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
         allowed = max_bytes
         if min_one_batch:
-            first_size = self._step(data, 0, segment, start)[1]
+            first_size = self._parse_header(data, 0, segment, start)[1]
             if first_size > max_bytes:
                 allowed = first_size
                 if len(data) < allowed:
@@ -229,7 +229,7 @@ class LogReader:
         base_offset = next_offset = offset
         expected_offset: int | None = None
         while end + HEADER_SIZE <= len(data):
-            base, size, epoch, last_offset, crc = self._step(data, end, segment, start + end)
+            base, size, epoch, last_offset, crc = self._parse_header(data, end, segment, start + end)
             if end + size > min(allowed, len(data)):
                 break
             if start + end < segment.trusted_from:
@@ -240,7 +240,7 @@ class LogReader:
                 # The checksum covers neither offset nor epoch.
                 same_epoch = self._epochs.epoch_of(last_offset) in (epoch, UNDEFINED_EPOCH)
                 if not (intact and follows and same_epoch):
-                    raise LogCorrupt(file.path, start + end, base, "this batch was whole when it was written")
+                    raise LogCorrupt(file.path, start + end, base, "the batch is corrupt")
             # The last offset can be trusted only now that the batch is verified.
             if last_offset >= limit_offset:
                 break
@@ -249,26 +249,26 @@ class LogReader:
             end += size
             expected_offset = next_offset = last_offset + 1
         if end == 0:
-            return self._nothing(offset)
-        self._remember(next_offset, segment, start + end)
+            return self._empty_slice(offset)
+        self._add_hint(next_offset, segment, start + end)
         return LogSlice(data if end == len(data) else data[:end], base_offset, next_offset, segment.base_offset, start)
 
-    def _remember(self, offset: int, segment: Segment, position: int) -> None:
+    def _add_hint(self, offset: int, segment: Segment, position: int) -> None:
         """Remember the position of `offset`, where the next read is likely to start."""
         if len(self._hints) >= HINTS_MAX:
             del self._hints[next(iter(self._hints))]
         self._hints[offset] = (segment, position)
 
     @staticmethod
-    def _step(data: bytes, at: int, segment: Segment, position: int) -> tuple[int, int, int, int, int]:
+    def _parse_header(data: bytes, at: int, segment: Segment, position: int) -> tuple[int, int, int, int, int]:
         """Return (base offset, size, epoch, last offset, checksum) of the batch at `data[at:]`, at file `position`."""
         if len(data) - at < HEADER_SIZE:
             raise LogCorrupt(segment.file.path, position, -1, "the file is shorter than the log")
-        base_offset, batch_length, epoch, magic, crc, _, last_offset_delta = _STEP.unpack_from(data, at)
+        base_offset, batch_length, epoch, magic, crc, _, last_offset_delta = _HEADER_PREFIX.unpack_from(data, at)
         if (
             magic != MAGIC
             or last_offset_delta < 0
             or not BATCH_LENGTH_MIN <= batch_length <= segment.size - position - LOG_OVERHEAD
         ):
-            raise LogCorrupt(segment.file.path, position, base_offset, "this is no batch any more")
+            raise LogCorrupt(segment.file.path, position, base_offset, "invalid batch header")
         return base_offset, batch_length + LOG_OVERHEAD, epoch, base_offset + last_offset_delta, crc

@@ -66,7 +66,7 @@ def scan_batches(
             chunk_start, at = position, 0
             chunk = _read(file, min(chunk_size, end - position), position, expected_offset)
             if len(chunk) < HEADER_SIZE:
-                raise LogCorrupt(file.path, position, expected_offset, f"{len(chunk)} bytes hold no batch header")
+                raise LogCorrupt(file.path, position, expected_offset, f"{len(chunk)} bytes are too few for a batch header")
         header = BatchHeader._make(HEADER.unpack_from(chunk, at))
         fault = batch_fault(header, end - position, expected_offset, dense, epoch)
         if fault:

@@ -49,18 +49,18 @@ class Segment:
         has_indexes: bool = True,
         interval_bytes: int,
         dense: bool,
-        ending: str = "",
+        extra_suffix: str = "",
     ) -> None:
         self._files = files
         self._folder = folder
         #: Appended to the file names of a segment that is not part of its log yet.
-        self._ending = ending
+        self._extra_suffix = extra_suffix
         self._interval_bytes = interval_bytes
         self._file: File | None = None
         self._offsets: MemoryEntries | None = None
         self._times: MemoryEntries | None = None
         #: The number of entries in each index file, or None if unknown.
-        self._written: tuple[int, int] | None = None if has_indexes else _NO_ENTRIES
+        self._entry_counts_on_disk: tuple[int, int] | None = None if has_indexes else _NO_ENTRIES
         self._bytes_since_entry = 0
         self._max_timestamp: int | None = None
         self._offset_of_max_timestamp = base_offset
@@ -85,7 +85,7 @@ class Segment:
         return f"<Segment {self.path(names.LOG_SUFFIX)}, {self.size} bytes>"
 
     def path(self, suffix: str) -> str:
-        return f"{self._folder}/{names.segment_file(self.base_offset, suffix)}{self._ending}"
+        return f"{self._folder}/{names.segment_file(self.base_offset, suffix)}{self._extra_suffix}"
 
     @property
     def active(self) -> bool:
@@ -108,7 +108,7 @@ class Segment:
         self.size = self.trusted_from = 0
         self._reset_entries()
         # There are no index files: those of an earlier segment of this name were removed with it.
-        self._written = _NO_ENTRIES
+        self._entry_counts_on_disk = _NO_ENTRIES
 
     def activate(self, end: int) -> int:
         """Truncate the file to the batch boundary `end`, make the segment active, and return the next offset.
@@ -123,28 +123,28 @@ class Segment:
         self.size = end
         self.trusted_from = min(self.trusted_from, end)
         if not self.active:
-            written = self._written
+            written = self._entry_counts_on_disk
             if end and written != _NO_ENTRIES:
                 self._load_entries()
                 self.load_first_timestamp()
             else:
                 self._reset_entries()
-                self._written = written
+                self._entry_counts_on_disk = written
         elif not end:
             self._reset_entries()
-        return self._complete_entries() if self._cut_entries() else self.rebuild_indexes()
+        return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
 
     def summarize(self) -> ActiveSummary | None:
         """Return a summary for `resume` in the next process, or None if the index files may be out of date."""
         offsets, times = self._entries_in_memory()
-        if self._written != (len(offsets), len(times)):
+        if self._entry_counts_on_disk != (len(offsets), len(times)):
             return None
         return ActiveSummary(
             self.first_timestamp,
             self.max_timestamp,
             self._offset_of_max_timestamp,
             self._bytes_since_entry,
-            *self._written,
+            *self._entry_counts_on_disk,
         )
 
     def resume(self, summary: ActiveSummary) -> bool:
@@ -153,12 +153,12 @@ class Segment:
         self._reset_entries()
         if written != _NO_ENTRIES:
             self._load_entries()
-            if self._written != written:
-                self._offsets = self._times = self._written = None
+            if self._entry_counts_on_disk != written:
+                self._offsets = self._times = self._entry_counts_on_disk = None
                 return False
         offsets, times = self._entries_in_memory()
-        self._written = written
-        self.index_bytes = _larger(offsets, times)
+        self._entry_counts_on_disk = written
+        self.index_bytes = _larger_size(offsets, times)
         self.first_timestamp = summary.first_timestamp
         self._max_timestamp = summary.max_timestamp
         self._offset_of_max_timestamp = summary.offset_of_max_timestamp
@@ -171,15 +171,15 @@ class Segment:
         self._index_timestamp(offsets, times)
         for suffix, entries in ((names.INDEX_SUFFIX, offsets), (names.TIME_INDEX_SUFFIX, times)):
             self._write_index(suffix, entries)
-        self._written = self._offsets = self._times = self._last_batch = None
+        self._entry_counts_on_disk = self._offsets = self._times = self._last_batch = None
 
     def write_indexes(self) -> bool:
         """Write the indexes and stay active. Return False, without writing, if their files are up to date."""
         offsets, times = self._entries_in_memory()
         entries = (len(offsets), len(times))
-        if entries == self._written:
+        if entries == self._entry_counts_on_disk:
             return False
-        self._written = entries
+        self._entry_counts_on_disk = entries
         indexes = ((names.INDEX_SUFFIX, offsets), (names.TIME_INDEX_SUFFIX, times))
         # Indexes that were rebuilt after a crash usually equal their files.
         outdated = [index for index in indexes if self._read_index(index[0]) != index[1].content]
@@ -217,16 +217,16 @@ class Segment:
             removed.append(path + names.DELETED_SUFFIX)
         return removed
 
-    def rename_files(self, ending: str) -> None:
-        """Change the ending of a sealed, released segment's files. The log file is renamed last."""
+    def rename_files(self, extra_suffix: str) -> None:
+        """Change the extra suffix of a sealed, released segment's files. The log file is renamed last."""
         assert self._file is None
         sources = [*self.companion_paths(), self.path(names.LOG_SUFFIX)]
-        targets = [source.removesuffix(self._ending) + ending for source in sources]
+        targets = [source.removesuffix(self._extra_suffix) + extra_suffix for source in sources]
         for source, target in zip(sources, targets, strict=True):
             self._files.discard(source)
             self._files.discard(target)
             self._files.disk.rename(source, target)
-        self._ending = ending
+        self._extra_suffix = extra_suffix
         self.txn_index.path = self.path(names.TXN_INDEX_SUFFIX)
 
     def companion_paths(self) -> tuple[str, ...]:
@@ -234,11 +234,10 @@ class Segment:
         paths = (self.path(names.INDEX_SUFFIX), self.path(names.TIME_INDEX_SUFFIX))
         return (*paths, self.txn_index.path) if self.txn_index.exists else paths
 
-    def recover(self, leader_epoch_min: int, settle_from: int | None = None) -> Iterator[tuple[int, BatchHeader]]:
-        """Verify the whole file and rebuild the indexes. Yield (position, header) for each valid batch once it is
-        indexed.
+    def recover(self, leader_epoch_min: int, uncached_from: int | None = None) -> Iterator[tuple[int, BatchHeader]]:
+        """Verify the whole file and rebuild the indexes. Yield (position, header) for each valid batch.
 
-        Data at or above the offset `settle_from` is read from the disk rather than the page cache; None allows either.
+        Data at or above the offset `uncached_from` is read from the disk rather than the page cache; None allows either.
         The segment is active from the first step on. Raises LogCorrupt at the first damaged batch. The segment then
         ends before that batch, but the file is not truncated.
         """
@@ -246,12 +245,12 @@ class Segment:
         self._reset_entries()
         self.size = self.trusted_from = 0
         expected_offset, epoch = self.base_offset, leader_epoch_min
-        must_settle = settle_from is not None
+        must_drop_cache = uncached_from is not None
         while True:
-            if settle_from is not None and must_settle and expected_offset >= settle_from:
+            if uncached_from is not None and must_drop_cache and expected_offset >= uncached_from:
                 if file.size() > self.size:
                     file.settle(self.size)
-                must_settle = False
+                must_drop_cache = False
             for position, header in scan_batches(
                 file,
                 self.size,
@@ -265,7 +264,7 @@ class Segment:
                 self.note(header, header.last_offset)
                 expected_offset, epoch = header.next_offset, header.leader_epoch
                 yield position, header
-                if must_settle and settle_from is not None and expected_offset >= settle_from:
+                if must_drop_cache and uncached_from is not None and expected_offset >= uncached_from:
                     break
             else:
                 return
@@ -307,7 +306,7 @@ class Segment:
             offsets, times = self._entries_in_memory()
             offsets.append(last_offset - self.base_offset, self.size)
             self._index_timestamp(offsets, times)
-            self.index_bytes = _larger(offsets, times)
+            self.index_bytes = _larger_size(offsets, times)
             self._bytes_since_entry = 0
         size = header.batch_length + LOG_OVERHEAD
         self._bytes_since_entry += size
@@ -324,7 +323,7 @@ class Segment:
     def index_file_bytes(self) -> int:
         """The size of the larger of the two indexes of a sealed segment."""
         offsets = self._sealed_entries(OFFSET_ENTRY, names.INDEX_SUFFIX)
-        return _larger(offsets, self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX))
+        return _larger_size(offsets, self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX))
 
     def load_first_timestamp(self) -> int:
         """Return `first_timestamp`, reading it if necessary, or -1 for an empty segment."""
@@ -381,7 +380,7 @@ class Segment:
         if number < 0:
             return None
         entry = entries[number]
-        header = self._follow(entry)
+        header = self._header_for_entry(entry)
         return None if header is None else (entry[1], header.base_offset)
 
     def batches_since(self, timestamp: int) -> Iterator[tuple[int, BatchHeader]]:
@@ -432,7 +431,7 @@ class Segment:
     # --- Internals
 
     def hold(self) -> File:
-        """The log file, which stays open until `release`."""
+        """Return the log file, and keep it open until `release`."""
         if self._file is None:
             path = self.path(names.LOG_SUFFIX)
             self._file = self._files.take(path) or self._files.disk.open(path, create=True)
@@ -441,7 +440,7 @@ class Segment:
     def _reset_entries(self) -> None:
         self._offsets = MemoryEntries(OFFSET_ENTRY)
         self._times = MemoryEntries(TIME_ENTRY)
-        self._written = None
+        self._entry_counts_on_disk = None
         self._bytes_since_entry = self.index_bytes = 0
         self._max_timestamp = NO_TIMESTAMP
         self._offset_of_max_timestamp = self.base_offset
@@ -465,15 +464,15 @@ class Segment:
             file.close()
 
     def _read_index(self, suffix: str) -> bytes:
-        """All of an index file; nothing where there is none."""
+        """Return the contents of an index file, or empty bytes if it is missing."""
         return read_derived(self._files.disk, self.path(suffix), INDEX_SIZE_MAX) or b""
 
     def _load_entries(self) -> None:
         self._offsets = MemoryEntries(OFFSET_ENTRY, self._read_index(names.INDEX_SUFFIX))
         self._times = MemoryEntries(TIME_ENTRY, self._read_index(names.TIME_INDEX_SUFFIX))
-        self._written = (len(self._offsets), len(self._times))
+        self._entry_counts_on_disk = (len(self._offsets), len(self._times))
 
-    def _cut_entries(self) -> bool:
+    def _truncate_entries(self) -> bool:
         """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
         offsets, times = self._entries_in_memory()
         count = len(offsets)
@@ -485,13 +484,13 @@ class Segment:
         while time_count and times[time_count - 1][1] > last_indexed:
             time_count -= 1
         if (count, time_count) != (len(offsets), len(times)):
-            self._written = None
+            self._entry_counts_on_disk = None
         offsets.truncate(count)
         times.truncate(time_count)
-        if count and self._follow(offsets[count - 1]) is None:
+        if count and self._header_for_entry(offsets[count - 1]) is None:
             return False
         if not count:
-            return True  # they are made from the start
+            return True  # the indexes will be built from the first batch
         return bool(time_count) and self._time_entry_fits(times[time_count - 1])
 
     def _complete_entries(self) -> int:
@@ -502,7 +501,7 @@ class Segment:
         if len(times):
             self._max_timestamp, relative = times[len(times) - 1]
             self._offset_of_max_timestamp = self.base_offset + relative
-        self.index_bytes = _larger(offsets, times)
+        self.index_bytes = _larger_size(offsets, times)
         end = self.size
         indexed = offsets[len(offsets) - 1][1] if len(offsets) else None
         start, next_offset = self._start_for(self.base_offset + RELATIVE_MAX)
@@ -540,13 +539,13 @@ class Segment:
             if number < 0:
                 return 0, self.base_offset
             entry = entries[number]
-            header = self._follow(entry)
+            header = self._header_for_entry(entry)
             if header is not None:
                 return entry[1], header.base_offset
             self.rebuild_indexes()
         raise AssertionError("a rebuilt index does not fit its segment")
 
-    def _follow(self, entry: tuple[int, int]) -> BatchHeader | None:
+    def _header_for_entry(self, entry: tuple[int, int]) -> BatchHeader | None:
         """Return the header of the batch that an offset entry points to, or None if the entry is wrong."""
         relative, position = entry
         header = self._header_at(position)
@@ -583,6 +582,6 @@ class Segment:
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)
 
 
-def _larger(offsets: Entries, times: Entries) -> int:
+def _larger_size(offsets: Entries, times: Entries) -> int:
     """Return the size of the larger of the two indexes."""
     return max(offsets.size_bytes, times.size_bytes)

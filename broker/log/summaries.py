@@ -59,10 +59,10 @@ def parse_summaries(content: bytes, broker_epoch: int) -> dict[TopicPartition, L
     """Parse the summaries of the shutdown under `broker_epoch`. Raises ValueError for another epoch or format."""
     checksum, _, body = content.partition(b"\n")
     if checksum != b"%08x" % crc32c(body):
-        raise ValueError("the checksum does not fit")
+        raise ValueError("the checksum does not match")
     first, *lines = body.split(b"\n")
     if json.loads(first) != [_VERSION, broker_epoch]:
-        raise ValueError("of another version, or another stop")
+        raise ValueError("the summaries are from another version or another shutdown")
     summaries = {}
     # One call for all lines is several times as fast as one for each.
     for topic, number, topic_id, end, epochs, segments, active, has_producers in json.loads(b"[%s]" % b",".join(lines)):

@@ -23,7 +23,7 @@ RECORD_ERRORS_MAX: Final = 64
 _CODECS: Final = tuple(CompressionType)
 _CODEC_MAX: Final = len(_CODECS) - 1
 #: The batch attributes that the producer sets.
-_PRODUCERS_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
+_PRODUCER_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
 
 
 class AppendOrigin(Enum):
@@ -78,7 +78,7 @@ def check_batches(
             raise KafkaError(ErrorCode.INVALID_RECORD, f"{size - header.size} bytes follow the only allowed batch")
         batches = list(batch.iterate_batches(buffer))
     for position, header in batches:
-        _check_whole(buffer, position, header, config, origin)
+        _check_offset_size_and_crc(buffer, position, header, config, origin)
     if size > config.segment_bytes:
         raise KafkaError(
             ErrorCode.RECORD_LIST_TOO_LARGE, f"{size} bytes do not fit a segment of {config.segment_bytes}"
@@ -87,31 +87,31 @@ def check_batches(
     checked: list[tuple[int, BatchHeader]] = []
     payloads: list[Buffer] = []
     # One limit for all batches, so that a burst takes no more memory than a single batch may.
-    room = DECOMPRESSED_SIZE_MAX
+    remaining_bytes = DECOMPRESSED_SIZE_MAX
     for position, header in batches:
         _check_header(header, config, origin)
         payload: Buffer = batch.records_of(buffer, header, position)
         if header.attributes & batch.COMPRESSION_MASK:
-            payload = _decompress(header, payload, room)
-            room -= len(payload)
+            payload = _decompress(header, payload, remaining_bytes)
+            remaining_bytes -= len(payload)
         payloads.append(payload)
         max_timestamp = header.max_timestamp
         if not header.attributes & batch.CONTROL_BIT:
             max_timestamp = _check_records(payload, header, config, now_ms)
         checked.append((position, _correct_header(buffer, position, header, config, max_timestamp, append_time)))
-    if config.compression_type is not None and _recompresses(checked, config.compression_type):
+    if config.compression_type is not None and _needs_recompression(checked, config.compression_type):
         buffer, checked = _recompress(buffer, checked, payloads, config)
     return CheckedBatches(buffer, checked, append_time)
 
 
-def _check_whole(
+def _check_offset_size_and_crc(
     buffer: bytearray | memoryview, position: int, header: BatchHeader, config: LogConfig, origin: AppendOrigin
 ) -> None:
     if header.base_offset != 0 and origin is not AppendOrigin.COORDINATOR:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
     if header.batch_length + batch.LOG_OVERHEAD > config.max_message_bytes:
         raise KafkaError(
-            ErrorCode.MESSAGE_TOO_LARGE, f"a batch of {header.size} bytes, {config.max_message_bytes} are allowed"
+            ErrorCode.MESSAGE_TOO_LARGE, f"the batch has {header.size} bytes; at most {config.max_message_bytes} are allowed"
         )
     if not batch.checksum_matches(buffer, header, position):
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the checksum of the batch at byte {position} does not match")
@@ -136,7 +136,7 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
             f"base sequence {header.base_sequence} with producer id {header.producer_id}",
         )
     if attributes & batch.LOG_APPEND_TIME_BIT and config.message_timestamp_type is TimestampType.LOG_APPEND_TIME:
-        reason = "a producer must not say that its timestamps are append times"
+        reason = "a producer must not set the timestamp type to LogAppendTime"
         errors = tuple(RecordError(index, reason) for index in range(min(header.record_count, RECORD_ERRORS_MAX)))
         raise RecordsRejected(ErrorCode.INVALID_TIMESTAMP, reason, errors)
 
@@ -161,13 +161,13 @@ def _check_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_
     if earliest < -LONG_MAX or latest > LONG_MAX:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"timestamps from {earliest} to {latest} do not fit 64 bits")
     if (not all_keyed and config.compacted) or (
-        config.message_timestamp_type is TimestampType.CREATE_TIME and not _is_timely(earliest, latest, config, now_ms)
+        config.message_timestamp_type is TimestampType.CREATE_TIME and not _is_in_time_range(earliest, latest, config, now_ms)
     ):
         _reject_records(payload, header, config, now_ms)
     return latest
 
 
-def _is_timely(earliest: int, latest: int, config: LogConfig, now_ms: int) -> bool:
+def _is_in_time_range(earliest: int, latest: int, config: LogConfig, now_ms: int) -> bool:
     return (
         now_ms - earliest <= config.message_timestamp_before_max_ms
         and latest - now_ms <= config.message_timestamp_after_max_ms
@@ -177,7 +177,7 @@ def _is_timely(earliest: int, latest: int, config: LogConfig, now_ms: int) -> bo
 def _reject_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_ms: int) -> None:
     """Raise RecordsRejected for the invalid records, if there are any."""
     keyless: list[RecordError] = []
-    untimely: list[RecordError] = []
+    out_of_range: list[RecordError] = []
     create_time = config.message_timestamp_type is TimestampType.CREATE_TIME
     for index, shape in enumerate(iterate_shapes(payload, header.record_count)):
         if config.compacted and not shape.has_key and len(keyless) < RECORD_ERRORS_MAX:
@@ -186,14 +186,14 @@ def _reject_records(payload: Buffer, header: BatchHeader, config: LogConfig, now
         if (
             create_time
             and timestamp != batch.NO_TIMESTAMP
-            and not _is_timely(timestamp, timestamp, config, now_ms)
-            and len(untimely) < RECORD_ERRORS_MAX
+            and not _is_in_time_range(timestamp, timestamp, config, now_ms)
+            and len(out_of_range) < RECORD_ERRORS_MAX
         ):
-            untimely.append(RecordError(index, f"Timestamp {timestamp} is out of range at {now_ms}"))
+            out_of_range.append(RecordError(index, f"Timestamp {timestamp} is out of range at {now_ms}"))
     if keyless:
         raise RecordsRejected(ErrorCode.INVALID_RECORD, "records of a compacted topic need a key", tuple(keyless))
-    if untimely:
-        raise RecordsRejected(ErrorCode.INVALID_TIMESTAMP, "timestamps are out of range", tuple(untimely))
+    if out_of_range:
+        raise RecordsRejected(ErrorCode.INVALID_TIMESTAMP, "timestamps are out of range", tuple(out_of_range))
 
 
 def _correct_header(
@@ -205,19 +205,19 @@ def _correct_header(
     append_time: int,
 ) -> BatchHeader:
     """Return the header that the log must store, and write it to the buffer if it differs."""
-    producers = header.attributes & _PRODUCERS_ATTRIBUTES
-    attributes = producers
+    producer_attributes = header.attributes & _PRODUCER_ATTRIBUTES
+    attributes = producer_attributes
     if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME:
         attributes |= batch.LOG_APPEND_TIME_BIT
         max_timestamp = append_time
     if attributes == header.attributes and max_timestamp == header.max_timestamp:
         return header
-    header = header._replace(attributes=producers)
+    header = header._replace(attributes=producer_attributes)
     batch.set_timestamp(buffer, header, config.message_timestamp_type, max_timestamp, position)
     return batch.parse_header(buffer, position)
 
 
-def _recompresses(batches: list[tuple[int, BatchHeader]], target: CompressionType) -> bool:
+def _needs_recompression(batches: list[tuple[int, BatchHeader]], target: CompressionType) -> bool:
     return any(header.compression != target and not header.is_control for _, header in batches)
 
 
@@ -242,6 +242,6 @@ def _recompress(
         if header.size > config.max_message_bytes:
             raise KafkaError(
                 ErrorCode.MESSAGE_TOO_LARGE,
-                f"a batch of {header.size} bytes after compression, {config.max_message_bytes} are allowed",
+                f"the batch has {header.size} bytes after compression; at most {config.max_message_bytes} are allowed",
             )
     return out, recompressed

@@ -14,7 +14,7 @@ from broker.log.partition_log import FlushPlan, PartitionLog
 from broker.replication.partition import Partition
 from cluster.seams import Disk, File
 
-#: Logs that are synced at the same time.
+#: Maximum number of concurrent syncs.
 CONCURRENT_SYNCS = 8
 
 
@@ -40,19 +40,19 @@ class Flusher:
 
     async def flush_log(self, log: PartitionLog) -> None:
         """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
-        wanted = log.log_end_offset
-        turns = self._locks.setdefault(log, _SyncLock())
-        turns.count += 1
+        target_offset = log.log_end_offset
+        sync_lock = self._locks.setdefault(log, _SyncLock())
+        sync_lock.count += 1
         try:
-            async with turns.lock:
+            async with sync_lock.lock:
                 # Another task's sync may have covered these records while this one waited.
-                if log.recovery_point < wanted:
+                if log.recovery_point < target_offset:
                     async with self._slots:
                         if not log.closed:
                             await self._execute(log, log.flush_plan())
         finally:
-            turns.count -= 1
-            if not turns.count:
+            sync_lock.count -= 1
+            if not sync_lock.count:
                 del self._locks[log]
 
     async def _execute(self, log: PartitionLog, plan: FlushPlan) -> None:
@@ -65,9 +65,7 @@ class Flusher:
         log.mark_flushed(plan)
 
     async def sync(self, files: Sequence[File], paths: Sequence[str], folders: Sequence[str]) -> None:
-        """Sync the open `files`, then the files at `paths` that exist, then the directories `folders`. Raises
-        OSError.
-        """
+        """Sync the open `files`, the files at `paths` that exist, and `directories`, in order. Raises OSError."""
         for file in files:
             await file.sync_async()
         for path in paths:

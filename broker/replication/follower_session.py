@@ -27,7 +27,7 @@ RETRY_MS = 50
 
 
 @dataclass(frozen=True, slots=True)
-class _Followed:
+class _Subscription:
     """One subscription."""
 
     handle: int
@@ -36,10 +36,10 @@ class _Followed:
 
 
 class FollowerSession:
-    """`wake` is called when `next_frame` or `take_unsynced` has something to return.
+    """The subscriptions on one stream. Calls `wake` when `next_frame` or `take_unsynced` has something to return.
 
-    `retry_later(key)` must call `follow` after a delay. So must `on_bad_batches(partition, error)`, which reports
-    batches that are damaged or do not continue the log.
+    `retry_later(key)` must call `follow` after a delay. `on_bad_batches(partition, error)` reports batches that are
+    corrupt or do not continue the log, and must also call `follow` after a delay.
     """
 
     def __init__(
@@ -57,8 +57,8 @@ class FollowerSession:
         self._retry_later = retry_later
         self._on_bad_batches = on_bad_batches
         self._next_handle = 1
-        self._by_handle: dict[int, _Followed] = {}
-        self._by_key: dict[TopicIdPartition, _Followed] = {}
+        self._by_handle: dict[int, _Subscription] = {}
+        self._by_key: dict[TopicIdPartition, _Subscription] = {}
         self._hello: Hello | None = Hello(
             broker_id=broker_id, broker_epoch=broker_epoch, echoes=True, reads_short_frames=True
         )
@@ -68,28 +68,28 @@ class FollowerSession:
         self._unsubscribe: list[int] = []
         #: The pending acknowledgements: the end offset for each handle.
         self._acknowledge: dict[int, int] = {}
-        #: The echo number to send back to the leader, or 0.
+        #: The number of the leader's last echo request (a leadership check) to send back, or 0.
         self._echo = 0
         #: Partitions with group commit that have appended records and wait for a sync.
-        self._unsynced: dict[int, _Followed] = {}
+        self._unsynced: dict[int, _Subscription] = {}
 
     def follow(self, partition: Partition) -> None:
         """Subscribe, or subscribe again after the role changed."""
         role = partition.role
         if not isinstance(role, FollowerRole) or role.leader != self.leader_id:
             return
-        known = self._by_key.get(partition.key)
-        if known is not None and known.leader_epoch == role.leader_epoch:
+        existing = self._by_key.get(partition.key)
+        if existing is not None and existing.leader_epoch == role.leader_epoch:
             return
         self.unfollow(partition.key)
-        followed = _Followed(self._next_handle, partition, role.leader_epoch)
+        subscription = _Subscription(self._next_handle, partition, role.leader_epoch)
         self._next_handle += 1
-        self._by_handle[followed.handle] = followed
-        self._by_key[partition.key] = followed
+        self._by_handle[subscription.handle] = subscription
+        self._by_key[partition.key] = subscription
         log = partition.log
         self._subscribe.append(
             Subscribe(
-                handle=followed.handle,
+                handle=subscription.handle,
                 topic_id=partition.topic_id,
                 partition=partition.partition,
                 leader_epoch=role.leader_epoch,
@@ -99,18 +99,18 @@ class FollowerSession:
             )
         )
         if partition.counted_end_offset < log.log_end_offset:
-            self._unsynced[followed.handle] = followed
+            self._unsynced[subscription.handle] = subscription
         self._wake()
 
     def unfollow(self, key: TopicIdPartition) -> None:
-        followed = self._by_key.pop(key, None)
-        if followed is None:
+        subscription = self._by_key.pop(key, None)
+        if subscription is None:
             return
-        self._forget(followed)
+        self._forget(subscription)
         before = len(self._subscribe)
-        self._subscribe = [request for request in self._subscribe if request.handle != followed.handle]
+        self._subscribe = [request for request in self._subscribe if request.handle != subscription.handle]
         if len(self._subscribe) == before:
-            self._unsubscribe.append(followed.handle)
+            self._unsubscribe.append(subscription.handle)
             self._wake()
 
     @property
@@ -133,12 +133,12 @@ class FollowerSession:
 
     def _on_parts(self, parts: list[PartitionPart]) -> None:
         for handle, high_watermark, log_start, batches in parts:
-            followed = self._by_handle.get(handle)
-            if followed is not None and self._is_current(followed):
-                self._append(followed, batches, high_watermark, log_start)
+            subscription = self._by_handle.get(handle)
+            if subscription is not None and self._is_current(subscription):
+                self._append(subscription, batches, high_watermark, log_start)
 
-    def _append(self, followed: _Followed, batches: memoryview, high_watermark: int, log_start: int) -> None:
-        partition = followed.partition
+    def _append(self, subscription: _Subscription, batches: memoryview, high_watermark: int, log_start: int) -> None:
+        partition = subscription.partition
         try:
             partition.append_from_leader(batches, high_watermark, log_start)
         except KafkaError as error:
@@ -147,7 +147,7 @@ class FollowerSession:
             self._on_bad_batches(partition, error)
             return
         if len(batches):
-            self._owe_acknowledgement(followed)
+            self._schedule_acknowledgement(subscription)
 
     def next_frame(self) -> bytes | None:
         """Return a frame with everything that is pending, or None."""
@@ -172,56 +172,56 @@ class FollowerSession:
     def take_unsynced(self) -> list[Partition]:
         """Return the partitions that must be synced before they are acknowledged. Call `on_synced` afterwards."""
         unsynced, self._unsynced = self._unsynced, {}
-        return [followed.partition for followed in unsynced.values()]
+        return [subscription.partition for subscription in unsynced.values()]
 
     def on_synced(self, partitions: list[Partition]) -> None:
         for partition in partitions:
-            followed = self._by_key.get(partition.key)
-            if followed is not None and self._is_current(followed):
-                self._acknowledge[followed.handle] = partition.counted_end_offset
+            subscription = self._by_key.get(partition.key)
+            if subscription is not None and self._is_current(subscription):
+                self._acknowledge[subscription.handle] = partition.counted_end_offset
         if self._acknowledge:
             self._wake()
 
-    def _owe_acknowledgement(self, followed: _Followed) -> None:
-        if followed.partition.config.group_commit:
-            self._unsynced[followed.handle] = followed
+    def _schedule_acknowledgement(self, subscription: _Subscription) -> None:
+        if subscription.partition.config.group_commit:
+            self._unsynced[subscription.handle] = subscription
         else:
-            self._acknowledge[followed.handle] = followed.partition.log.log_end_offset
+            self._acknowledge[subscription.handle] = subscription.partition.log.log_end_offset
 
     @staticmethod
-    def _is_current(followed: _Followed) -> bool:
-        role = followed.partition.role
-        return isinstance(role, FollowerRole) and role.leader_epoch == followed.leader_epoch
+    def _is_current(subscription: _Subscription) -> bool:
+        role = subscription.partition.role
+        return isinstance(role, FollowerRole) and role.leader_epoch == subscription.leader_epoch
 
-    def _forget(self, followed: _Followed) -> None:
-        self._by_handle.pop(followed.handle, None)
-        self._acknowledge.pop(followed.handle, None)
-        self._unsynced.pop(followed.handle, None)
+    def _forget(self, subscription: _Subscription) -> None:
+        self._by_handle.pop(subscription.handle, None)
+        self._acknowledge.pop(subscription.handle, None)
+        self._unsynced.pop(subscription.handle, None)
 
     def _on_refusal(self, refusal: Refusal) -> None:
-        followed = self._by_handle.get(refusal.handle)
-        if followed is None:
+        subscription = self._by_handle.get(refusal.handle)
+        if subscription is None:
             return
-        partition = followed.partition
-        self._forget(followed)
+        partition = subscription.partition
+        self._forget(subscription)
         del self._by_key[partition.key]
-        if not self._is_current(followed):
+        if not self._is_current(subscription):
             return
         if refusal.diverging and partition.log.latest_epoch >= 0:
-            partition.truncate(_known(_truncation_offset(partition, refusal)))
+            partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            partition.start_over(_known(start))
+            partition.start_over(_checked_offset(start))
             self.follow(partition)
         else:
             self._retry_later(partition.key)
 
 
-def _known(offset: int) -> int:
+def _checked_offset(offset: int) -> int:
     """Return the truncation offset `offset`. Raises FrameError if the leader did not send one."""
     if offset < 0:
-        raise FrameError("a refusal that does not say where the log is to be cut")
+        raise FrameError("the leader rejected a subscription without a truncation offset")
     return offset
 
 

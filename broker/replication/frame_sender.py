@@ -10,10 +10,10 @@ Frame = bytes | Sequence[Payload]
 
 
 class FrameSender:
-    """`next_frame` returns the pending frame or None. Call `wake` when there may be a new one.
+    """Sends frames on `stream`. `next_frame` returns the pending frame or None; call `wake` when there may be one.
 
-    The frame is built and sent in the next event loop iteration, so it includes everything that arose until then. The
-    task that executes `run` is only involved when the stream's send window is full.
+    The frame is built and sent in the next event loop iteration, so it includes everything queued until then. The task
+    that executes `run` is only involved when the stream's send window is full.
     """
 
     def __init__(self, stream: Stream, next_frame: Callable[[], Frame | None]) -> None:
@@ -22,38 +22,38 @@ class FrameSender:
         self._loop = asyncio.get_running_loop()
         self._is_woken = False
         #: The frame that the task must send, or the error that it must raise.
-        self._left: Frame | Exception | None = None
-        self._has_left = Wakeup()
+        self._pending: Frame | Exception | None = None
+        self._has_pending = Wakeup()
 
     def wake(self) -> None:
         if not self._is_woken:
             self._is_woken = True
-            self._loop.call_soon(self._send_at_once)
+            self._loop.call_soon(self._send_now)
 
-    def _send_at_once(self) -> None:
-        if self._left is not None:
+    def _send_now(self) -> None:
+        if self._pending is not None:
             # `run` sends the next frame when it has finished with this one.
             return
         self._is_woken = False
         try:
             frame = self._next_frame()
         except Exception as error:
-            self._left = error
+            self._pending = error
         else:
             if frame is None or (isinstance(frame, bytes) and self._stream.send_at_once(frame)):
                 return
-            self._left = frame
-        self._has_left.set()
+            self._pending = frame
+        self._has_pending.set()
 
     async def run(self) -> None:
         """Send until the stream ends. Raises StreamBroken, and the errors of `next_frame`."""
         while True:
-            await self._has_left.wait()
-            left = self._left
-            if isinstance(left, Exception):
-                raise left
-            if left is not None:
-                await (self._stream.send(left) if isinstance(left, bytes) else self._stream.send_pieces(left))
-            self._left = None
+            await self._has_pending.wait()
+            pending = self._pending
+            if isinstance(pending, Exception):
+                raise pending
+            if pending is not None:
+                await (self._stream.send(pending) if isinstance(pending, bytes) else self._stream.send_pieces(pending))
+            self._pending = None
             if self._is_woken:
-                self._send_at_once()
+                self._send_now()

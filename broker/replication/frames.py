@@ -16,7 +16,7 @@ FOLLOW_METHOD = "replication.Replication/Follow"
 
 _LENGTH: Final = Struct(">I")
 _LENGTH_SIZE: Final = 4
-#: Set in the first number of a short frame.
+#: The flag in the first four bytes that marks a short frame, which has fixed-size rows instead of protobuf.
 _SHORT: Final = 1 << 31
 _LEADER_ROW: Final = Struct(">IqqI")
 _LEADER_ROW_SIZE: Final = 24
@@ -26,7 +26,7 @@ _FOLLOWER_ROW_SIZE: Final = 12
 _Header = TypeVar("_Header", bound=Message)
 #: One partition in a leader's frame: handle, high watermark, log start offset, and a view of its batches.
 PartitionPart = tuple[int, int, int, memoryview]
-#: The same, with the length of the batches instead of the view.
+#: Like `PartitionPart`, but with the length of the batches instead of the view.
 LeaderRow = tuple[int, int, int, int]
 #: A handle, and the follower's end offset for that partition.
 Acknowledgement = tuple[int, int]
@@ -42,10 +42,10 @@ def encode_frame(header: Message, payload: Sequence[Buffer] = ()) -> bytes:
 
 
 def decode_follower_frame(frame: Buffer) -> FollowerFrame:
-    """Raises FrameError."""
+    """Decode a follower's protobuf frame. Raises FrameError."""
     header, payload = _split(frame, FollowerFrame)
     if payload or len(header.ack_handles) != len(header.ack_offsets):
-        raise FrameError("a follower frame with a payload, or with acknowledgements that do not pair up")
+        raise FrameError("a follower frame has a payload, or unequal numbers of ack handles and offsets")
     return header
 
 
@@ -65,7 +65,7 @@ def decode_leader_frame(frame: Buffer) -> tuple[LeaderFrame, list[PartitionPart]
     try:
         rows = list(zip(header.handles, header.high_watermarks, header.log_start_offsets, header.lengths, strict=True))
     except ValueError:
-        raise FrameError("a leader frame whose columns differ in length") from None
+        raise FrameError("the per-partition lists of a leader frame differ in length") from None
     return header, _with_batches(rows, payload, 0)
 
 
@@ -83,7 +83,7 @@ def encode_short_leader_header(rows: list[LeaderRow]) -> bytes:
 
 
 def decode_short_leader_frame(frame: Buffer) -> list[PartitionPart]:
-    """Raises FrameError."""
+    """Return the parts of all partitions in a leader's short frame. Raises FrameError."""
     end = _end_of_rows(frame, _LEADER_ROW_SIZE)
     rows = [_LEADER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _LEADER_ROW_SIZE)]
     return _with_batches(rows, memoryview(frame), end)
@@ -97,10 +97,10 @@ def encode_short_follower_frame(offsets_by_handle: dict[int, int]) -> bytes:
 
 
 def decode_short_follower_frame(frame: Buffer) -> list[Acknowledgement]:
-    """Raises FrameError."""
+    """Return the acknowledgements in a follower's short frame. Raises FrameError."""
     end = _end_of_rows(frame, _FOLLOWER_ROW_SIZE)
     if end != len(frame):
-        raise FrameError("a follower frame with a payload")
+        raise FrameError("a follower frame must not have a payload")
     return [_FOLLOWER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _FOLLOWER_ROW_SIZE)]
 
 
@@ -109,30 +109,30 @@ def _end_of_rows(frame: Buffer, row_size: int) -> int:
     count = first ^ _SHORT
     end = _LENGTH_SIZE + count * row_size
     if end > len(frame):
-        raise FrameError(f"{count} rows in a frame of {len(frame)} bytes")
+        raise FrameError(f"{count} rows do not fit in a frame of {len(frame)} bytes")
     return end
 
 
 def _with_batches(rows: list[LeaderRow], view: memoryview, start: int) -> list[PartitionPart]:
-    """The batches must fill `view` from `start` on."""
+    """Pair each row with its batches, which must exactly fill `view` from `start` on."""
     parts = []
     position = start
     for handle, high_watermark, log_start, length in rows:
         parts.append((handle, high_watermark, log_start, view[position : position + length]))
         position += length
     if position != len(view):
-        raise FrameError(f"a leader frame with {len(view) - start} bytes of batches announced {position - start}")
+        raise FrameError(f"a leader frame has {len(view) - start} bytes of batches, but announced {position - start}")
     return parts
 
 
 def _split(frame: Buffer, kind: type[_Header]) -> tuple[_Header, memoryview]:
     view = memoryview(frame)
     if len(view) < _LENGTH_SIZE:
-        raise FrameError(f"a frame of {len(view)} bytes")
+        raise FrameError(f"a frame of {len(view)} bytes is too short")
     (length,) = _LENGTH.unpack_from(view)
     end = _LENGTH_SIZE + length
     if end > len(view):
-        raise FrameError(f"a header of {length} bytes in a frame of {len(view)}")
+        raise FrameError(f"a header of {length} bytes does not fit in a frame of {len(view)}")
     try:
         return kind.FromString(bytes(view[_LENGTH_SIZE:end])), view[end:]
     except DecodeError as error:

@@ -12,9 +12,7 @@ RETRY_MS = 1000
 
 
 class GroupCommit:
-    """Appends that arrive during one round of syncs share the next. Each round completes the requests that waited for
-    it.
-    """
+    """Syncs logs in rounds. All appends that arrive during one round share the next."""
 
     def __init__(self, flusher: Flusher, clock: Clock, on_storage_error: Callable[[OSError], None]) -> None:
         self._flusher = flusher

@@ -19,10 +19,10 @@ log = logging.getLogger(__name__)
 TICK_MS = 50
 #: A pass over thousands of partitions takes several ticks. After a pass, sleep this many times its duration.
 SLEEP_FACTOR = 9
-#: Partitions in one command.
+#: Maximum number of partitions per command.
 CHANGES_MAX = 1000
-#: Effectively infinite: a change keeps its one command until there is a response. A second command for the same change
-#: could be rejected while the delayed first one still succeeds, and the leader would then ignore an ISR member.
+#: Effectively infinite, so that each ISR change is sent in only one command. A second command for the same change could
+#: be rejected while the delayed first one still succeeds, and the leader would then ignore an ISR member.
 SUBMIT_TIMEOUT_MS = 24 * 3600 * 1000
 #: How many changes of one command are logged individually. Logging thousands would stall the broker.
 CHANGES_LOGGED_MAX = 100
@@ -38,26 +38,26 @@ class IsrUpdater:
         self._clock = clock
 
     async def run(self) -> None:
-        began_ms = self._clock.now_ms()
+        start_ms = self._clock.now_ms()
         while True:
-            began_ms = await self._sleep_after_work(began_ms)
+            start_ms = await self._sleep_after_work(start_ms)
             proposals = self._decide()
             if proposals:
                 await self._propose(proposals)
                 # More changes may be pending than fit in one command.
-                began_ms = self._clock.now_ms()
+                start_ms = self._clock.now_ms()
 
     async def watch_time(self) -> None:
         """Time out waiting produce requests, and detect disconnected followers."""
-        began_ms = self._clock.now_ms()
+        start_ms = self._clock.now_ms()
         while True:
-            began_ms = await self._sleep_after_work(began_ms)
-            self._replicas.active_partitions.tick(began_ms)
+            start_ms = await self._sleep_after_work(start_ms)
+            self._replicas.active_partitions.tick(start_ms)
 
-    async def _sleep_after_work(self, began_ms: int) -> int:
-        """Sleep in proportion to the work that began at `began_ms`, and return the time afterwards."""
-        took_ms = self._clock.now_ms() - began_ms
-        await self._clock.sleep_ms(max(TICK_MS, SLEEP_FACTOR * took_ms))
+    async def _sleep_after_work(self, start_ms: int) -> int:
+        """Sleep in proportion to the work that began at `start_ms`, and return the time afterwards."""
+        elapsed_ms = self._clock.now_ms() - start_ms
+        await self._clock.sleep_ms(max(TICK_MS, SLEEP_FACTOR * elapsed_ms))
         return self._clock.now_ms()
 
     def _decide(self) -> list[tuple[Partition, PartitionAlteration]]:
@@ -75,9 +75,7 @@ class IsrUpdater:
         return proposals
 
     async def _propose(self, proposals: list[tuple[Partition, PartitionAlteration]]) -> None:
-        """Send the proposals once. Those without a response are proposed again, and the maximal ISR applies
-        meanwhile.
-        """
+        """Send the proposals once. Any that get no response stay pending and are proposed again."""
         command = AlterPartitions(
             broker_id=self._broker_id,
             broker_epoch=self._replicas.broker_epoch,
@@ -86,16 +84,16 @@ class IsrUpdater:
         try:
             result = await self._controller.submit(command, SUBMIT_TIMEOUT_MS)
         except KafkaError as error:
-            log.warning("%d changes of the ISR are not decided yet: %s", len(proposals), error)
+            log.warning("%d ISR changes are still pending: %s", len(proposals), error)
             await self._clock.sleep_ms(RETRY_MS)
             return
-        for (partition, proposal), answer in zip(proposals, result.partitions, strict=True):
-            partition.on_isr_answer(proposal, answer)
-        for (partition, proposal), answer in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
+        for (partition, proposal), response in zip(proposals, result.partitions, strict=True):
+            partition.on_isr_answer(proposal, response)
+        for (partition, proposal), response in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
             isr = [member.broker_id for member in proposal.isr]
-            log.info("%s-%d: ISR %s proposed, %s", partition.topic, partition.partition, isr, answer.error_code.name)
+            log.info("%s-%d: ISR %s proposed, %s", partition.topic, partition.partition, isr, response.error_code.name)
         if len(proposals) > CHANGES_LOGGED_MAX:
-            log.info("%d more changes of the ISR are decided", len(proposals) - CHANGES_LOGGED_MAX)
+            log.info("the controller responded to %d more ISR changes", len(proposals) - CHANGES_LOGGED_MAX)
 
 
 def _joinable(image: MetadataImage, broker_id: int, broker_epoch: int) -> bool:

@@ -28,7 +28,7 @@ from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
 from cluster.seams import Buffer, Payload
 
-#: Partitions that one follower may follow on one stream.
+#: Maximum number of partitions that a follower may subscribe to on one stream.
 SUBSCRIPTIONS_MAX = 100_000
 #: A throttled subscription is checked again after at most this time, as the rate may change.
 PAUSE_MS_MAX = 1000
@@ -89,7 +89,7 @@ class Subscription:
         self.session.on_role_change(self)
 
     def ask_echo(self) -> int:
-        """Ask the follower to confirm that it still follows this leader.
+        """Send an echo request, which asks the follower to confirm that it still follows this leader.
 
         Returns the number that `Partition.on_echo` will be called with, or 0 for a follower of an earlier release,
         which cannot confirm.
@@ -117,7 +117,7 @@ class LeaderSession:
 
     `find` returns the local replica of a partition. `wake` is called when `next_frame` has a frame. `wake_later` is
     called when the frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame.
-    `wake_after` must call `on_pause_end` after the given milliseconds. `shares` returns the throttles for an
+    `wake_after` must call `on_pause_end` after the given milliseconds. `throttles` returns the throttles for an
     out-of-sync follower of a partition. `on_failure` is called when a log cannot be read while it is being sent.
     """
 
@@ -131,7 +131,7 @@ class LeaderSession:
         wake: Callable[[], None],
         wake_later: Callable[[], None],
         wake_after: Callable[[float], object],
-        shares: Callable[[str, int, int], tuple[TokenBucket, ...]],
+        throttles: Callable[[str, int, int], tuple[TokenBucket, ...]],
         on_failure: Callable[[OSError], None],
     ) -> None:
         self._on_failure = on_failure
@@ -142,26 +142,26 @@ class LeaderSession:
         self._wake = wake
         self._wake_later = wake_later
         self._wake_after = wake_after
-        self._shares = shares
+        self._throttles = throttles
         self._subscriptions: dict[int, Subscription] = {}
         #: The capabilities from the follower's Hello. A follower of an earlier release may have neither.
-        self._echoes = False
+        self._supports_echo = False
         self._reads_short_frames = False
         #: The latest echo number, and whether it still has to be sent.
         self._echo = 0
         self._echo_due = False
         #: The subscriptions that wait for an echo, by ascending number.
-        self._asked: deque[tuple[int, Subscription]] = deque()
+        self._awaiting_echo: deque[tuple[int, Subscription]] = deque()
         self._queue: deque[Subscription] = deque()
         self._refusals: list[Refusal] = []
         #: When the timer set with `wake_after` fires.
-        self._resumes_ms = 0.0
+        self._resume_at_ms = 0.0
         #: Bytes sent but not yet acknowledged. No records are sent while this is at or above the limit.
         self._in_flight_bytes = 0
         #: `_awaits_acknowledgement`: the last frame with records was small and is not acknowledged yet.
-        #: `_records_wait`: new records are being held back until that acknowledgement.
+        #: `_is_holding_records`: new records are being held back until that acknowledgement.
         self._awaits_acknowledgement = False
-        self._records_wait = False
+        self._is_holding_records = False
         #: Whether the frame being built has records that the follower acknowledges only after a sync.
         self._needs_sync = False
 
@@ -173,51 +173,49 @@ class LeaderSession:
             self.on_frame(decode_follower_frame(frame), now_ms)
 
     def on_frame(self, frame: FollowerFrame, now_ms: int) -> None:
-        """Handle a protobuf frame. Raises FrameError if the follower breaks the protocol or does not read its
-        refusals.
-        """
+        """Handle a protobuf frame. Raises FrameError if the follower violates the protocol or has stopped reading."""
         if len(self._refusals) > self._limits.refusals:
             raise FrameError(f"the follower has not read {len(self._refusals)} refusals")
-        self._echoes |= frame.hello.echoes
+        self._supports_echo |= frame.hello.echoes
         self._reads_short_frames |= frame.hello.reads_short_frames
         for handle in frame.unsubscribe:
             self._end(handle, now_ms)
         for request in frame.subscribe:
             self._subscribe(request, now_ms)
         self._on_acknowledgements(list(zip(frame.ack_handles, frame.ack_offsets, strict=True)), now_ms)
-        while self._asked and self._asked[0][0] <= frame.echo:
-            number, subscription = self._asked.popleft()
+        while self._awaiting_echo and self._awaiting_echo[0][0] <= frame.echo:
+            number, subscription = self._awaiting_echo.popleft()
             if subscription.handle in self._subscriptions:
                 subscription.partition.on_echo(self.broker_id, number)
 
     def close(self, now_ms: int) -> None:
-        """The stream ended."""
+        """End all subscriptions, because the stream has ended."""
         for handle in tuple(self._subscriptions):
             self._end(handle, now_ms)
 
     def ask_echo(self, subscription: Subscription) -> int:
         """See `Subscription.ask_echo`."""
-        if not self._echoes:
+        if not self._supports_echo:
             return 0
         if not self._echo_due:
             self._echo += 1
             self._echo_due = True
             self._wake()
-        self._asked.append((self._echo, subscription))
+        self._awaiting_echo.append((self._echo, subscription))
         return self._echo
 
-    def _resume(self, now_ms: int, pause_ms: float) -> None:
+    def _schedule_resume(self, now_ms: int, pause_ms: float) -> None:
         """Check the throttled subscriptions after `pause_ms`. One timer serves all of them, at the earliest time."""
-        if not now_ms < self._resumes_ms <= now_ms + pause_ms:
-            self._resumes_ms = now_ms + pause_ms
+        if not now_ms < self._resume_at_ms <= now_ms + pause_ms:
+            self._resume_at_ms = now_ms + pause_ms
             self._wake_after(pause_ms)
 
     def on_pause_end(self) -> None:
         """Handle a timer that was set with `wake_after`.
 
-        The timer may fire slightly early. Clearing `_resumes_ms` lets `_resume` set a new one for the remaining time.
+        The timer may fire slightly early. Clearing `_resume_at_ms` lets `_schedule_resume` set a new one for the remaining time.
         """
-        self._resumes_ms = 0.0
+        self._resume_at_ms = 0.0
         self._wake()
 
     # Called by `Subscription`.
@@ -228,8 +226,8 @@ class LeaderSession:
             self._queue.append(subscription)
         if not self._awaits_acknowledgement:
             self._wake()
-        elif not self._records_wait:
-            self._records_wait = True
+        elif not self._is_holding_records:
+            self._is_holding_records = True
             self._wake_later()
 
     def enqueue_offsets(self, subscription: Subscription) -> None:
@@ -239,28 +237,28 @@ class LeaderSession:
 
     def on_role_change(self, subscription: Subscription) -> None:
         self._drop(subscription.handle)
-        self._refuse(subscription.handle, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        self._reject(subscription.handle, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     # Subscribing.
 
     def _subscribe(self, request: Subscribe, now_ms: int) -> None:
         if request.handle in self._subscriptions or len(self._subscriptions) >= SUBSCRIPTIONS_MAX:
-            raise FrameError(f"handle {request.handle} is in use, or {SUBSCRIPTIONS_MAX} partitions are followed")
+            raise FrameError(f"handle {request.handle} is in use, or the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached")
         if len(request.topic_id) != 16 or not 0 <= request.acked_offset <= request.end_offset:
-            raise FrameError("a subscription with a bad topic id or offset")
+            raise FrameError("a subscription has an invalid topic id or offset")
         partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
         if partition is None:
-            self._refuse(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            self._reject(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             return
         try:
             role = partition.leader_role(request.leader_epoch)
         except KafkaError as error:
-            self._refuse(request.handle, error.code)
+            self._reject(request.handle, error.code)
             return
         if self.broker_id not in role.followers:
-            self._refuse(request.handle, ErrorCode.UNKNOWN_LEADER_EPOCH)
+            self._reject(request.handle, ErrorCode.UNKNOWN_LEADER_EPOCH)
             return
-        if self._diverges(partition, request):
+        if self._reject_if_diverged(partition, request):
             return
         subscription = Subscription(self, request.handle, partition, request.end_offset)
         self._subscriptions[request.handle] = subscription
@@ -269,11 +267,11 @@ class LeaderSession:
         partition.on_followed(self.broker_id, subscription.ask_echo)
         subscription.on_append()
 
-    def _diverges(self, partition: Partition, request: Subscribe) -> bool:
+    def _reject_if_diverged(self, partition: Partition, request: Subscribe) -> bool:
         """Reject a follower whose log is not a prefix of the leader's (KIP-101, KIP-279, KIP-595)."""
         log = partition.log
         if request.end_offset < log.log_start_offset:
-            self._refuse(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=log.log_start_offset)
+            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=log.log_start_offset)
             return True
         if request.last_epoch < 0:
             # The follower's log is empty, so it cannot diverge, but it may start beyond the leader's end.
@@ -287,7 +285,7 @@ class LeaderSession:
         self._wake()
         return True
 
-    def _refuse(self, handle: int, code: ErrorCode, log_start_offset: int = -1) -> None:
+    def _reject(self, handle: int, code: ErrorCode, log_start_offset: int = -1) -> None:
         self._refusals.append(Refusal(handle=handle, error_code=code, log_start_offset=log_start_offset))
         self._wake()
 
@@ -316,7 +314,7 @@ class LeaderSession:
 
     def _on_acknowledgements(self, acknowledgements: list[Acknowledgement], now_ms: int) -> None:
         self._awaits_acknowledgement = False
-        if self._records_wait:
+        if self._is_holding_records:
             self._wake()
         for handle, end_offset in acknowledgements:
             subscription = self._subscriptions.get(handle)
@@ -329,9 +327,9 @@ class LeaderSession:
 
     def _release(self, size: int) -> None:
         """Release `size` bytes from the in-flight window."""
-        held_back = self._in_flight_bytes >= self._limits.in_flight_bytes
+        was_full = self._in_flight_bytes >= self._limits.in_flight_bytes
         self._in_flight_bytes -= size
-        if held_back and self._queue:
+        if was_full and self._queue:
             self._wake()
 
     # Sending.
@@ -342,25 +340,25 @@ class LeaderSession:
         `wake` is called if more may be due. Raises OSError if a log cannot be read.
         """
         limits = self._limits
-        self._records_wait = self._needs_sync = False
+        self._is_holding_records = self._needs_sync = False
         if self._in_flight_bytes >= limits.in_flight_bytes and not (self._refusals or self._echo_due):
             return None
         rows: list[LeaderRow] = []
         payload: list[Payload] = []
-        room = limits.frame_bytes
+        remaining_bytes = limits.frame_bytes
         for _ in range(len(self._queue)):
-            if room <= 0:
+            if remaining_bytes <= 0:
                 break
-            room -= self._add(rows, payload, self._queue.popleft(), room, now_ms)
+            remaining_bytes -= self._add_to_frame(rows, payload, self._queue.popleft(), remaining_bytes, now_ms)
         if not rows and not self._refusals and not self._echo_due:
             return None
         if self._queue:
             self._wake()
         if payload:
-            self._awaits_acknowledgement = limits.frame_bytes - room < SMALL_FRAME_BYTES and not self._needs_sync
+            self._awaits_acknowledgement = limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES and not self._needs_sync
         payload.insert(0, self._header(rows))
-        whole = [piece for piece in payload if isinstance(piece, bytes)]
-        return b"".join(whole) if len(whole) == len(payload) else payload
+        in_memory = [piece for piece in payload if isinstance(piece, bytes)]
+        return b"".join(in_memory) if len(in_memory) == len(payload) else payload
 
     def _header(self, rows: list[LeaderRow]) -> bytes:
         """Encode the frame header, with any pending refusals and echo request."""
@@ -370,8 +368,8 @@ class LeaderSession:
         self._refusals, self._echo_due = [], False
         return encode_leader_header(header, rows)
 
-    def _add(
-        self, rows: list[LeaderRow], payload: list[Payload], subscription: Subscription, room: int, now_ms: int
+    def _add_to_frame(
+        self, rows: list[LeaderRow], payload: list[Payload], subscription: Subscription, remaining_bytes: int, now_ms: int
     ) -> int:
         """Add the pending data of `subscription` to the frame and return its size. Requeue it if more remains."""
         subscription.queued = False
@@ -381,26 +379,26 @@ class LeaderSession:
         if subscription.next_offset < log.log_start_offset:
             # The records that the follower needs next were deleted meanwhile.
             self._end(subscription.handle, now_ms)
-            self._refuse(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log.log_start_offset)
+            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log.log_start_offset)
             return 0
         if subscription.data_due:
-            shares = self._shares(partition.topic, partition.partition, self.broker_id)
-            if shares and self.broker_id in partition.leader_role().isr.maximal:
-                shares = ()
-            pause_ms = max([share.deficit_ms(now_ms) for share in shares]) if shares else 0
+            throttles = self._throttles(partition.topic, partition.partition, self.broker_id)
+            if throttles and self.broker_id in partition.leader_role().isr.maximal:
+                throttles = ()
+            pause_ms = max([throttle.deficit_ms(now_ms) for throttle in throttles]) if throttles else 0
             if pause_ms > 0:
-                self._resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
+                self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:
                 start, end = subscription.next_offset, log.log_end_offset
-                result = records_to_send(log, start, room, end, min_one_batch=True, on_failure=self._on_failure)
+                result = records_to_send(log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure)
                 size = len(result.data)
             if size:
                 payload.append(result.data)
                 subscription.sent(result.next_offset, size)
                 self._in_flight_bytes += size
                 self._needs_sync |= partition.config.group_commit
-                for share in shares:
-                    share.use(size, now_ms)
+                for throttle in throttles:
+                    throttle.use(size, now_ms)
             if subscription.next_offset < log.log_end_offset:
                 subscription.queued = True
                 self._queue.append(subscription)

@@ -26,11 +26,11 @@ TICK_MS = 1000
 #: The number of logs that may keep a file open after a second without writes.
 OPEN_LOGS_MAX = 500
 #: How many of the excess logs are flushed at a time, so that their files can be closed.
-FLUSHED_AT_ONCE = 200
+IDLE_FLUSH_BATCH = 200
 #: How many logs have their files open at a time during the shutdown flush.
-SYNCED_TOGETHER = 256
+SHUTDOWN_SYNC_BATCH = 256
 #: How often to check for logs whose creation was deferred.
-MAKE_MS = 50
+CREATE_INTERVAL_MS = 50
 #: The pause between two compaction steps, each of which takes about as long.
 PAUSE_MS = 1
 
@@ -55,7 +55,7 @@ class LogMaintenance:
         #: When each log was first seen with unsynced records.
         self._unflushed_since: dict[PartitionLog, int] = {}
         #: The end offset, at the last tick, of each log that has an open file.
-        self._ends: dict[PartitionLog, int] = {}
+        self._last_end_offsets: dict[PartitionLog, int] = {}
         #: When to unlink the files of removed segments and the directories of deleted partitions.
         self._files_to_unlink: dict[str, int] = {}
         self._folders_to_remove: dict[str, int] = {}
@@ -75,10 +75,10 @@ class LogMaintenance:
         """
         logs, disk = self._logs, self._logs.disk
         changed = [each for each in logs.logs.values() if each.finish()]
-        if len(changed) > SYNCED_TOGETHER:
+        if len(changed) > SHUTDOWN_SYNC_BATCH:
             await disk.write_back()
-        for start in range(0, len(changed), SYNCED_TOGETHER):
-            due = [(each, each.flush_plan()) for each in changed[start : start + SYNCED_TOGETHER]]
+        for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):
+            due = [(each, each.flush_plan()) for each in changed[start : start + SHUTDOWN_SYNC_BATCH]]
             await disk.together([partial(logs.sync, plan) for _, plan in due])
             if any(names.ROOT in plan.folders for _, plan in due):
                 await disk.fsync_dir_async(names.ROOT)
@@ -93,12 +93,12 @@ class LogMaintenance:
         last_full_ms = self._clock.now_ms()
         while True:
             await self._clock.sleep_ms(interval_ms)
-            self._guarded(lambda: self._logs.write_high_watermarks(self._replicas.high_watermarks()))
+            self._run_reporting_errors(lambda: self._logs.write_high_watermarks(self._replicas.high_watermarks()))
             if self._clock.now_ms() - last_full_ms >= full_interval_ms:
                 last_full_ms = self._clock.now_ms()
                 await self._flush([partition.log for partition in self._replicas.partitions()])
-                self._guarded(self._logs.write_recovery_points)
-                self._guarded(self._logs.write_log_starts)
+                self._run_reporting_errors(self._logs.write_recovery_points)
+                self._run_reporting_errors(self._logs.write_log_starts)
 
     async def apply_retention(self) -> None:
         """Drop old segments and idle producers."""
@@ -106,7 +106,7 @@ class LogMaintenance:
         while True:
             await self._clock.sleep_ms(interval_ms)
             for partition in self._replicas.partitions():
-                self._guarded(partial(self._clean, partition))
+                self._run_reporting_errors(partial(self._apply_retention_to, partition))
 
     async def compact(self) -> None:
         """Compact the logs that are due, one at a time, the one with the highest dirty ratio first."""
@@ -117,22 +117,20 @@ class LogMaintenance:
                 await self._clock.sleep_ms(backoff_ms)
 
     async def tick(self) -> None:
-        """Flush logs whose flush.ms has passed, close the files of idle logs, and unlink deleted files after their
-        delay.
-        """
+        """Flush logs whose flush.ms has passed, close the files of idle logs, and unlink deleted files."""
         while True:
             await self._clock.sleep_ms(TICK_MS)
             await self._flush(self._overdue())
-            await self._rest_idle_logs()
+            await self._close_idle_logs()
             self._replicas.open_missing()
-            self._guarded(self._unlink_expired)
+            self._run_reporting_errors(self._unlink_expired)
 
     async def make_logs(self) -> None:
         """Create the logs of new replicas that were deferred because too many arrived at once."""
         while True:
-            await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else MAKE_MS)
+            await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else CREATE_INTERVAL_MS)
 
-    def _clean(self, partition: Partition) -> None:
+    def _apply_retention_to(self, partition: Partition) -> None:
         now_ms = self._clock.wall_ms()
         removed = partition.log.delete_old_segments(now_ms, partition.high_watermark)
         if removed:
@@ -155,10 +153,10 @@ class LogMaintenance:
                     due.append((each, dirty))
         return max(due, key=lambda entry: entry[1].ratio, default=None)
 
-    async def _compact_log(self, log_: PartitionLog, dirty: DirtyPart) -> bool:
+    async def _compact_log(self, partition_log: PartitionLog, dirty: DirtyPart) -> bool:
         """Compact one log, and return whether the compaction completed."""
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
-        cleaning = Cleaning(log_, dirty, latest, self._clock.wall_ms())
+        cleaning = Cleaning(partition_log, dirty, latest, self._clock.wall_ms())
         started_ms = self._clock.now_ms()
         try:
             for step in cleaning.steps():
@@ -169,25 +167,25 @@ class LogMaintenance:
             if cleaning.completed:
                 self._logs.write_clean_ends()
         except OSError as error:
-            if log_.closed:
+            if partition_log.closed:
                 # The partition and its files were deleted.
                 return False
             if error.errno not in FULL:
                 self._replicas.on_storage_error(error)
                 return False
             # Compaction is optional, so give up and leave the space to appends.
-            log.warning("%s: no space to compact it (%s)", log_.partition, error)
-            self._guarded(cleaning.abandon)
+            log.warning("%s: not enough disk space for compaction (%s)", partition_log.partition, error)
+            self._run_reporting_errors(cleaning.abandon)
         if cleaning.completed:
-            took_ms = self._clock.now_ms() - started_ms
+            elapsed_ms = self._clock.now_ms() - started_ms
             log.info(
                 "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
-                log_.partition,
-                log_.clean_end_offset,
+                partition_log.partition,
+                partition_log.clean_end_offset,
                 cleaning.bytes_written,
                 cleaning.bytes_before,
                 len(latest),
-                took_ms,
+                elapsed_ms,
             )
         return cleaning.completed
 
@@ -198,16 +196,16 @@ class LogMaintenance:
         self._unflushed_since = since
         return [each for each, when in since.items() if now_ms - when >= each.config.flush_ms]
 
-    async def _rest_idle_logs(self) -> None:
-        awake = {p.log: p.log.log_end_offset for p in self._replicas.partitions() if not p.log.has_no_open_file}
-        idle = [each for each, end in awake.items() if self._ends.get(each) == end]
-        self._ends = awake
+    async def _close_idle_logs(self) -> None:
+        open_logs = {p.log: p.log.log_end_offset for p in self._replicas.partitions() if not p.log.has_no_open_file}
+        idle = [each for each, end in open_logs.items() if self._last_end_offsets.get(each) == end]
+        self._last_end_offsets = open_logs
         for each in idle:
             each.close_idle_file()
         # A file stays open until its data is synced. Force the sync only when too many files are open.
-        too_many = sum(not each.has_no_open_file for each in awake) - OPEN_LOGS_MAX
-        if too_many > 0:
-            written = [each for each in idle if not each.has_no_open_file][: min(too_many, FLUSHED_AT_ONCE)]
+        excess = sum(not each.has_no_open_file for each in open_logs) - OPEN_LOGS_MAX
+        if excess > 0:
+            written = [each for each in idle if not each.has_no_open_file][: min(excess, IDLE_FLUSH_BATCH)]
             await self._flush(written)
             for each in written:
                 each.close_idle_file()
@@ -236,7 +234,7 @@ class LogMaintenance:
             if due_ms <= now_ms:
                 self._logs.remove_folder(folder)
 
-    def _guarded(self, work: Callable[[], None]) -> None:
+    def _run_reporting_errors(self, work: Callable[[], None]) -> None:
         try:
             work()
         except OSError as error:

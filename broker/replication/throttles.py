@@ -25,8 +25,8 @@ class Throttles:
         #: The configs of the topics that have throttled replicas.
         self._topics: Mapping[str, Mapping[str, str]] = {}
         #: The bucket for all followers together, and one for each follower.
-        self._own: TokenBucket | None = None
-        self._of_followers: dict[int, TokenBucket] = {}
+        self._leader_bucket: TokenBucket | None = None
+        self._follower_buckets: dict[int, TokenBucket] = {}
 
     def on_image(self, image: MetadataImage) -> None:
         """Apply the throttle configs in `image`."""
@@ -38,14 +38,14 @@ class Throttles:
                 if kind is ResourceType.TOPIC and any(values.get(f"{side}.replicas") for side in (_LEADER, _FOLLOWER))
             }
         if not self._topics:
-            self._own = None
-            self._of_followers.clear()
+            self._leader_bucket = None
+            self._follower_buckets.clear()
         elif image.configs is not before.configs or image.topics is not before.topics:
-            self._own = _at(self._own, self._rate(_LEADER, self._broker_id))
-            self._of_followers = {
-                broker: share
+            self._leader_bucket = _with_rate(self._leader_bucket, self._rate(_LEADER, self._broker_id))
+            self._follower_buckets = {
+                broker: bucket
                 for broker in image.brokers
-                if (share := _at(self._of_followers.get(broker), self._part_of(broker))) is not None
+                if (bucket := _with_rate(self._follower_buckets.get(broker), self._follower_rate(broker))) is not None
             }
 
     def of(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
@@ -53,19 +53,19 @@ class Throttles:
         values = self._topics.get(topic)
         if values is None:
             return ()
-        found = []
-        if self._own is not None and _names(values, _LEADER, partition, self._broker_id):
-            found.append(self._own)
-        if follower in self._of_followers and _names(values, _FOLLOWER, partition, follower):
-            found.append(self._of_followers[follower])
-        return tuple(found)
+        buckets = []
+        if self._leader_bucket is not None and _is_listed(values, _LEADER, partition, self._broker_id):
+            buckets.append(self._leader_bucket)
+        if follower in self._follower_buckets and _is_listed(values, _FOLLOWER, partition, follower):
+            buckets.append(self._follower_buckets[follower])
+        return tuple(buckets)
 
     def _rate(self, side: str, broker_id: int) -> float | None:
         rate = self._image.broker_config(broker_id).get(f"{side}.rate")
         return None if rate is None else max(float(rate), 1.0)
 
-    def _part_of(self, follower: int) -> float | None:
-        """Return this leader's share of the follower's rate. All leaders compute the same split from the metadata."""
+    def _follower_rate(self, follower: int) -> float | None:
+        """Return this leader's part of the follower's rate. All leaders compute the same split from the metadata."""
         rate = self._rate(_FOLLOWER, follower)
         if rate is None:
             return None
@@ -78,23 +78,23 @@ class Throttles:
         return rate / max(len(leaders), 1)
 
 
-def _at(share: TokenBucket | None, rate: float | None) -> TokenBucket | None:
-    """Return the bucket with its rate changed and its deficit kept."""
-    if share is None or rate is None:
+def _with_rate(bucket: TokenBucket | None, rate: float | None) -> TokenBucket | None:
+    """Return `bucket` with the new rate and its current deficit, a new bucket, or None if there is no rate."""
+    if bucket is None or rate is None:
         return None if rate is None else TokenBucket(rate)
-    share.rate = rate
-    return share
+    bucket.rate = rate
+    return bucket
 
 
 def _leaders_to_catch_up_with(topic: TopicImage, values: Mapping[str, str], follower: int) -> set[int]:
     return {
         image.leader
         for number, image in enumerate(topic.partitions)
-        if follower in image.replicas and follower not in image.isr and _names(values, _FOLLOWER, number, follower)
+        if follower in image.replicas and follower not in image.isr and _is_listed(values, _FOLLOWER, number, follower)
     }
 
 
-def _names(values: Mapping[str, str], side: str, partition: int, broker_id: int) -> bool:
+def _is_listed(values: Mapping[str, str], side: str, partition: int, broker_id: int) -> bool:
     """Return whether a replica list, such as `0:1,2:3` or `*`, includes this replica."""
     listed = values.get(f"{side}.replicas", "").strip()
     return listed == "*" or f"{partition}:{broker_id}" in listed.split(",")

@@ -30,27 +30,27 @@ _TIMESTAMPS = {"CreateTime": TimestampType.CREATE_TIME, "LogAppendTime": Timesta
 #: Larger batches are rejected whatever is configured, because a batch and its frame must fit in one message between
 #: nodes. It is the default request size limit. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
 BATCH_BYTES_MAX = 100 * 2**20
-#: The limit of earlier releases, whose brokers could not copy the largest batches.
+#: The limit while any broker runs an earlier release, which cannot replicate larger batches.
 EARLIER_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
 KEPT_MAX = 1000
 
 
 def batch_bytes_max(image: MetadataImage) -> int:
-    """The largest batch that every registered broker can replicate, also one that is down now."""
+    """Return the size of the largest batch that every registered broker, including fenced ones, can replicate."""
     if any(broker.feature_level_max < LARGE_BATCHES_KNOWN_FROM for broker in image.brokers.values()):
         return EARLIER_BATCH_BYTES_MAX
     return BATCH_BYTES_MAX
 
 
 class TopicConfigs:
-    """`properties` are this broker's static ones; dynamic ones come with the image."""
+    """Resolves and caches topic configs. `properties` is the broker's static config; the image has the dynamic one."""
 
     def __init__(self, properties: BrokerProperties, broker_id: int) -> None:
         self._properties = properties
         self._broker_id = broker_id
         #: A cache keyed by the topic's own overrides. It is valid until the broker's keys or the batch limit change.
-        self._of_topics: dict[frozenset[tuple[str, str]], tuple[LogConfig, ReplicationConfig]] = {}
+        self._cache: dict[frozenset[tuple[str, str]], tuple[LogConfig, ReplicationConfig]] = {}
         self._broker_keys: Mapping[str, str] = {}
         self._batch_bytes_max = BATCH_BYTES_MAX
         self._seen_configs: object = None
@@ -68,25 +68,25 @@ class TopicConfigs:
         return dynamic if dynamic is not None else self._properties.topic_default(key)
 
     def log_config(self, image: MetadataImage, topic: str) -> LogConfig:
-        return self._of(image, topic)[0]
+        return self._resolve(image, topic)[0]
 
     def replication_config(self, image: MetadataImage, topic: str) -> ReplicationConfig:
-        return self._of(image, topic)[1]
+        return self._resolve(image, topic)[1]
 
-    def _of(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
+    def _resolve(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
         if self._seen_configs is not image.configs or self._seen_brokers is not image.brokers:
             self._seen_configs, self._seen_brokers = image.configs, image.brokers
             shared = (image.broker_config(self._broker_id), batch_bytes_max(image))
             if shared != (self._broker_keys, self._batch_bytes_max):
                 self._broker_keys, self._batch_bytes_max = shared
-                self._of_topics.clear()
+                self._cache.clear()
         own = frozenset(image.topic_config(topic).items())
-        known = self._of_topics.get(own)
-        if known is None:
-            if len(self._of_topics) >= KEPT_MAX:
-                self._of_topics.clear()
-            known = self._of_topics[own] = self._log_config(image, topic), self._replication_config(image, topic)
-        return known
+        cached = self._cache.get(own)
+        if cached is None:
+            if len(self._cache) >= KEPT_MAX:
+                self._cache.clear()
+            cached = self._cache[own] = self._log_config(image, topic), self._replication_config(image, topic)
+        return cached
 
     def _log_config(self, image: MetadataImage, topic: str) -> LogConfig:
         values = _Values(self, image, topic)
@@ -145,20 +145,20 @@ class _Values:
 
     def integer(self, name: str) -> int:
         value = self.get(name)
-        assert isinstance(value, int), f"{name} is a whole number"
+        assert isinstance(value, int), f"{name} must be an integer"
         return value
 
     def number(self, name: str) -> float:
         value = self.get(name)
-        assert isinstance(value, int | float), f"{name} is a number"
+        assert isinstance(value, int | float), f"{name} must be a number"
         return value
 
     def string(self, name: str) -> str:
         value = self.get(name)
-        assert isinstance(value, str), f"{name} is a string"
+        assert isinstance(value, str), f"{name} must be a string"
         return value
 
     def list(self, name: str) -> tuple[str, ...]:
         value = self.get(name)
-        assert isinstance(value, tuple), f"{name} is a list"
+        assert isinstance(value, tuple), f"{name} must be a list"
         return value

@@ -46,7 +46,7 @@ def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> Dir
     """Return the part of `log` that may be compacted now, or None. `now_ms` is wall time."""
     start_offset = log.clean_end_offset
     return find_dirty_part(
-        [facts for _, facts in _sealed_segments(log)],
+        [info for _, info in _sealed_segments(log)],
         log.config,
         now_ms=now_ms,
         start_offset=start_offset if log.log_start_offset <= start_offset <= log.log_end_offset else 0,
@@ -67,14 +67,14 @@ def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
                 segment.size,
                 first_timestamp=segment.load_first_timestamp() if with_first else NO_TIMESTAMP,
                 max_timestamp=segment.max_timestamp if with_max else NO_TIMESTAMP,
-                has_leftover=next_offset <= log.clean_end_offset and _has_leftover(log, segment),
+                has_leftover=next_offset <= log.clean_end_offset and _ends_in_empty_batch(log, segment),
             ),
         )
         for segment, next_offset in log.sealed_segments()
     ]
 
 
-def _has_leftover(log: PartitionLog, segment: Segment) -> bool:
+def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:
     last = segment.last_batch
     return (
         last is not None
@@ -85,7 +85,9 @@ def _has_leftover(log: PartitionLog, segment: Segment) -> bool:
 
 
 class Cleaning:
-    """One compaction of `dirty`, from `dirty_part_of`. `latest` is an empty map, whose size limits how far it gets."""
+    """One compaction pass over `dirty`. `latest` is an empty offset map, whose capacity limits how far the pass
+    gets.
+    """
 
     def __init__(self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, now_ms: int) -> None:
         self._log = log
@@ -126,19 +128,19 @@ class Cleaning:
         sealed = [entry for entry in _sealed_segments(log) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
         end_offset = self._latest.end_offset
-        walked = [entry for entry in sealed if entry[1].base_offset < end_offset]
+        selected = [entry for entry in sealed if entry[1].base_offset < end_offset]
         log.allow_gaps()
         rewriter = Rewriter(
             latest=self._latest,
-            transactions=TransactionTracker(log.aborted_transactions(0, walked[-1][1].next_offset)),
+            transactions=TransactionTracker(log.aborted_transactions(0, selected[-1][1].next_offset)),
             producers=log.producers.entries,
             now_ms=self._now_ms,
             delete_retention_ms=log.config.delete_retention_ms,
         )
-        facts = [each._replace(index_bytes=segment.index_file_bytes) for segment, each in walked]
+        info = [each._replace(index_bytes=segment.index_file_bytes) for segment, each in selected]
         at = 0
-        for count in group_segments(facts, log.config):
-            old = walked[at : at + count]
+        for count in group_segments(info, log.config):
+            old = selected[at : at + count]
             yield from self._replace([segment for segment, _ in old], old[-1][1].next_offset, rewriter)
             at += count
         log.clean_end_offset = end_offset
@@ -149,8 +151,8 @@ class Cleaning:
         latest, start_offset = self._latest, self._dirty.start_offset
         latest.end_offset = start_offset
         transactions = TransactionTracker(self._log.aborted_transactions(start_offset, self._dirty.end_offset))
-        for segment in [segment for segment, facts in sealed if facts.next_offset > start_offset]:
-            for item in self._walk(segment):
+        for segment in [segment for segment, info in sealed if info.next_offset > start_offset]:
+            for item in self._read_batches(segment):
                 if item is None:
                     yield None
                     continue
@@ -160,12 +162,12 @@ class Cleaning:
                 if latest.full:
                     return
                 if header.is_control:
-                    _note_marker(transactions, header, data)
+                    _track_marker(transactions, header, data)
                 elif not transactions.on_data(header):
-                    yield from self._note_keys(header, data)
+                    yield from self._map_keys(header, data)
                 latest.end_offset = header.next_offset
 
-    def _note_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
+    def _map_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
         latest, base_offset, start_offset = self._latest, header.base_offset, self._dirty.start_offset
         try:
             payload = records_payload(data, header)
@@ -190,7 +192,7 @@ class Cleaning:
         out = bytearray()
         headers: list[BatchHeader] = []
         for segment in old:
-            for item in self._walk(segment):
+            for item in self._read_batches(segment):
                 if item is None:
                     yield None
                     continue
@@ -202,7 +204,7 @@ class Cleaning:
                     # Write a large batch directly, because copying it would make this step too long.
                     self._write(new, out, headers)
                     new.append(kept)
-                    self._note(new, BatchHeader._make(HEADER.unpack_from(kept)))
+                    self._index(new, BatchHeader._make(HEADER.unpack_from(kept)))
                 elif kept is not None:
                     out += kept
                     headers.append(BatchHeader._make(HEADER.unpack_from(kept)))
@@ -221,15 +223,15 @@ class Cleaning:
         if headers:
             new.append(out)
             for header in headers:
-                self._note(new, header)
+                self._index(new, header)
         out.clear()
         headers.clear()
 
-    def _note(self, new: Segment, header: BatchHeader) -> None:
+    def _index(self, new: Segment, header: BatchHeader) -> None:
         new.note(header, header.last_offset)
         self.bytes_written += header.size
 
-    def _walk(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
+    def _read_batches(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
         """Yield (header, bytes, is last) for each verified batch of a sealed segment, and None when a pause is due.
 
         The bytes are valid until the next step.
@@ -245,9 +247,9 @@ class Cleaning:
                     raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, fault)
                 size = header.size
             if at + size > len(chunk):
-                wanted = min(max(size, CHUNK_BYTES), segment.size - position)
-                chunk, at = memoryview(segment.file.pread(wanted, position)), 0
-                if len(chunk) < max(wanted, HEADER_SIZE):
+                length = min(max(size, CHUNK_BYTES), segment.size - position)
+                chunk, at = memoryview(segment.file.pread(length, position)), 0
+                if len(chunk) < max(length, HEADER_SIZE):
                     raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, "the file is too short")
                 yield None
                 continue
@@ -265,7 +267,7 @@ class Cleaning:
                 yield None
 
 
-def _note_marker(transactions: TransactionTracker, header: BatchHeader, data: Buffer) -> None:
+def _track_marker(transactions: TransactionTracker, header: BatchHeader, data: Buffer) -> None:
     if header.record_count:
         try:
             marker = parse_end_txn_marker(decode_records(data, header))

@@ -12,7 +12,7 @@ from cluster.records.batch import NO_TIMESTAMP
 
 
 class SealedSegment(NamedTuple):
-    """The facts about a segment that compaction uses. `next_offset` is exclusive; an unknown timestamp is -1."""
+    """The properties of a segment that compaction uses. `next_offset` is exclusive; an unknown timestamp is -1."""
 
     base_offset: int
     next_offset: int

@@ -16,7 +16,7 @@ from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
 #: The attributes that an empty batch keeps.
-_LASTING_ATTRIBUTES: Final = batch.LOG_APPEND_TIME_BIT | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
+_KEPT_ATTRIBUTES: Final = batch.LOG_APPEND_TIME_BIT | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
 
 
 class KeyedRecord(NamedTuple):
@@ -40,7 +40,7 @@ def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
     """
     size = len(payload)
     if not 0 <= record_count * RECORD_SIZE_MIN <= size:
-        raise _invalid(f"{record_count} records in {size} bytes")
+        raise _invalid(f"{record_count} records do not fit in {size} bytes")
     end = 0
     try:
         for _ in range(record_count):
@@ -48,7 +48,7 @@ def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
             length, at = decode_varint(payload, start)
             end = at + length
             if length < 0 or end > size:
-                raise _invalid(f"a record of {length} bytes at byte {start}")
+                raise _invalid(f"invalid record length {length} at byte {start}")
             rest = at + 2
             if payload[at + 1] == payload[rest] == 0:
                 # Fast path for the first record of a batch, which is often the only one.
@@ -69,7 +69,7 @@ def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
     except IndexError as error:
         raise _invalid(f"the record at byte {start} ends too early") from error
     if end != size:
-        raise _invalid(f"{size - end} bytes behind the last record")
+        raise _invalid(f"{size - end} bytes after the last record")
 
 
 def _invalid(reason: str) -> KafkaError:
@@ -78,7 +78,7 @@ def _invalid(reason: str) -> KafkaError:
 
 def empty_batch(header: BatchHeader) -> bytearray:
     """Return an empty batch that replaces the batch with `header`."""
-    attributes = header.attributes & _LASTING_ATTRIBUTES
+    attributes = header.attributes & _KEPT_ATTRIBUTES
     return assemble(header._replace(attributes=attributes, base_timestamp=batch.NO_TIMESTAMP, record_count=0), b"")
 
 
@@ -87,7 +87,7 @@ def shrunk_batch(header: BatchHeader, payload: Buffer, kept: Sequence[KeyedRecor
 
     `delete_horizon` is the time from which its tombstones or its marker may be removed, or -1 for none.
     """
-    assert kept, "a batch that keeps nothing is empty or gone"
+    assert kept, "at least one record must be kept"
     view = memoryview(payload)
     records = bytearray()
     for record in kept:

@@ -67,12 +67,12 @@ class Rewriter:
 
         `is_last` marks the last batch of the log. It defines the log end offset, so it is kept.
         """
-        must_stay = is_last or is_last_of_producer(self._producers, header)
+        must_keep = is_last or is_last_of_producer(self._producers, header)
         if header.is_control:
             result = self._rewrite_control(data, header)
         else:
             result = yield from self._rewrite_data(data, header)
-        if result is None and must_stay:
+        if result is None and must_keep:
             # Keep a marker whole: it may be the only record of the producer epoch and the coordinator epoch.
             return data if header.record_count == 0 or header.is_control else empty_batch(header)
         return result
@@ -85,10 +85,10 @@ class Rewriter:
             marker = parse_end_txn_marker(decode_records(data, header))
         except KafkaError:
             return data
-        has_outlived, aborted = self._transactions.on_marker(header, marker)
+        is_obsolete, aborted = self._transactions.on_marker(header, marker)
         if aborted is not None:
             self._aborted.append(aborted)
-        if not has_outlived:
+        if not is_obsolete:
             return data
         if not header.has_delete_horizon:
             return shrunk_batch(header, payload, list(iterate_keyed(payload, 1)), self._delete_horizon)
@@ -98,7 +98,7 @@ class Rewriter:
         if self._transactions.on_data(header) or header.record_count == 0:
             return None
         latest, base_offset = self._latest, header.base_offset
-        tombstones_stay = not header.has_delete_horizon or self._now_ms < header.base_timestamp
+        keep_tombstones = not header.has_delete_horizon or self._now_ms < header.base_timestamp
         has_tombstones = False
         kept: list[KeyedRecord] = []
         try:
@@ -109,7 +109,7 @@ class Rewriter:
                 offset = base_offset + record.offset_delta
                 if offset < latest.end_offset and (
                     record.key is None
-                    or not (record.has_value or tombstones_stay)
+                    or not (record.has_value or keep_tombstones)
                     or not latest.is_latest(record.key, offset)
                 ):
                     continue

@@ -16,16 +16,16 @@ from broker.log.files import FileCache
 from broker.log.scan import VERIFY_CHUNK, scan_batches
 from broker.log.segment import Segment
 
-_OFFERED_LOG: Final = re.compile(r"(?P<base>[0-9]{20})\.log(?P<ending>(\.(?P<end>[0-9]{20}))?\.swap)")
+_SWAP_LOG_FILE: Final = re.compile(r"(?P<base>[0-9]{20})\.log(?P<extra_suffix>(\.(?P<end>[0-9]{20}))?\.swap)")
 #: The files of a segment that are rewritten. Its producer snapshot is kept.
-_RENEWED_SUFFIXES: Final = (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX, names.TXN_INDEX_SUFFIX)
+_REWRITTEN_SUFFIXES: Final = (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX, names.TXN_INDEX_SUFFIX)
 
 
 class SegmentSwap:
     """Replaces the adjacent segments `replaced` with one new segment, which is on disk under its `.cleaned` names.
 
-    `end_offset` is the base offset of the next segment, or the log end offset. Call `offer`, sync the directory, then
-    call `complete`. Until then `withdraw` undoes the swap.
+    `end_offset` is the base offset of the next segment, or the log end offset. Call `prepare`, sync the directory, then
+    call `complete`. Until then, `abort` undoes the swap.
     """
 
     def __init__(
@@ -38,7 +38,7 @@ class SegmentSwap:
         self.replaced = tuple(replaced)
         self._end_offset = end_offset
 
-    def offer(self) -> None:
+    def prepare(self) -> None:
         """Rename the files to `.swap`. After the next directory sync, a restart would complete the swap.
 
         Any OSError is raised with errno EIO, because only startup recovery can handle half-renamed files.
@@ -46,21 +46,21 @@ class SegmentSwap:
         with _as_fatal_error(self._folder):
             self.segment.rename_files(f".{self._end_offset:020d}{names.SWAP_SUFFIX}")
 
-    def withdraw(self) -> None:
-        """Undo `offer` because the replaced segments are about to change. Blocks until that is on disk."""
+    def abort(self) -> None:
+        """Undo `prepare` because the replaced segments are about to change. Blocks until that is on disk."""
         _unlink(self._files, self.segment.path(names.LOG_SUFFIX))
         self._files.disk.fsync_dir(self._folder)
 
     def complete(self) -> list[str]:
         """Rename the old files, which must be released, out of the way, and the new files into their place.
 
-        Returns the new paths of the old files, to be unlinked later. Raises OSError as `offer` does.
+        Returns the new paths of the old files, to be unlinked later. Raises OSError as `prepare` does.
         """
         removed = []
         with _as_fatal_error(self._folder):
             for segment in reversed(self.replaced):
                 is_first = segment.base_offset == self.segment.base_offset
-                removed += _move_away(self._files, self._folder, segment.base_offset, keep_snapshot=is_first)
+                removed += _rename_to_deleted(self._files, self._folder, segment.base_offset, keep_snapshot=is_first)
             self.segment.rename_files("")
         return removed
 
@@ -70,25 +70,25 @@ def _as_fatal_error(folder: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise OSError(errno.EIO, f"{folder}: a compacted segment is half in its place ({error})") from error
+        raise OSError(errno.EIO, f"{folder}: the swap of a compacted segment failed halfway ({error})") from error
 
 
 def finish_interrupted_swaps(files: FileCache, folder: str) -> list[str]:
-    """Complete the offered swaps and delete the remains of all others, before a log is loaded.
+    """Complete the prepared swaps and delete the remains of all others, before a log is loaded.
 
-    Returns the names that are then in the directory. Raises LogCorrupt if an offered segment is damaged.
+    Returns the names that are then in the directory. Raises LogCorrupt if a prepared segment is damaged.
     """
-    found = files.disk.listdir(folder)
-    if not any(name.endswith((names.CLEANED_SUFFIX, names.SWAP_SUFFIX)) for name in found):
-        return found
+    file_names = files.disk.listdir(folder)
+    if not any(name.endswith((names.CLEANED_SUFFIX, names.SWAP_SUFFIX)) for name in file_names):
+        return file_names
     remove_unfinished(files, folder)
-    offered = [match for name in found if (match := _OFFERED_LOG.fullmatch(name)) is not None]
-    for match in offered:
-        _finish(files, folder, int(match["base"]), match["ending"], int(match["end"]) if match["end"] else None)
+    prepared = [match for name in file_names if (match := _SWAP_LOG_FILE.fullmatch(name)) is not None]
+    for match in prepared:
+        _finish(files, folder, int(match["base"]), match["extra_suffix"], int(match["end"]) if match["end"] else None)
     left_over = [name for name in files.disk.listdir(folder) if name.endswith(names.SWAP_SUFFIX)]
     for name in left_over:
         _unlink(files, f"{folder}/{name}")
-    if offered:
+    if prepared:
         files.disk.fsync_dir(folder)
     return files.disk.listdir(folder)
 
@@ -100,12 +100,12 @@ def remove_unfinished(files: FileCache, folder: str) -> None:
             _unlink(files, f"{folder}/{name}")
 
 
-def _finish(files: FileCache, folder: str, base_offset: int, ending: str, end_offset: int | None) -> None:
-    """Replace the segments from `base_offset` to `end_offset` (exclusive) with the segment whose files have `ending`.
+def _finish(files: FileCache, folder: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
+    """Replace the segments from `base_offset` to `end_offset` (exclusive) with the segment whose files have `extra_suffix`.
 
     `end_offset` is None for a swap by an earlier release, whose new segments ended where the old ones did.
     """
-    file = files.get(f"{folder}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{ending}")
+    file = files.get(f"{folder}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{extra_suffix}")
     found_end = base_offset
     batches = scan_batches(
         file, 0, file.size(), expected_offset=base_offset, dense=False, verify=True, chunk_size=VERIFY_CHUNK
@@ -118,17 +118,17 @@ def _finish(files: FileCache, folder: str, base_offset: int, ending: str, end_of
         parsed = names.parse_segment_file(name)
         # While the first old log file exists, its companion files are either old or already moved away.
         if parsed is not None and parsed[1] == names.LOG_SUFFIX and base_offset <= parsed[0] < end_offset:
-            _move_away(files, folder, parsed[0], keep_snapshot=parsed[0] == base_offset)
-    for suffix in (*_RENEWED_SUFFIXES, names.LOG_SUFFIX):
+            _rename_to_deleted(files, folder, parsed[0], keep_snapshot=parsed[0] == base_offset)
+    for suffix in (*_REWRITTEN_SUFFIXES, names.LOG_SUFFIX):
         target = f"{folder}/{names.segment_file(base_offset, suffix)}"
-        if files.disk.exists(target + ending):
-            files.discard(target + ending)
-            files.disk.rename(target + ending, target)
+        if files.disk.exists(target + extra_suffix):
+            files.discard(target + extra_suffix)
+            files.disk.rename(target + extra_suffix, target)
 
 
-def _move_away(files: FileCache, folder: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
+def _rename_to_deleted(files: FileCache, folder: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
     """Rename the files of an old segment. The log file goes last, as its presence marks the others as old."""
-    companions = _RENEWED_SUFFIXES if keep_snapshot else names.COMPANION_SUFFIXES
+    companions = _REWRITTEN_SUFFIXES if keep_snapshot else names.COMPANION_SUFFIXES
     moved = []
     for suffix in (*companions, names.LOG_SUFFIX):
         path = f"{folder}/{names.segment_file(base_offset, suffix)}"

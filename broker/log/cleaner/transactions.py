@@ -15,7 +15,7 @@ class TransactionTracker:
     """Must see every batch in log order. `aborted` holds the aborted transactions of that part of the log."""
 
     def __init__(self, aborted: Iterable[AbortedTxn]) -> None:
-        self._coming = deque(sorted(aborted, key=lambda entry: entry.first_offset))
+        self._upcoming = deque(sorted(aborted, key=lambda entry: entry.first_offset))
         #: For each producer id, its current aborted transaction and whether a batch of it was seen.
         self._aborted: dict[int, tuple[AbortedTxn, bool]] = {}
         #: Producers with a batch seen in a transaction that is committed or still open.
@@ -26,17 +26,18 @@ class TransactionTracker:
         self._begin_up_to(header.last_offset)
         if not header.is_transactional:
             return False
-        known = self._aborted.get(header.producer_id)
-        if known is None:
+        current = self._aborted.get(header.producer_id)
+        if current is None:
             self._committed.add(header.producer_id)
             return False
-        self._aborted[header.producer_id] = (known[0], True)
+        self._aborted[header.producer_id] = (current[0], True)
         return True
 
     def on_marker(self, header: BatchHeader, marker: EndTxnMarker | None) -> tuple[bool, AbortedTxn | None]:
-        """Return whether no batch of this marker's transaction remains and, if one does, the transaction it aborted.
+        """Return (whether the marker is obsolete, the aborted transaction that must stay in the index).
 
-        `marker` is None for a control record that does not end a transaction. Such a record is kept.
+        A marker is obsolete if no batch of its transaction remains. `marker` is None for a control record that does not
+        end a transaction; such a record is kept.
         """
         self._begin_up_to(header.last_offset)
         if marker is None:
@@ -49,6 +50,6 @@ class TransactionTracker:
         return not is_needed, aborted if is_needed else None
 
     def _begin_up_to(self, offset: int) -> None:
-        while self._coming and self._coming[0].first_offset <= offset:
-            aborted = self._coming.popleft()
+        while self._upcoming and self._upcoming[0].first_offset <= offset:
+            aborted = self._upcoming.popleft()
             self._aborted.setdefault(aborted.producer_id, (aborted, False))
