@@ -217,7 +217,7 @@ class BrokerServer:
         await self._spawner.cancel_all()
         await self._net.stop()
         if logs is not None and replicas is not None and link is not None and self._maintenance is not None:
-            await self._maintenance.write_out()
+            await self._maintenance.flush_for_shutdown()
             logs.close(replicas.high_watermarks(), link.broker_epoch if link.broker_epoch >= 0 else None)
 
     def why_not_ready(self) -> str | None:
@@ -300,7 +300,7 @@ class BrokerServer:
                 in_flight_bytes=self._properties.integer("blumfeld.replica.in.flight.max.bytes"),
             ),
             on_storage_error=self._on_storage_error,
-            shares=self._throttles.of,
+            throttles=self._throttles.buckets_for,
         ).watch(failover)
         self._apis = build_apis(
             broker_id=config.node_id,
@@ -327,7 +327,7 @@ class BrokerServer:
         for name, task in (
             ("group-commit", group_commit.run()),
             ("isr", isr_updater.run()),
-            ("deadlines", isr_updater.watch_time()),
+            ("deadlines", isr_updater.run_timers()),
             *maintenance.tasks(),
         ):
             self._spawner.spawn(task, name)
@@ -354,7 +354,7 @@ class BrokerServer:
         broker = image.brokers.get(identity.broker_id)
         if broker is not None and broker.incarnation_id == identity.incarnation_id:
             if image.founding_id is not None and logs.meta.founding_id is None:
-                logs.remember_founding(image.founding_id)
+                logs.store_founding_id(image.founding_id)
             replicas.on_image(image)
             coordinators.on_image(image)
             failover.on_image(image)

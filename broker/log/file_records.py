@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from broker.log.partition_log import PartitionLog
-from broker.log.reader import ToSend
+from broker.log.reader import RecordsToSend
 from cluster.seams import Buffer, FileRange
 
 
@@ -11,7 +11,7 @@ class RecordsTruncated(OSError):
     """The records were truncated while they were being sent."""
 
 
-class UnreadRecords:
+class FileRecords:
     """A `FileRange` of `log`. A disk error is passed to `on_failure`, possibly after some records were sent."""
 
     __slots__ = ("_file", "_generation", "_log", "_on_failure")
@@ -59,9 +59,9 @@ def records_to_send(
     *,
     min_one_batch: bool,
     on_failure: Callable[[OSError], None],
-) -> ToSend:
+) -> RecordsToSend:
     """Like `log.read_to_send`, but pass later disk errors to `on_failure`."""
     found = log.read_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
     if isinstance(found.data, Buffer):
         return found
-    return ToSend(UnreadRecords(found.data, log, on_failure), found.next_offset)
+    return RecordsToSend(FileRecords(found.data, log, on_failure), found.next_offset)

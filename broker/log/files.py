@@ -50,9 +50,9 @@ class FileCache:
         if file is not None:
             file.close()
 
-    def discard_folder(self, folder: str) -> None:
-        """Close every file in `folder`. Call this before the directory is renamed or deleted."""
-        for path in [path for path in self._files if path.startswith(f"{folder}/")]:
+    def discard_directory(self, directory: str) -> None:
+        """Close every file in `directory`. Call this before the directory is renamed or deleted."""
+        for path in [path for path in self._files if path.startswith(f"{directory}/")]:
             self.discard(path)
 
     def close(self) -> None:

@@ -57,12 +57,12 @@ class LogDir:
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
         found = disk.listdir("")
         #: Directories of deleted partitions that have not been removed yet.
-        self._deleted: dict[str, None] = dict.fromkeys(filter(names.is_deleted_folder, found))
+        self._deleted: dict[str, None] = dict.fromkeys(filter(names.is_deleted_directory, found))
         #: Directories of stray logs, by partition number and topic id. Only the user removes them.
         self.strays: dict[tuple[int, Uuid], str] = {
             (stray[0].partition, stray[1]): name
             for name in found
-            if (stray := names.parse_stray_folder(name)) is not None
+            if (stray := names.parse_stray_directory(name)) is not None
         }
         self._lock = lock
         self._files = FileCache(disk)
@@ -87,15 +87,15 @@ class LogDir:
         clean = self.previous_broker_epoch is not None
         summaries = _take_summaries(self.disk, self.previous_broker_epoch)
         for name in self.disk.listdir(""):
-            partition = names.parse_partition_folder(name)
+            partition = names.parse_partition_directory(name)
             if partition is None or not self.disk.is_dir(name):
                 continue
             self._load(partition, config_for(partition), clean=clean, summary=summaries.get(partition))
         for partition, recovery_point in self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].items():
             if recovery_point > 0 and partition not in self.logs and partition not in self.corrupt:
                 # Do not create an empty log here: it would be mistaken for the complete one.
-                folder = names.partition_folder(partition)
-                self.corrupt[partition] = LogCorrupt(folder, 0, recovery_point, "the directory is missing")
+                directory = names.partition_directory(partition)
+                self.corrupt[partition] = LogCorrupt(directory, 0, recovery_point, "the directory is missing")
 
     def _load(
         self,
@@ -113,7 +113,7 @@ class LogDir:
             log_start_offset=self._checkpoints[names.LOG_START_CHECKPOINT].get(partition, 0),
             clean_end_offset=self._checkpoints[names.CLEANER_CHECKPOINT].get(partition, 0 if may_have_gaps else None),
             summary=summary,
-            before_recovery_point_falls=self._on_recovery_point_lowered,
+            on_recovery_point_lowered=self._on_recovery_point_lowered,
             before_gaps=self._on_gaps,
         )
         try:
@@ -124,8 +124,8 @@ class LogDir:
         if log.topic_id == ZERO_UUID and log.log_end_offset == 0:
             # Power was lost before its topic id was written. The log is created again when it is needed.
             log.close()
-            self._files.discard_folder(log.folder)
-            self._unlink_all(log.folder)
+            self._files.discard_directory(log.directory)
+            self._unlink_all(log.directory)
             return
         self.logs[partition] = log
         log.close_idle_file()
@@ -135,7 +135,7 @@ class LogDir:
 
         After an OSError no files of the log remain.
         """
-        assert not self.disk.exists(names.partition_folder(partition)), f"{partition} exists already"
+        assert not self.disk.exists(names.partition_directory(partition)), f"{partition} exists already"
         # The checkpoints may have entries for an earlier partition of this name, which do not apply to the new one.
         # Drop the entries of all deleted logs at once, as more partitions are usually created next.
         for name in _OFFSET_CHECKPOINTS:
@@ -145,47 +145,47 @@ class LogDir:
         try:
             log = create_log(self._files, partition, topic_id, config, self._on_recovery_point_lowered, self._on_gaps)
         except OSError:
-            self._unlink_all(names.partition_folder(partition))
+            self._unlink_all(names.partition_directory(partition))
             raise
         self.logs[partition] = log
         return log
 
     def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
-        """Close the log and rename its directory, if it exists. Return the new name, to pass to `remove_folder` later.
+        """Close the log and rename its directory, if it exists. Return the new name, to pass to `remove_directory` later.
 
         The caller must then call `sync_renames`, once for all partitions that it deletes together.
         """
-        target = names.deleted_folder(partition, topic_id)
-        if self.disk.exists(names.partition_folder(partition)) and self.disk.exists(target):
-            self.remove_folder(target)
+        target = names.deleted_directory(partition, topic_id)
+        if self.disk.exists(names.partition_directory(partition)) and self.disk.exists(target):
+            self.remove_directory(target)
         return self._close_and_rename(partition, target)
 
     def topic_id_of(self, partition: TopicPartition) -> Uuid:
         """Return the topic id of the log stored for `partition`, or ZERO_UUID if it is unknown."""
         log = self.logs.get(partition)
-        return load_topic_id(self.disk, names.partition_folder(partition)) if log is None else log.topic_id
+        return load_topic_id(self.disk, names.partition_directory(partition)) if log is None else log.topic_id
 
-    def holds_anything(self, partition: TopicPartition) -> bool:
+    def may_have_records(self, partition: TopicPartition) -> bool:
         """Return whether the log stored for `partition` has, or may have had, records."""
         log = self.logs.get(partition)
-        return self.disk.exists(names.partition_folder(partition)) if log is None else log.log_end_offset > 0
+        return self.disk.exists(names.partition_directory(partition)) if log is None else log.log_end_offset > 0
 
-    def set_aside(self, partition: TopicPartition) -> str:
+    def move_to_stray(self, partition: TopicPartition) -> str:
         """Close the log and rename its directory to a stray name, which is returned. See `delete_partition`."""
         topic_id = self.topic_id_of(partition)
         while (partition.partition, topic_id) in self.strays:
             # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
             topic_id = Uuid((int.from_bytes(topic_id) + 1).to_bytes(16))
-        folder = self._close_and_rename(partition, names.stray_folder(partition, topic_id))
-        self.strays[partition.partition, topic_id] = folder
-        return folder
+        directory = self._close_and_rename(partition, names.stray_directory(partition, topic_id))
+        self.strays[partition.partition, topic_id] = directory
+        return directory
 
-    def take_back(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> bool:
+    def restore_stray(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> bool:
         """Load the stray log of `partition` into `logs` or `corrupt`. Return whether there was one."""
-        folder = self.strays.pop((partition.partition, topic_id), None)
-        if folder is None or not self.disk.exists(folder):
+        directory = self.strays.pop((partition.partition, topic_id), None)
+        if directory is None or not self.disk.exists(directory):
             return False
-        self.disk.rename(folder, names.partition_folder(partition))
+        self.disk.rename(directory, names.partition_directory(partition))
         self.disk.fsync_dir("")
         self._load(partition, config, clean=False, may_have_gaps=True)
         return True
@@ -197,14 +197,14 @@ class LogDir:
         if not damaged:
             # A recovery point without a directory would look like a lost log, and would block a new one.
             self.forget_recovery_points([partition])
-        folder = names.partition_folder(partition)
+        directory = names.partition_directory(partition)
         if log is not None:
             log.close()
-        self._files.discard_folder(folder)
-        if self.disk.exists(folder):
-            self.disk.rename(folder, target)
+        self._files.discard_directory(directory)
+        if self.disk.exists(directory):
+            self.disk.rename(directory, target)
             self._has_unsynced_renames = True
-            if names.is_deleted_folder(target):
+            if names.is_deleted_directory(target):
                 self._deleted[target] = None
         if damaged:
             # Sync the rename first. Without its recovery point, the next start would truncate the damaged log.
@@ -235,23 +235,23 @@ class LogDir:
         if self.disk.exists(checkpoint):
             self.disk.unlink(checkpoint)
 
-    def deleted_folders(self) -> list[str]:
+    def deleted_directories(self) -> list[str]:
         """Return the directories of deleted partitions that remain, from this process or an earlier one."""
         return list(self._deleted)
 
-    def remove_folder(self, folder: str) -> None:
+    def remove_directory(self, directory: str) -> None:
         """Unlink what `delete_partition` renamed."""
-        assert names.is_deleted_folder(folder), f"not a deleted partition: {folder}"
-        self._unlink_all(folder)
-        self._deleted.pop(folder, None)
+        assert names.is_deleted_directory(directory), f"not a deleted partition: {directory}"
+        self._unlink_all(directory)
+        self._deleted.pop(directory, None)
 
-    def _unlink_all(self, folder: str) -> None:
-        if self.disk.exists(folder):
-            for name in self.disk.listdir(folder):
-                self.disk.unlink(f"{folder}/{name}")
-            self.disk.rmdir(folder)
+    def _unlink_all(self, directory: str) -> None:
+        if self.disk.exists(directory):
+            for name in self.disk.listdir(directory):
+                self.disk.unlink(f"{directory}/{name}")
+            self.disk.rmdir(directory)
 
-    def remember_founding(self, founding_id: Uuid) -> None:
+    def store_founding_id(self, founding_id: Uuid) -> None:
         """Durably record the random id that was chosen when this directory's cluster was bootstrapped."""
         self.meta = replace(self.meta, founding_id=founding_id)
         replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
@@ -318,7 +318,7 @@ class LogDir:
         Returns whether the plan was still valid.
         """
         self.sync(plan)
-        if names.ROOT in plan.folders:
+        if names.ROOT in plan.directories:
             self.disk.fsync_dir(names.ROOT)
         return log.mark_flushed(plan)
 
@@ -335,9 +335,9 @@ class LogDir:
                 file.sync()
             finally:
                 file.close()
-        for folder in plan.folders:
-            if folder != names.ROOT:
-                self.disk.fsync_dir(folder)
+        for directory in plan.directories:
+            if directory != names.ROOT:
+                self.disk.fsync_dir(directory)
 
     def close(self, high_watermarks: Mapping[TopicPartition, int], broker_epoch: int | None) -> None:
         """Flush all logs and, given a broker epoch, write the clean shutdown marker. The logs are unusable afterwards.
@@ -405,7 +405,7 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
     """
     content = read_file(disk, names.META_PROPERTIES, _SMALL_FILE_MAX)
     if content is None:
-        if any(names.parse_partition_folder(name) for name in disk.listdir("")):
+        if any(names.parse_partition_directory(name) for name in disk.listdir("")):
             raise WrongDirectory(
                 f"there are partitions but no {names.META_PROPERTIES}, so their owner is unknown: restore that file, "
                 "or empty the directory and let this node fetch everything again"
@@ -421,7 +421,8 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
     if meta.node_id != node_id or cluster_id not in (None, meta.cluster_id):
         own = f"node {node_id}" + ("" if cluster_id is None else f" in cluster {cluster_id}")
         raise WrongDirectory(
-            f"the directory belongs to node {meta.node_id} in cluster {meta.cluster_id}, but this is {own}: give this node a "
+            f"the directory belongs to node {meta.node_id} in cluster {meta.cluster_id}, but this is {own}: give "
+            "this node a "
             "directory of its own"
         )
     return meta

@@ -35,12 +35,12 @@ LOCK: Final = ".lock"
 #: The path of the log directory itself on its `Disk`.
 ROOT: Final = ""
 
-FOLDER_NAME_MAX: Final = 255
+DIRECTORY_NAME_MAX: Final = 255
 
 _SEGMENT_FILE: Final = re.compile(r"([0-9]{20})(\.[a-z]+)")
-_FOLDER: Final = re.compile(r"([a-zA-Z0-9._-]{1,249})-(0|[1-9][0-9]{0,9})")
-_DELETED_FOLDER: Final = re.compile(r"[a-zA-Z0-9._-]+\.[0-9a-f]{32}-delete")
-_STRAY_FOLDER: Final = re.compile(r"([a-zA-Z0-9._-]+)-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-stray")
+_PARTITION_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]{1,249})-(0|[1-9][0-9]{0,9})")
+_DELETED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+\.[0-9a-f]{32}-delete")
+_STRAY_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]+)-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-stray")
 
 
 def segment_file(base_offset: int, suffix: str) -> str:
@@ -54,41 +54,41 @@ def parse_segment_file(name: str) -> tuple[int, str] | None:
     return (int(match[1]), match[2]) if match else None
 
 
-def partition_folder(partition: TopicPartition) -> str:
+def partition_directory(partition: TopicPartition) -> str:
     """Return the directory name. The topic name must be validated, as it becomes part of a path."""
     name = str(partition)
-    assert _FOLDER.fullmatch(name), f"not a partition: {name!r}"
+    assert _PARTITION_DIRECTORY.fullmatch(name), f"not a partition: {name!r}"
     return name
 
 
-def parse_partition_folder(name: str) -> TopicPartition | None:
+def parse_partition_directory(name: str) -> TopicPartition | None:
     """Return the partition that a directory name stands for, or None. The number follows the last dash."""
-    match = _FOLDER.fullmatch(name)
+    match = _PARTITION_DIRECTORY.fullmatch(name)
     if match is None or match[1] in (".", ".."):
         return None
     return TopicPartition(match[1], int(match[2]))
 
 
-def deleted_folder(partition: TopicPartition, topic_id: Uuid) -> str:
+def deleted_directory(partition: TopicPartition, topic_id: Uuid) -> str:
     """Return the directory name of a deleted partition: `topic-0.<hex>-delete`, at most 255 bytes long."""
     return _renamed(partition, topic_id, "delete")
 
 
-def is_deleted_folder(name: str) -> bool:
-    return _DELETED_FOLDER.fullmatch(name) is not None
+def is_deleted_directory(name: str) -> bool:
+    return _DELETED_DIRECTORY.fullmatch(name) is not None
 
 
-def stray_folder(partition: TopicPartition, topic_id: Uuid) -> str:
+def stray_directory(partition: TopicPartition, topic_id: Uuid) -> str:
     """Return the directory name of a partition that is not in the metadata: `topic-0.<hex>-stray`."""
     return _renamed(partition, topic_id, "stray")
 
 
-def parse_stray_folder(name: str) -> tuple[TopicPartition, Uuid] | None:
+def parse_stray_directory(name: str) -> tuple[TopicPartition, Uuid] | None:
     """Return the partition and topic id of a stray directory, or None. A very long topic name is truncated."""
-    match = _STRAY_FOLDER.fullmatch(name)
+    match = _STRAY_DIRECTORY.fullmatch(name)
     return None if match is None else (TopicPartition(match[1], int(match[2])), Uuid(bytes.fromhex(match[3])))
 
 
 def _renamed(partition: TopicPartition, topic_id: Uuid, marker: str) -> str:
     suffix = f"-{partition.partition}.{topic_id.hex()}-{marker}"
-    return partition.topic[: FOLDER_NAME_MAX - len(suffix)] + suffix
+    return partition.topic[: DIRECTORY_NAME_MAX - len(suffix)] + suffix

@@ -20,9 +20,9 @@ from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_
 from cluster.seams import Buffer, Payload
 
 #: From this size on, records are sent straight from the file rather than read into memory.
-UNREAD_SIZE_MIN: Final = 64 * 1024
+SENDFILE_SIZE_MIN: Final = 64 * 1024
 #: A leader keeps up to this many bytes of its latest appends in memory until they are replicated.
-FRESH_SIZE_MAX: Final = 16 * 1024
+RECENT_SIZE_MAX: Final = 16 * 1024
 #: The number of read positions that are remembered.
 HINTS_MAX: Final = 64
 
@@ -43,7 +43,7 @@ class LogSlice(NamedTuple):
     position: int
 
 
-class ToSend(NamedTuple):
+class RecordsToSend(NamedTuple):
     """Whole batches for a client; `data` may be empty."""
 
     data: Payload
@@ -78,9 +78,9 @@ class LogReader:
     def forget(self) -> None:
         """Drop all cached positions and batches after a truncation or a segment removal."""
         self._hints.clear()
-        self.forget_fresh()
+        self.clear_recent()
 
-    def forget_fresh(self) -> None:
+    def clear_recent(self) -> None:
         """Drop the cached batches. Call this when a segment is rolled, as a read never spans two."""
         self._recent.clear()
         self._recent_size = 0
@@ -88,9 +88,9 @@ class LogReader:
     def on_append(self, batches: Buffer, base_offset: int, next_offset: int) -> None:
         """Cache a copy of `batches`, which the leader has just appended, if they are small."""
         size = len(batches)
-        if base_offset != self._recent_end or self._recent_size + size > FRESH_SIZE_MAX:
-            self.forget_fresh()
-        if size <= FRESH_SIZE_MAX:
+        if base_offset != self._recent_end or self._recent_size + size > RECENT_SIZE_MAX:
+            self.clear_recent()
+        if size <= RECENT_SIZE_MAX:
             self._recent.append((base_offset, bytes(batches)))
             self._recent_size += size
         self._recent_end = next_offset
@@ -122,7 +122,7 @@ class LogReader:
 
     def read_to_send(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
-    ) -> ToSend:
+    ) -> RecordsToSend:
         """Return the batches that `read` would, or fewer. Large ranges stay in the file until they are sent."""
         if self._recent and limit_offset >= log_end_offset == self._recent_end and self._recent_size <= max_bytes:
             pieces: list[bytes] = []
@@ -130,17 +130,17 @@ class LogReader:
                 if pieces or base_offset == offset:
                     pieces.append(batches)
             if pieces:
-                return ToSend(b"".join(pieces), log_end_offset)
+                return RecordsToSend(b"".join(pieces), log_end_offset)
         found = None
         if offset < limit_offset:
             found = self._range(offset, max_bytes, limit_offset, log_end_offset, min_one_batch)
         if found is None:
             read = self.read(offset, max_bytes, limit_offset, log_end_offset, min_one_batch=min_one_batch)
-        elif found.end - found.start < UNREAD_SIZE_MIN:
+        elif found.end - found.start < SENDFILE_SIZE_MIN:
             read = self._read_range(found)
         else:
-            return ToSend(found.segment.file.unread(found.end - found.start, found.start), found.next_offset)
-        return ToSend(read.data, read.next_offset)
+            return RecordsToSend(found.segment.file.unread(found.end - found.start, found.start), found.next_offset)
+        return RecordsToSend(read.data, read.next_offset)
 
     def _range(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, min_one_batch: bool
@@ -152,13 +152,13 @@ class LogReader:
             return self._range_in_tail(segment, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
         segment = self._segments.floor(offset)
         # An index lookup is only worthwhile for a large read of batches that need no verification.
-        if max_bytes < UNREAD_SIZE_MIN or segment.trusted_from >= segment.size:
+        if max_bytes < SENDFILE_SIZE_MIN or segment.trusted_from >= segment.size:
             return None
         start = self._position_in(segment, offset)
         if start is None or start < segment.trusted_from:
             return None
         last = segment.indexed_before(start + max_bytes)
-        if last is None or last[0] - start < UNREAD_SIZE_MIN or last[1] > limit_offset:
+        if last is None or last[0] - start < SENDFILE_SIZE_MIN or last[1] > limit_offset:
             return None
         self._add_hint(last[1], segment, last[0])
         return _Range(segment, start, last[0], offset, last[1])

@@ -20,7 +20,7 @@ from cluster.seams import Disk
 from cluster.storage import read_derived, replace_file
 
 
-def count_batch(
+def apply_batch(
     states: ProducerStates, header: BatchHeader, base_offset: int, read_records: Callable[[], list[Record]]
 ) -> CompletedTxn | None:
     """Apply a batch that is in the log at `base_offset`. Return the transaction that it ended, if any.
@@ -49,26 +49,26 @@ def index_completed(segment: Segment, states: ProducerStates, completed: Complet
         )
 
 
-def snapshot_path(folder: str, offset: int) -> str:
-    return f"{folder}/{names.segment_file(offset, names.SNAPSHOT_SUFFIX)}"
+def snapshot_path(directory: str, offset: int) -> str:
+    return f"{directory}/{names.segment_file(offset, names.SNAPSHOT_SUFFIX)}"
 
 
-def write_snapshot(disk: Disk, folder: str, offset: int, states: ProducerStates) -> str:
+def write_snapshot(disk: Disk, directory: str, offset: int, states: ProducerStates) -> str:
     """Write the state of a log that ends at `offset`, without syncing. Return the path."""
-    path = snapshot_path(folder, offset)
+    path = snapshot_path(directory, offset)
     replace_file(disk, path, render_snapshot(states), durable=False)
     return path
 
 
-def snapshot_offsets(disk: Disk, folder: str) -> list[int]:
+def snapshot_offsets(disk: Disk, directory: str) -> list[int]:
     """Return the offsets of the snapshots, in ascending order."""
-    parsed = (names.parse_segment_file(name) for name in disk.listdir(folder))
+    parsed = (names.parse_segment_file(name) for name in disk.listdir(directory))
     return [found[0] for found in parsed if found is not None and found[1] == names.SNAPSHOT_SUFFIX]
 
 
 def restore_producers(
     files: FileCache,
-    folder: str,
+    directory: str,
     segments: SegmentList,
     end_offset: int,
     *,
@@ -80,7 +80,7 @@ def restore_producers(
     `snapshots` holds the offsets of the trusted snapshots, in ascending order. Aborted transactions whose marker is at
     or above `index_from` are added to their segment's index again.
     """
-    states, offset = _newest_snapshot(files.disk, folder, segments.first.base_offset, snapshots)
+    states, offset = _newest_snapshot(files.disk, directory, segments.first.base_offset, snapshots)
     if offset == end_offset:
         return states
     for segment in segments.from_offset(offset):
@@ -92,7 +92,7 @@ def restore_producers(
         for position, header in segment.walk(found[0], found[1].base_offset):
             if header.base_offset >= end_offset:
                 break
-            completed = count_batch(
+            completed = apply_batch(
                 states,
                 header,
                 header.base_offset,
@@ -104,17 +104,17 @@ def restore_producers(
 
 
 def _newest_snapshot(
-    disk: Disk, folder: str, log_first_offset: int, snapshots: Sequence[int]
+    disk: Disk, directory: str, log_first_offset: int, snapshots: Sequence[int]
 ) -> tuple[ProducerStates, int]:
     for offset in reversed(snapshots):
-        if offset >= log_first_offset and (states := load_snapshot(disk, folder, offset)) is not None:
+        if offset >= log_first_offset and (states := load_snapshot(disk, directory, offset)) is not None:
             return states, offset
     return ProducerStates(), log_first_offset
 
 
-def load_snapshot(disk: Disk, folder: str, offset: int) -> ProducerStates | None:
+def load_snapshot(disk: Disk, directory: str, offset: int) -> ProducerStates | None:
     """Return the state at `offset`, or None without a valid snapshot. The caller can then replay from an older one."""
-    path = snapshot_path(folder, offset)
+    path = snapshot_path(directory, offset)
     content = read_derived(disk, path, SNAPSHOT_SIZE_MAX)
     if content is None:
         return None

@@ -66,9 +66,11 @@ def scan_batches(
             chunk_start, at = position, 0
             chunk = _read(file, min(chunk_size, end - position), position, expected_offset)
             if len(chunk) < HEADER_SIZE:
-                raise LogCorrupt(file.path, position, expected_offset, f"{len(chunk)} bytes are too few for a batch header")
+                raise LogCorrupt(
+                    file.path, position, expected_offset, f"{len(chunk)} bytes are too few for a batch header"
+                )
         header = BatchHeader._make(HEADER.unpack_from(chunk, at))
-        fault = batch_fault(header, end - position, expected_offset, dense, epoch)
+        fault = batch_error(header, end - position, expected_offset, dense, epoch)
         if fault:
             raise LogCorrupt(file.path, position, expected_offset, fault)
         size = header.size
@@ -85,7 +87,7 @@ def scan_batches(
         position += size
 
 
-def batch_fault(header: BatchHeader, remaining: int, expected_offset: int, dense: bool, leader_epoch_min: int) -> str:
+def batch_error(header: BatchHeader, remaining: int, expected_offset: int, dense: bool, leader_epoch_min: int) -> str:
     """Return why this cannot be the next batch of a log with `remaining` bytes left, or "" if it can."""
     if header.batch_length == 0 and header.magic == 0:
         return "zeros"

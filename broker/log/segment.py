@@ -36,12 +36,12 @@ INDEX_SIZE_MAX: Final = 1 << 30
 
 
 class Segment:
-    """A segment of the log in `folder`. It is sealed until `create` or `activate` is called."""
+    """A segment of the log in `directory`. It is sealed until `create` or `activate` is called."""
 
     def __init__(
         self,
         files: FileCache,
-        folder: str,
+        directory: str,
         base_offset: int,
         *,
         size: int,
@@ -52,7 +52,7 @@ class Segment:
         extra_suffix: str = "",
     ) -> None:
         self._files = files
-        self._folder = folder
+        self._directory = directory
         #: Appended to the file names of a segment that is not part of its log yet.
         self._extra_suffix = extra_suffix
         self._interval_bytes = interval_bytes
@@ -85,14 +85,14 @@ class Segment:
         return f"<Segment {self.path(names.LOG_SUFFIX)}, {self.size} bytes>"
 
     def path(self, suffix: str) -> str:
-        return f"{self._folder}/{names.segment_file(self.base_offset, suffix)}{self._extra_suffix}"
+        return f"{self._directory}/{names.segment_file(self.base_offset, suffix)}{self._extra_suffix}"
 
     @property
     def active(self) -> bool:
         return self._offsets is not None
 
     @property
-    def is_held(self) -> bool:
+    def is_open(self) -> bool:
         return self._file is not None
 
     @property
@@ -104,7 +104,7 @@ class Segment:
 
     def create(self) -> None:
         """Create the segment as an empty active one, truncating any existing file of this name."""
-        self.hold().truncate(0)
+        self.keep_open().truncate(0)
         self.size = self.trusted_from = 0
         self._reset_entries()
         # There are no index files: those of an earlier segment of this name were removed with it.
@@ -116,7 +116,7 @@ class Segment:
         The indexes are loaded, truncated, and completed by scanning from their last entry. Invalid ones are rebuilt.
         """
         self._last_batch = None
-        file = self.hold()
+        file = self.keep_open()
         if file.size() != end:
             self.has_unsynced_truncation = True
             file.truncate(end)
@@ -241,7 +241,7 @@ class Segment:
         The segment is active from the first step on. Raises LogCorrupt at the first damaged batch. The segment then
         ends before that batch, but the file is not truncated.
         """
-        file = self.hold()
+        file = self.keep_open()
         self._reset_entries()
         self.size = self.trusted_from = 0
         expected_offset, epoch = self.base_offset, leader_epoch_min
@@ -261,7 +261,7 @@ class Segment:
                 leader_epoch_min=epoch,
                 chunk_size=VERIFY_CHUNK,
             ):
-                self.note(header, header.last_offset)
+                self.index_batch(header, header.last_offset)
                 expected_offset, epoch = header.next_offset, header.leader_epoch
                 yield position, header
                 if must_drop_cache and uncached_from is not None and expected_offset >= uncached_from:
@@ -272,11 +272,11 @@ class Segment:
     # --- Writing
 
     def append(self, buffer: Buffer) -> int:
-        """Write whole batches at the end and return their position. The caller must call `note` for each of them.
+        """Write whole batches at the end and return their position. The caller must call `index_batch` for each of them.
 
         A failed write leaves the segment unchanged.
         """
-        file = self._file or self.hold()
+        file = self._file or self.keep_open()
         position = self.size
         try:
             file.pwrite((buffer,), position)
@@ -289,12 +289,12 @@ class Segment:
     def sync_truncation(self) -> None:
         """Sync a truncation, so that the old data cannot reappear among new data. Blocks."""
         try:
-            self.hold().sync()
+            self.keep_open().sync()
         except OSError as error:
             raise SyncFailed(*error.args) from error
         self.has_unsynced_truncation = False
 
-    def note(self, header: BatchHeader, last_offset: int) -> None:
+    def index_batch(self, header: BatchHeader, last_offset: int) -> None:
         """Add a batch that was just written to the segment's size and indexes."""
         timestamp = header.latest_timestamp
         if self.first_timestamp is None:
@@ -420,7 +420,7 @@ class Segment:
         )
         try:
             for _, header in walk:
-                self.note(header, header.last_offset)
+                self.index_batch(header, header.last_offset)
                 next_offset = header.next_offset
         finally:
             self.size = end
@@ -430,7 +430,7 @@ class Segment:
 
     # --- Internals
 
-    def hold(self) -> File:
+    def keep_open(self) -> File:
         """Return the log file, and keep it open until `release`."""
         if self._file is None:
             path = self.path(names.LOG_SUFFIX)
@@ -514,7 +514,7 @@ class Segment:
                 if position == indexed:
                     self._bytes_since_entry = header.size
                 else:
-                    self.note(header, header.last_offset)
+                    self.index_batch(header, header.last_offset)
                 next_offset = header.next_offset
         finally:
             self.size = end

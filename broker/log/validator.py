@@ -111,7 +111,8 @@ def _check_offset_size_and_crc(
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
     if header.batch_length + batch.LOG_OVERHEAD > config.max_message_bytes:
         raise KafkaError(
-            ErrorCode.MESSAGE_TOO_LARGE, f"the batch has {header.size} bytes; at most {config.max_message_bytes} are allowed"
+            ErrorCode.MESSAGE_TOO_LARGE,
+            f"the batch has {header.size} bytes; at most {config.max_message_bytes} are allowed",
         )
     if not batch.checksum_matches(buffer, header, position):
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the checksum of the batch at byte {position} does not match")
@@ -161,7 +162,8 @@ def _check_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_
     if earliest < -LONG_MAX or latest > LONG_MAX:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"timestamps from {earliest} to {latest} do not fit 64 bits")
     if (not all_keyed and config.compacted) or (
-        config.message_timestamp_type is TimestampType.CREATE_TIME and not _is_in_time_range(earliest, latest, config, now_ms)
+        config.message_timestamp_type is TimestampType.CREATE_TIME
+        and not _is_in_time_range(earliest, latest, config, now_ms)
     ):
         _reject_records(payload, header, config, now_ms)
     return latest

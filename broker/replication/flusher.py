@@ -57,14 +57,14 @@ class Flusher:
 
     async def _execute(self, log: PartitionLog, plan: FlushPlan) -> None:
         try:
-            await self.sync(plan.files, plan.paths, plan.folders)
+            await self.sync(plan.files, plan.paths, plan.directories)
         except OSError as error:
             # Ignore errors of a closed log: its files were deleted or belong to a new log by now.
             if not log.closed:
                 raise SyncFailed(*error.args) from error
         log.mark_flushed(plan)
 
-    async def sync(self, files: Sequence[File], paths: Sequence[str], folders: Sequence[str]) -> None:
+    async def sync(self, files: Sequence[File], paths: Sequence[str], directories: Sequence[str]) -> None:
         """Sync the open `files`, the files at `paths` that exist, and `directories`, in order. Raises OSError."""
         for file in files:
             await file.sync_async()
@@ -77,5 +77,5 @@ class Flusher:
                 await file.sync_async()
             finally:
                 file.close()
-        for folder in folders:
-            await self._disk.fsync_dir_async(folder)
+        for directory in directories:
+            await self._disk.fsync_dir_async(directory)

@@ -95,10 +95,10 @@ class FollowerSession:
                 leader_epoch=role.leader_epoch,
                 end_offset=log.log_end_offset,
                 last_epoch=log.latest_epoch,
-                acked_offset=partition.counted_end_offset,
+                acked_offset=partition.acknowledgeable_end_offset,
             )
         )
-        if partition.counted_end_offset < log.log_end_offset:
+        if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription
         self._wake()
 
@@ -178,7 +178,7 @@ class FollowerSession:
         for partition in partitions:
             subscription = self._by_key.get(partition.key)
             if subscription is not None and self._is_current(subscription):
-                self._acknowledge[subscription.handle] = partition.counted_end_offset
+                self._acknowledge[subscription.handle] = partition.acknowledgeable_end_offset
         if self._acknowledge:
             self._wake()
 
@@ -212,7 +212,7 @@ class FollowerSession:
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            partition.start_over(_checked_offset(start))
+            partition.truncate_fully(_checked_offset(start))
             self.follow(partition)
         else:
             self._retry_later(partition.key)

@@ -47,7 +47,7 @@ class IsrUpdater:
                 # More changes may be pending than fit in one command.
                 start_ms = self._clock.now_ms()
 
-    async def watch_time(self) -> None:
+    async def run_timers(self) -> None:
         """Time out waiting produce requests, and detect disconnected followers."""
         start_ms = self._clock.now_ms()
         while True:
@@ -88,7 +88,7 @@ class IsrUpdater:
             await self._clock.sleep_ms(RETRY_MS)
             return
         for (partition, proposal), response in zip(proposals, result.partitions, strict=True):
-            partition.on_isr_answer(proposal, response)
+            partition.on_isr_response(proposal, response)
         for (partition, proposal), response in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
             isr = [member.broker_id for member in proposal.isr]
             log.info("%s-%d: ISR %s proposed, %s", partition.topic, partition.partition, isr, response.error_code.name)

@@ -88,13 +88,13 @@ class Subscription:
     def on_role_change(self) -> None:
         self.session.on_role_change(self)
 
-    def ask_echo(self) -> int:
+    def request_echo(self) -> int:
         """Send an echo request, which asks the follower to confirm that it still follows this leader.
 
         Returns the number that `Partition.on_echo` will be called with, or 0 for a follower of an earlier release,
         which cannot confirm.
         """
-        return self.session.ask_echo(self)
+        return self.session.request_echo(self)
 
     def sent(self, end_offset: int, size: int) -> None:
         self.next_offset = end_offset
@@ -193,8 +193,8 @@ class LeaderSession:
         for handle in tuple(self._subscriptions):
             self._end(handle, now_ms)
 
-    def ask_echo(self, subscription: Subscription) -> int:
-        """See `Subscription.ask_echo`."""
+    def request_echo(self, subscription: Subscription) -> int:
+        """See `Subscription.request_echo`."""
         if not self._supports_echo:
             return 0
         if not self._echo_due:
@@ -243,7 +243,9 @@ class LeaderSession:
 
     def _subscribe(self, request: Subscribe, now_ms: int) -> None:
         if request.handle in self._subscriptions or len(self._subscriptions) >= SUBSCRIPTIONS_MAX:
-            raise FrameError(f"handle {request.handle} is in use, or the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached")
+            raise FrameError(
+                f"handle {request.handle} is in use, or the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached"
+            )
         if len(request.topic_id) != 16 or not 0 <= request.acked_offset <= request.end_offset:
             raise FrameError("a subscription has an invalid topic id or offset")
         partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
@@ -264,7 +266,7 @@ class LeaderSession:
         self._subscriptions[request.handle] = subscription
         partition.watchers[subscription] = None
         partition.on_follower_end_offset(self.broker_id, self.broker_epoch, request.acked_offset, now_ms)
-        partition.on_followed(self.broker_id, subscription.ask_echo)
+        partition.on_followed(self.broker_id, subscription.request_echo)
         subscription.on_append()
 
     def _reject_if_diverged(self, partition: Partition, request: Subscribe) -> bool:
@@ -296,7 +298,7 @@ class LeaderSession:
             return
         partition = subscription.partition
         if not any(isinstance(w, Subscription) and w.session.broker_id == self.broker_id for w in partition.watchers):
-            partition.on_follower_gone(self.broker_id, self.broker_epoch, now_ms)
+            partition.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
 
     def _drop(self, handle: int) -> Subscription | None:
         """Remove the subscription and return it, or None if there is none."""
@@ -304,7 +306,7 @@ class LeaderSession:
         if subscription is None:
             return None
         subscription.partition.watchers.pop(subscription, None)
-        subscription.partition.on_unfollowed(self.broker_id, subscription.ask_echo)
+        subscription.partition.on_unfollowed(self.broker_id, subscription.request_echo)
         if subscription.queued:
             self._queue.remove(subscription)
         self._release(subscription.unacknowledged_bytes())
@@ -355,7 +357,9 @@ class LeaderSession:
         if self._queue:
             self._wake()
         if payload:
-            self._awaits_acknowledgement = limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES and not self._needs_sync
+            self._awaits_acknowledgement = (
+                limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES and not self._needs_sync
+            )
         payload.insert(0, self._header(rows))
         in_memory = [piece for piece in payload if isinstance(piece, bytes)]
         return b"".join(in_memory) if len(in_memory) == len(payload) else payload
@@ -369,7 +373,12 @@ class LeaderSession:
         return encode_leader_header(header, rows)
 
     def _add_to_frame(
-        self, rows: list[LeaderRow], payload: list[Payload], subscription: Subscription, remaining_bytes: int, now_ms: int
+        self,
+        rows: list[LeaderRow],
+        payload: list[Payload],
+        subscription: Subscription,
+        remaining_bytes: int,
+        now_ms: int,
     ) -> int:
         """Add the pending data of `subscription` to the frame and return its size. Requeue it if more remains."""
         subscription.queued = False
@@ -390,7 +399,9 @@ class LeaderSession:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:
                 start, end = subscription.next_offset, log.log_end_offset
-                result = records_to_send(log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure)
+                result = records_to_send(
+                    log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure
+                )
                 size = len(result.data)
             if size:
                 payload.append(result.data)

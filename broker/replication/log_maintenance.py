@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from broker.log import names
-from broker.log.cleaner.cleaner import Cleaning, dirty_part_of
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart
 from broker.log.config import LogConfig
@@ -58,7 +58,7 @@ class LogMaintenance:
         self._last_end_offsets: dict[PartitionLog, int] = {}
         #: When to unlink the files of removed segments and the directories of deleted partitions.
         self._files_to_unlink: dict[str, int] = {}
-        self._folders_to_remove: dict[str, int] = {}
+        self._directories_to_remove: dict[str, int] = {}
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
@@ -66,9 +66,9 @@ class LogMaintenance:
         yield "retention", self.apply_retention()
         yield "compaction", self.compact()
         yield "log-tick", self.tick()
-        yield "log-maker", self.make_logs()
+        yield "log-creation", self.create_deferred_logs()
 
-    async def write_out(self) -> None:
+    async def flush_for_shutdown(self) -> None:
         """Flush all logs at shutdown, many at a time, so that closing them is quick.
 
         Nothing may be appended afterwards. Raises OSError.
@@ -80,7 +80,7 @@ class LogMaintenance:
         for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):
             due = [(each, each.flush_plan()) for each in changed[start : start + SHUTDOWN_SYNC_BATCH]]
             await disk.together([partial(logs.sync, plan) for _, plan in due])
-            if any(names.ROOT in plan.folders for _, plan in due):
+            if any(names.ROOT in plan.directories for _, plan in due):
                 await disk.fsync_dir_async(names.ROOT)
             for each, plan in due:
                 each.mark_flushed(plan)
@@ -122,10 +122,10 @@ class LogMaintenance:
             await self._clock.sleep_ms(TICK_MS)
             await self._flush(self._overdue())
             await self._close_idle_logs()
-            self._replicas.open_missing()
+            self._replicas.retry_unopened()
             self._run_reporting_errors(self._unlink_expired)
 
-    async def make_logs(self) -> None:
+    async def create_deferred_logs(self) -> None:
         """Create the logs of new replicas that were deferred because too many arrived at once."""
         while True:
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else CREATE_INTERVAL_MS)
@@ -156,15 +156,15 @@ class LogMaintenance:
     async def _compact_log(self, partition_log: PartitionLog, dirty: DirtyPart) -> bool:
         """Compact one log, and return whether the compaction completed."""
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
-        cleaning = Cleaning(partition_log, dirty, latest, self._clock.wall_ms())
+        compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms())
         started_ms = self._clock.now_ms()
         try:
-            for step in cleaning.steps():
+            for step in compaction.steps():
                 if step is None:
                     await self._clock.sleep_ms(PAUSE_MS)
                 else:
-                    await self._flusher.sync(step.files, step.paths, step.folders)
-            if cleaning.completed:
+                    await self._flusher.sync(step.files, step.paths, step.directories)
+            if compaction.completed:
                 self._logs.write_clean_ends()
         except OSError as error:
             if partition_log.closed:
@@ -175,19 +175,19 @@ class LogMaintenance:
                 return False
             # Compaction is optional, so give up and leave the space to appends.
             log.warning("%s: not enough disk space for compaction (%s)", partition_log.partition, error)
-            self._run_reporting_errors(cleaning.abandon)
-        if cleaning.completed:
+            self._run_reporting_errors(compaction.abandon)
+        if compaction.completed:
             elapsed_ms = self._clock.now_ms() - started_ms
             log.info(
                 "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
                 partition_log.partition,
                 partition_log.clean_end_offset,
-                cleaning.bytes_written,
-                cleaning.bytes_before,
+                compaction.bytes_written,
+                compaction.bytes_before,
                 len(latest),
                 elapsed_ms,
             )
-        return cleaning.completed
+        return compaction.completed
 
     def _overdue(self) -> list[PartitionLog]:
         now_ms = self._clock.now_ms()
@@ -227,12 +227,14 @@ class LogMaintenance:
             del self._files_to_unlink[path]
             if self._logs.disk.exists(path):
                 self._logs.disk.unlink(path)
-        folders = self._logs.deleted_folders()
+        directories = self._logs.deleted_directories()
         delay_ms = LogConfig().file_delete_delay_ms
-        self._folders_to_remove = {folder: self._folders_to_remove.get(folder, now_ms + delay_ms) for folder in folders}
-        for folder, due_ms in self._folders_to_remove.items():
+        self._directories_to_remove = {
+            directory: self._directories_to_remove.get(directory, now_ms + delay_ms) for directory in directories
+        }
+        for directory, due_ms in self._directories_to_remove.items():
             if due_ms <= now_ms:
-                self._logs.remove_folder(folder)
+                self._logs.remove_directory(directory)
 
     def _run_reporting_errors(self, work: Callable[[], None]) -> None:
         try:

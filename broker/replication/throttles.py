@@ -48,7 +48,7 @@ class Throttles:
                 if (bucket := _with_rate(self._follower_buckets.get(broker), self._follower_rate(broker))) is not None
             }
 
-    def of(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
+    def buckets_for(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
         """Return the buckets to charge for records sent to an out-of-sync follower, or () if it is not throttled."""
         values = self._topics.get(topic)
         if values is None:

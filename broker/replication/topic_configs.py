@@ -31,15 +31,15 @@ _TIMESTAMPS = {"CreateTime": TimestampType.CREATE_TIME, "LogAppendTime": Timesta
 #: nodes. It is the default request size limit. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
 BATCH_BYTES_MAX = 100 * 2**20
 #: The limit while any broker runs an earlier release, which cannot replicate larger batches.
-EARLIER_BATCH_BYTES_MAX = 32 * 2**20
+LEGACY_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
-KEPT_MAX = 1000
+CACHE_SIZE_MAX = 1000
 
 
 def batch_bytes_max(image: MetadataImage) -> int:
     """Return the size of the largest batch that every registered broker, including fenced ones, can replicate."""
     if any(broker.feature_level_max < LARGE_BATCHES_KNOWN_FROM for broker in image.brokers.values()):
-        return EARLIER_BATCH_BYTES_MAX
+        return LEGACY_BATCH_BYTES_MAX
     return BATCH_BYTES_MAX
 
 
@@ -83,7 +83,7 @@ class TopicConfigs:
         own = frozenset(image.topic_config(topic).items())
         cached = self._cache.get(own)
         if cached is None:
-            if len(self._cache) >= KEPT_MAX:
+            if len(self._cache) >= CACHE_SIZE_MAX:
                 self._cache.clear()
             cached = self._cache[own] = self._log_config(image, topic), self._replication_config(image, topic)
         return cached

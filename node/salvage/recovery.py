@@ -63,7 +63,7 @@ def stored_logs(disk: Disk) -> list[StoredLog]:
     """Return all logs in a data directory, sorted by partition, with stray logs last."""
     logs = []
     for name in disk.listdir(""):
-        partition, stray = names.parse_partition_folder(name), names.parse_stray_folder(name)
+        partition, stray = names.parse_partition_directory(name), names.parse_stray_directory(name)
         if (partition is not None or stray is not None) and disk.is_dir(name):
             size_bytes = sum(disk.file_size(f"{name}/{file}") for file in _segments(disk, name))
             topic_partition = stray[0] if partition is None and stray is not None else partition
@@ -110,7 +110,7 @@ def reset_node(disk: Disk) -> list[str]:
     renamed = _set_metadata_aside(disk)
     for log in stored_logs(disk):
         if not log.is_stray:
-            target = names.stray_folder(log.partition, load_topic_id(disk, log.directory))
+            target = names.stray_directory(log.partition, load_topic_id(disk, log.directory))
             if disk.exists(target):
                 raise SalvageError(f"{target} exists already: move it out of this directory")
             disk.rename(log.directory, target)

@@ -364,7 +364,7 @@ class Observer:
                 if watched.isr is not role.isr:
                     self._on_change(broker, key, watched)
                 for follower, progress in role.followers.items():
-                    if progress.gone_since_ms is not None:
+                    if progress.disconnected_since_ms is not None:
                         self._check_gone(broker, partition, follower, progress.broker_epoch)
         logs = broker.server._logs
         if logs is not None and logs.corrupt:

@@ -177,7 +177,7 @@ def _anybody(
 
 
 def any_refusal_ends_a_pending_change(patch: Patch) -> None:
-    right = Partition.on_isr_answer
+    right = Partition.on_isr_response
 
     def on_answer(self: Partition, proposal: PartitionAlteration, answer: AlteredPartition) -> None:
         role = self.role
@@ -186,7 +186,7 @@ def any_refusal_ends_a_pending_change(patch: Patch) -> None:
         else:
             right(self, proposal, answer)
 
-    patch.setattr(Partition, "on_isr_answer", on_answer)
+    patch.setattr(Partition, "on_isr_response", on_answer)
 
 
 def an_earlier_life_of_a_follower_speaks_for_the_later(patch: Patch) -> None:
@@ -206,7 +206,7 @@ def an_old_stream_ends_for_the_new_one(patch: Patch) -> None:
     def end(self: LeaderSession, handle: int, now_ms: int) -> None:
         subscription = self._subscriptions[handle]
         self._drop(handle)
-        subscription.partition.on_follower_gone(self.broker_id, self.broker_epoch, now_ms)
+        subscription.partition.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
 
     patch.setattr(LeaderSession, "_end", end)
 

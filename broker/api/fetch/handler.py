@@ -23,7 +23,7 @@ from broker.api.fetch.replica_selector import nearest_replica
 from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
-from broker.log.reader import ToSend
+from broker.log.reader import RecordsToSend
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves
@@ -134,7 +134,7 @@ class FetchApi:
 
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
-    ) -> ToSend | None:
+    ) -> RecordsToSend | None:
         """Return the records, or None if there is nothing to read. Raises KafkaError."""
         log = partition.log
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:

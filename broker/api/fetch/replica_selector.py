@@ -38,5 +38,5 @@ def _serves(image: MetadataImage, broker_id: int, progress: FollowerProgress, ra
         and not broker.fenced
         and broker.listener(listener) is not None
         # Differs from Kafka: skip a follower whose replication stream broke, even before it is fenced.
-        and progress.gone_since_ms is None
+        and progress.disconnected_since_ms is None
     )

@@ -17,7 +17,7 @@ from broker.log.cleaner.swap import SegmentSwap, remove_unfinished
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.config import LONG_MAX
 from broker.log.partition_log import PartitionLog
-from broker.log.scan import LogCorrupt, batch_fault
+from broker.log.scan import LogCorrupt, batch_error
 from broker.log.segment import Segment
 from cluster.errors import KafkaError
 from cluster.records.batch import HEADER, HEADER_SIZE, NO_TIMESTAMP, BatchHeader, checksum_matches
@@ -35,7 +35,7 @@ class SyncDue:
 
     files: tuple[File, ...] = ()
     paths: tuple[str, ...] = ()
-    folders: tuple[str, ...] = ()
+    directories: tuple[str, ...] = ()
 
 
 #: None marks a point at which the caller may yield to other tasks.
@@ -67,7 +67,7 @@ def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
                 segment.size,
                 first_timestamp=segment.load_first_timestamp() if with_first else NO_TIMESTAMP,
                 max_timestamp=segment.max_timestamp if with_max else NO_TIMESTAMP,
-                has_leftover=next_offset <= log.clean_end_offset and _ends_in_empty_batch(log, segment),
+                ends_in_empty_batch=next_offset <= log.clean_end_offset and _ends_in_empty_batch(log, segment),
             ),
         )
         for segment, next_offset in log.sealed_segments()
@@ -84,7 +84,7 @@ def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:
     )
 
 
-class Cleaning:
+class CompactionPass:
     """One compaction pass over `dirty`. `latest` is an empty offset map, whose capacity limits how far the pass
     gets.
     """
@@ -94,7 +94,7 @@ class Cleaning:
         self._dirty = dirty
         self._latest = latest
         self._now_ms = now_ms
-        self._layout = log.layout
+        self._layout_version = log.layout_version
         self._new: Segment | None = None
         #: The sizes of the replaced segments and of their replacements.
         self.bytes_before = 0
@@ -109,7 +109,7 @@ class Cleaning:
         """
         for step in self._run():
             yield step
-            if self._log.layout != self._layout:
+            if self._log.layout_version != self._layout_version:
                 self.abandon()
                 return
         self.completed = True
@@ -120,11 +120,11 @@ class Cleaning:
             self._new.release()
             self._new = None
         if not self._log.closed:
-            remove_unfinished(self._log.files, self._log.folder)
+            remove_unfinished(self._log.files, self._log.directory)
 
     def _run(self) -> Iterator[Step]:
         log = self._log
-        remove_unfinished(log.files, log.folder)
+        remove_unfinished(log.files, log.directory)
         sealed = [entry for entry in _sealed_segments(log) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
         end_offset = self._latest.end_offset
@@ -214,9 +214,9 @@ class Cleaning:
         new.seal()
         yield SyncDue(files=(new.file,), paths=new.companion_paths())
         new.release()
-        log.begin_swap(SegmentSwap(log.files, log.folder, new, old, end_offset))
+        log.begin_swap(SegmentSwap(log.files, log.directory, new, old, end_offset))
         self._new = None
-        yield SyncDue(folders=(log.folder,))
+        yield SyncDue(directories=(log.directory,))
         log.complete_swap()
 
     def _write(self, new: Segment, out: bytearray, headers: list[BatchHeader]) -> None:
@@ -228,7 +228,7 @@ class Cleaning:
         headers.clear()
 
     def _index(self, new: Segment, header: BatchHeader) -> None:
-        new.note(header, header.last_offset)
+        new.index_batch(header, header.last_offset)
         self.bytes_written += header.size
 
     def _read_batches(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
@@ -242,7 +242,7 @@ class Cleaning:
             size = HEADER_SIZE
             if at + HEADER_SIZE <= len(chunk):
                 header = BatchHeader._make(HEADER.unpack_from(chunk, at))
-                fault = batch_fault(header, segment.size - position, expected_offset, segment.dense, -1)
+                fault = batch_error(header, segment.size - position, expected_offset, segment.dense, -1)
                 if fault:
                     raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, fault)
                 size = header.size

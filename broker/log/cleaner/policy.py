@@ -22,7 +22,7 @@ class SealedSegment(NamedTuple):
     first_timestamp: int = NO_TIMESTAMP
     max_timestamp: int = NO_TIMESTAMP
     #: Whether it ends in an unneeded empty batch. Earlier releases left one in each segment.
-    has_leftover: bool = False
+    ends_in_empty_batch: bool = False
 
 
 class DirtyPart(NamedTuple):
@@ -58,7 +58,7 @@ def find_dirty_part(
     for segment in segments:
         if segment.next_offset <= start_offset:
             clean_bytes += segment.size
-            overdue = overdue or segment.has_leftover
+            overdue = overdue or segment.ends_in_empty_batch
             continue
         is_young = config.min_compaction_lag_ms > 0 and segment.max_timestamp > now_ms - config.min_compaction_lag_ms
         if is_young or segment.next_offset > stable_offset:

@@ -29,11 +29,11 @@ class SegmentSwap:
     """
 
     def __init__(
-        self, files: FileCache, folder: str, segment: Segment, replaced: Sequence[Segment], end_offset: int
+        self, files: FileCache, directory: str, segment: Segment, replaced: Sequence[Segment], end_offset: int
     ) -> None:
         assert segment.base_offset == replaced[0].base_offset
         self._files = files
-        self._folder = folder
+        self._directory = directory
         self.segment = segment
         self.replaced = tuple(replaced)
         self._end_offset = end_offset
@@ -43,13 +43,13 @@ class SegmentSwap:
 
         Any OSError is raised with errno EIO, because only startup recovery can handle half-renamed files.
         """
-        with _as_fatal_error(self._folder):
+        with _as_fatal_error(self._directory):
             self.segment.rename_files(f".{self._end_offset:020d}{names.SWAP_SUFFIX}")
 
     def abort(self) -> None:
         """Undo `prepare` because the replaced segments are about to change. Blocks until that is on disk."""
         _unlink(self._files, self.segment.path(names.LOG_SUFFIX))
-        self._files.disk.fsync_dir(self._folder)
+        self._files.disk.fsync_dir(self._directory)
 
     def complete(self) -> list[str]:
         """Rename the old files, which must be released, out of the way, and the new files into their place.
@@ -57,55 +57,57 @@ class SegmentSwap:
         Returns the new paths of the old files, to be unlinked later. Raises OSError as `prepare` does.
         """
         removed = []
-        with _as_fatal_error(self._folder):
+        with _as_fatal_error(self._directory):
             for segment in reversed(self.replaced):
                 is_first = segment.base_offset == self.segment.base_offset
-                removed += _rename_to_deleted(self._files, self._folder, segment.base_offset, keep_snapshot=is_first)
+                removed += _rename_to_deleted(self._files, self._directory, segment.base_offset, keep_snapshot=is_first)
             self.segment.rename_files("")
         return removed
 
 
 @contextmanager
-def _as_fatal_error(folder: str) -> Iterator[None]:
+def _as_fatal_error(directory: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise OSError(errno.EIO, f"{folder}: the swap of a compacted segment failed halfway ({error})") from error
+        raise OSError(errno.EIO, f"{directory}: the swap of a compacted segment failed halfway ({error})") from error
 
 
-def finish_interrupted_swaps(files: FileCache, folder: str) -> list[str]:
+def finish_interrupted_swaps(files: FileCache, directory: str) -> list[str]:
     """Complete the prepared swaps and delete the remains of all others, before a log is loaded.
 
     Returns the names that are then in the directory. Raises LogCorrupt if a prepared segment is damaged.
     """
-    file_names = files.disk.listdir(folder)
+    file_names = files.disk.listdir(directory)
     if not any(name.endswith((names.CLEANED_SUFFIX, names.SWAP_SUFFIX)) for name in file_names):
         return file_names
-    remove_unfinished(files, folder)
+    remove_unfinished(files, directory)
     prepared = [match for name in file_names if (match := _SWAP_LOG_FILE.fullmatch(name)) is not None]
     for match in prepared:
-        _finish(files, folder, int(match["base"]), match["extra_suffix"], int(match["end"]) if match["end"] else None)
-    left_over = [name for name in files.disk.listdir(folder) if name.endswith(names.SWAP_SUFFIX)]
+        _finish(
+            files, directory, int(match["base"]), match["extra_suffix"], int(match["end"]) if match["end"] else None
+        )
+    left_over = [name for name in files.disk.listdir(directory) if name.endswith(names.SWAP_SUFFIX)]
     for name in left_over:
-        _unlink(files, f"{folder}/{name}")
+        _unlink(files, f"{directory}/{name}")
     if prepared:
-        files.disk.fsync_dir(folder)
-    return files.disk.listdir(folder)
+        files.disk.fsync_dir(directory)
+    return files.disk.listdir(directory)
 
 
-def remove_unfinished(files: FileCache, folder: str) -> None:
+def remove_unfinished(files: FileCache, directory: str) -> None:
     """Delete the files of an unfinished compaction."""
-    for name in files.disk.listdir(folder):
+    for name in files.disk.listdir(directory):
         if name.endswith(names.CLEANED_SUFFIX):
-            _unlink(files, f"{folder}/{name}")
+            _unlink(files, f"{directory}/{name}")
 
 
-def _finish(files: FileCache, folder: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
+def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
     """Replace the segments from `base_offset` to `end_offset` (exclusive) with the segment whose files have `extra_suffix`.
 
     `end_offset` is None for a swap by an earlier release, whose new segments ended where the old ones did.
     """
-    file = files.get(f"{folder}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{extra_suffix}")
+    file = files.get(f"{directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{extra_suffix}")
     found_end = base_offset
     batches = scan_batches(
         file, 0, file.size(), expected_offset=base_offset, dense=False, verify=True, chunk_size=VERIFY_CHUNK
@@ -114,24 +116,24 @@ def _finish(files: FileCache, folder: str, base_offset: int, extra_suffix: str, 
         found_end = header.next_offset
     if end_offset is None:
         end_offset = found_end
-    for name in reversed(files.disk.listdir(folder)):
+    for name in reversed(files.disk.listdir(directory)):
         parsed = names.parse_segment_file(name)
         # While the first old log file exists, its companion files are either old or already moved away.
         if parsed is not None and parsed[1] == names.LOG_SUFFIX and base_offset <= parsed[0] < end_offset:
-            _rename_to_deleted(files, folder, parsed[0], keep_snapshot=parsed[0] == base_offset)
+            _rename_to_deleted(files, directory, parsed[0], keep_snapshot=parsed[0] == base_offset)
     for suffix in (*_REWRITTEN_SUFFIXES, names.LOG_SUFFIX):
-        target = f"{folder}/{names.segment_file(base_offset, suffix)}"
+        target = f"{directory}/{names.segment_file(base_offset, suffix)}"
         if files.disk.exists(target + extra_suffix):
             files.discard(target + extra_suffix)
             files.disk.rename(target + extra_suffix, target)
 
 
-def _rename_to_deleted(files: FileCache, folder: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
+def _rename_to_deleted(files: FileCache, directory: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
     """Rename the files of an old segment. The log file goes last, as its presence marks the others as old."""
     companions = _REWRITTEN_SUFFIXES if keep_snapshot else names.COMPANION_SUFFIXES
     moved = []
     for suffix in (*companions, names.LOG_SUFFIX):
-        path = f"{folder}/{names.segment_file(base_offset, suffix)}"
+        path = f"{directory}/{names.segment_file(base_offset, suffix)}"
         files.discard(path)
         if files.disk.exists(path):
             files.disk.rename(path, path + names.DELETED_SUFFIX)

@@ -143,7 +143,7 @@ def assert_derived_state_is_a_rebuild(broker: Broker) -> None:
     known = [entry for entry in log.epochs.entries if entry[1] < log.log_end_offset]
     assert known == epochs
     segments = log._segments
-    rebuilt = restore_producers(log.files, log.folder, segments, log.log_end_offset, snapshots=())
+    rebuilt = restore_producers(log.files, log.directory, segments, log.log_end_offset, snapshots=())
     assert {
         producer_id: (entry.epoch, entry.batches[-1:], entry.coordinator_epoch, entry.txn_first_offset)
         for producer_id, entry in log.producers.entries.items()

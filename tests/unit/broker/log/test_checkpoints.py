@@ -99,14 +99,14 @@ def test_segment_files_are_named_by_twenty_digits() -> None:
 
 def test_the_partition_number_follows_the_last_dash_of_a_directory_name() -> None:
     for partition in (TopicPartition("a", 0), TopicPartition("a-1", 2), TopicPartition("__x.y", 120)):
-        assert names.parse_partition_folder(names.partition_folder(partition)) == partition
+        assert names.parse_partition_directory(names.partition_directory(partition)) == partition
     for other in ("a", "a-", "-1", "a-01", "a-b", "..-1", "a b-1", "a-1.0123-delete", "a-1/b-2"):
-        assert names.parse_partition_folder(other) is None
+        assert names.parse_partition_directory(other) is None
 
 
 def test_a_deleted_directory_name_fits_255_bytes_and_is_not_a_partition() -> None:
-    folder = names.deleted_folder(TopicPartition("t" * 249, 11), UUID)
+    folder = names.deleted_directory(TopicPartition("t" * 249, 11), UUID)
     assert len(folder) == 255
     assert folder.endswith("-11.000102030405060708090a0b0c0d0e0f-delete")
-    assert names.is_deleted_folder(folder)
-    assert names.parse_partition_folder(folder) is None
+    assert names.is_deleted_directory(folder)
+    assert names.parse_partition_directory(folder) is None

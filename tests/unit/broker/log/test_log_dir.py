@@ -124,13 +124,13 @@ def test_a_deleted_partition_is_gone_immediately_and_its_directory_later(tmp_pat
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     folder = broker.directory.delete_partition(PARTITION, TOPIC_ID)
     assert broker.directory.logs == {}
-    assert broker.directory.deleted_folders() == [folder]
+    assert broker.directory.deleted_directories() == [folder]
     broker.kill()
     directory = load(tmp_path)
     assert directory.logs == {}
-    assert directory.deleted_folders() == [folder]
-    directory.remove_folder(folder)
-    assert directory.deleted_folders() == []
+    assert directory.deleted_directories() == [folder]
+    directory.remove_directory(folder)
+    assert directory.deleted_directories() == []
 
 
 def test_a_deleted_partition_is_no_lost_one_for_the_next_start(tmp_path: Path) -> None:

@@ -581,10 +581,10 @@ def test_a_flush_plan_lists_sealed_segments_their_indexes_and_the_directory_once
     plan = broker.log.flush_plan()
     assert len(plan.files) == broker.log.segment_count
     assert {Path(path).suffix for path in plan.paths} >= {".index", ".timeindex", ".snapshot"}
-    assert set(plan.folders) == {"", "orders-0"}
+    assert set(plan.directories) == {"", "orders-0"}
     broker.directory.flush(broker.log, plan)
     plan = broker.log.flush_plan()
-    assert (len(plan.files), plan.paths, plan.folders) == (1, (), ())
+    assert (len(plan.files), plan.paths, plan.directories) == (1, (), ())
 
 
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:
@@ -604,5 +604,5 @@ def test_a_change_during_a_sync_awaits_the_next_one(broker: Broker) -> None:
     broker.directory.flush(broker.log, plan)
     following = broker.log.flush_plan()
     assert "orders-0/leader-epoch-checkpoint" in following.paths
-    assert following.folders == ("orders-0",)
+    assert following.directories == ("orders-0",)
     assert len(following.files) > 1

@@ -40,7 +40,7 @@ def read_everywhere(log: PartitionLog) -> None:
 
 @pytest.fixture(autouse=True)
 def _few_records_may_stay_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("broker.log.reader.UNREAD_SIZE_MIN", 1)
+    monkeypatch.setattr("broker.log.reader.SENDFILE_SIZE_MIN", 1)
 
 
 @pytest.mark.parametrize("first_cut", [7, 5])

@@ -357,7 +357,7 @@ def test_the_folder_of_a_log_that_was_never_flushed_is_synced_by_a_later_process
     broker = Broker(tmp_path)
     broker.kill()
     log = broker.start()
-    assert set(log.flush_plan().folders) == {"", str(PARTITION)}
+    assert set(log.flush_plan().directories) == {"", str(PARTITION)}
     assert f"{PARTITION}/partition.metadata" in log.flush_plan().paths
 
 
@@ -369,7 +369,7 @@ def test_a_later_process_syncs_the_directory_entry_of_an_unflushed_segment(tmp_p
     broker.kill()
     log = broker.start()
     assert log.recovery_point == log.log_end_offset
-    assert log.flush_plan().folders == (str(PARTITION),)
+    assert log.flush_plan().directories == (str(PARTITION),)
 
 
 @pytest.mark.parametrize("left_over", ["a batch", "zeros"])

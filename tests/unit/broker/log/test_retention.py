@@ -1,11 +1,11 @@
 """Segments are deleted oldest first, by age, size or log start offset, and never above the high watermark."""
 
 from broker.log.config import CleanupPolicy, LogConfig
-from broker.log.retention import SegmentFacts, count_deletable
+from broker.log.retention import SegmentInfo, count_deletable
 
 HOUR = 3_600_000
 #: Four segments of 100 bytes and ten records, one an hour; the last is active.
-SEGMENTS = [SegmentFacts(10 * n, 10 * (n + 1), 100, HOUR * (n + 1)) for n in range(4)]
+SEGMENTS = [SegmentInfo(10 * n, 10 * (n + 1), 100, HOUR * (n + 1)) for n in range(4)]
 COMPACT = frozenset({CleanupPolicy.COMPACT})
 
 
@@ -25,7 +25,7 @@ def test_an_age_of_exactly_the_limit_is_kept() -> None:
 
 
 def test_a_recent_segment_protects_all_later_segments() -> None:
-    segments = [SegmentFacts(0, 10, 100, 9 * HOUR), *SEGMENTS[1:]]
+    segments = [SegmentInfo(0, 10, 100, 9 * HOUR), *SEGMENTS[1:]]
     config = LogConfig(retention_ms=HOUR)
     assert count_deletable(segments, config, now_ms=10 * HOUR, log_start_offset=0, high_watermark=40) == 0
 

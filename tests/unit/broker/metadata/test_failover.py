@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from broker.api.discovery.metadata import MetadataApi
-from broker.metadata.failover import DECISION_MS, DETECTION_MS, LISTED_MS, DELAY_INTERVAL_MS, FailoverTracker
+from broker.metadata.failover import DECISION_MS, DELAY_INTERVAL_MS, DETECTION_MS, LISTED_MS, FailoverTracker
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.responses import Encoded, RequestContext

@@ -96,7 +96,7 @@ class Stream:
         #: The wake-ups that the leader's session requested.
         self.wakes: list[str] = []
         #: The token buckets that throttle a lagging follower, and the delays that the leader requested.
-        self.shares: tuple[TokenBucket, ...] = ()
+        self.throttles: tuple[TokenBucket, ...] = ()
         self.pauses_ms: list[float] = []
         self.failures: list[OSError] = []
         self.retries: list[TopicIdPartition] = []
@@ -110,7 +110,7 @@ class Stream:
             wake=lambda: self._wake_leader("now"),
             wake_later=lambda: self._wake_leader("later"),
             wake_after=self.pauses_ms.append,
-            shares=lambda topic, partition, follower: self.shares,
+            throttles=lambda topic, partition, follower: self.throttles,
             on_failure=self.failures.append,
         )
         self.follower_session = FollowerSession(

@@ -35,7 +35,7 @@ class Asking:
             isr=(IsrMember(broker_id=1, broker_epoch=101),),
         )
 
-    def on_isr_answer(self, proposal, answer):
+    def on_isr_response(self, proposal, answer):
         self.answers.append(answer.error_code)
 
 
@@ -98,5 +98,5 @@ def test_slow_ticks_run_less_often():
         broker_id=1, replicas=SimpleNamespace(active_partitions=active_partitions), controller=None, clock=clock
     )
     with pytest.raises(TimeoutError):
-        run(keeper.watch_time)
+        run(keeper.run_timers)
     assert active_partitions.ticks == [50, 1050, 2050, 3050]

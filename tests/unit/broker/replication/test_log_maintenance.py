@@ -193,19 +193,19 @@ def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
 
 
 def test_all_logs_are_flushed_before_shutdown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(log_maintenance, "SYNCED_TOGETHER", 7)
+    monkeypatch.setattr(log_maintenance, "SHUTDOWN_SYNC_BATCH", 7)
 
     async def scene() -> None:
         house = House(tmp_path)
         logs = [house.logs.create_partition(TopicPartition("u", n), TOPIC_ID, LogConfig()) for n in range(20)]
         for log in logs:
             log.append_as_leader(keyed((b"k", b"v")), 0, NOW)
-        await house.keeper.write_out()
+        await house.keeper.flush_for_shutdown()
         assert [log.recovery_point for log in logs] == [log.log_end_offset for log in logs] != [0] * 20
         assert all(log.has_no_open_file for log in logs)
-        assert sorted(house.disk.synced_folders[-23:]) == [""] * 3 + sorted(log.folder for log in logs)
+        assert sorted(house.disk.synced_folders[-23:]) == [""] * 3 + sorted(log.directory for log in logs)
         house.disk.synced_folders.clear()
         house.logs.close({}, None)
-        assert not {log.folder for log in logs}.intersection(house.disk.synced_folders)
+        assert not {log.directory for log in logs}.intersection(house.disk.synced_folders)
 
     run(scene)

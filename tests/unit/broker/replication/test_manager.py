@@ -158,7 +158,7 @@ def test_a_log_is_not_deleted_just_because_the_metadata_lacks_its_topic(tmp_path
         replicas, logs = restarted(tmp_path, MetadataImage().apply((), 1, 1))
         assert folders(tmp_path) == [f"t-0.{OLD.hex()}-stray"]
         assert not list(replicas.partitions())
-        assert logs.deleted_folders() == []
+        assert logs.deleted_directories() == []
         assert replicas.strays() == [f"t-0.{OLD.hex()}-stray"]
         logs.close({}, None)
 
@@ -276,9 +276,9 @@ def test_failed_log_creation_is_retried(tmp_path, error):
         with pytest.raises(KafkaError) as refused:
             replicas.partition("t", 0)
         assert refused.value.code is ErrorCode.KAFKA_STORAGE_ERROR
-        replicas.open_missing()
+        replicas.retry_unopened()
         disk.error = 0
-        replicas.open_missing()
+        replicas.retry_unopened()
         assert isinstance(replicas.partition("t", 0).role, LeaderRole)
         assert ends == []
         logs.close({}, None)

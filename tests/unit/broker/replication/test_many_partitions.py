@@ -3,7 +3,7 @@
 from collections import Counter
 from pathlib import Path
 
-from broker.replication.partition import ACKS_ALL, GONE_MS, FollowerRole, LeaderRole
+from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, FollowerRole, LeaderRole
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicIdPartition, Uuid
@@ -149,12 +149,12 @@ def test_only_active_partitions_are_ticked(tmp_path: Path) -> None:
         assert not active_partitions.partitions
 
         # A partition whose follower disconnected stays active until the disconnect has been handled.
-        busy.on_follower_gone(2, 102, 100_800)
-        active_partitions.tick(100_800 + GONE_MS + 1)
+        busy.on_follower_disconnected(2, 102, 100_800)
+        active_partitions.tick(100_800 + DISCONNECTED_MS + 1)
         assert list(active_partitions.partitions) == [busy]
         role = busy.role
         assert isinstance(role, LeaderRole)
-        assert role.gone == 1
+        assert role.disconnected == 1
         logs.close({}, None)
 
     run(scene)

@@ -87,11 +87,11 @@ def test_disconnected_isr_members_do_not_count_toward_min_insync_replicas(tmp_pa
     partition = leader(tmp_path, min_insync_replicas=2)
     for broker in (2, 3):
         partition.on_follower_end_offset(broker, 100 + broker, 0, now_ms=100)
-    partition.on_follower_gone(2, 102, now_ms=200)
-    partition.on_follower_gone(3, 99, now_ms=200)
+    partition.on_follower_disconnected(2, 102, now_ms=200)
+    partition.on_follower_disconnected(3, 99, now_ms=200)
     partition.on_tick(now_ms=2201)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_gone(3, 103, now_ms=300)
+    partition.on_follower_disconnected(3, 103, now_ms=300)
     partition.on_tick(now_ms=2300)
     partition.append(records("b"), ACKS_ALL, WALL_MS)
     partition.on_tick(now_ms=2301)
@@ -264,7 +264,7 @@ def test_a_lagging_follower_leaves_the_isr_only_when_the_controller_confirms(tmp
     assert isinstance(role_of(partition).isr, PendingShrink)
     assert partition.high_watermark == 0, "the one who leaves is waited for until it has left"
     assert partition.decide_isr(2000, everybody, EPOCHS) is proposal, "an unknown outcome is asked for again, the same"
-    partition.on_isr_answer(proposal, accepted(proposal))
+    partition.on_isr_response(proposal, accepted(proposal))
     assert role_of(partition).isr == CommittedIsr(isr=(1, 2), partition_epoch=1)
     assert partition.high_watermark == 1
 
@@ -275,7 +275,7 @@ def test_a_follower_at_the_log_end_stays_caught_up_while_the_partition_is_idle(t
     partition.append(records("a"), ACKS_ALL, WALL_MS)
     for broker in (2, 3):
         partition.on_follower_end_offset(broker, 100 + broker, 1, now_ms=0)
-    partition.on_follower_gone(3, 103, now_ms=1)
+    partition.on_follower_disconnected(3, 103, now_ms=1)
     partition.on_tick(now_ms=60_000)
     assert partition.decide_isr(60_000, everybody, EPOCHS) is None, "one without a stream does not join"
     partition.on_follower_end_offset(3, 103, 1, now_ms=60_001)
@@ -284,7 +284,7 @@ def test_a_follower_at_the_log_end_stays_caught_up_while_the_partition_is_idle(t
     proposal = partition.decide_isr(120_001, everybody, EPOCHS)
     assert proposal is not None
     assert [member.broker_id for member in proposal.isr] == [1, 2, 3]
-    partition.on_isr_answer(proposal, accepted(proposal))
+    partition.on_isr_response(proposal, accepted(proposal))
     assert partition.decide_isr(120_002, everybody, EPOCHS) is None, "nobody had time to acknowledge the write yet"
 
 
@@ -330,7 +330,7 @@ def test_only_a_definite_refusal_ends_a_pending_change(tmp_path: Path, code: Err
     proposal = partition.decide_isr(2, everybody, EPOCHS)
     assert proposal is not None
     refusal = AlteredPartition(topic_id=proposal.topic_id, partition=0, error_code=code)
-    partition.on_isr_answer(proposal, refusal)
+    partition.on_isr_response(proposal, refusal)
     assert isinstance(role_of(partition).isr, CommittedIsr) == ended
 
 
@@ -345,7 +345,7 @@ def test_a_rejected_isr_expansion_advances_the_high_watermark(tmp_path: Path) ->
     partition.on_follower_end_offset(2, 102, 1, now_ms=3)
     assert answers == []
     refusal = AlteredPartition(topic_id=proposal.topic_id, partition=0, error_code=ErrorCode.INELIGIBLE_REPLICA)
-    partition.on_isr_answer(proposal, refusal)
+    partition.on_isr_response(proposal, refusal)
     assert (answers, partition.high_watermark) == ([ErrorCode.NONE], 1)
 
 

@@ -9,7 +9,7 @@ from broker.log.file_records import RecordsTruncated
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
 from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
-from broker.replication.partition import ACKS_ALL, GONE_MS, Partition
+from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
 from cluster.seams import Buffer
@@ -107,7 +107,7 @@ def test_a_lagging_follower_is_throttled_but_still_receives_offsets(tmp_path: Pa
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    stream.shares = (TokenBucket(100, burst_ms=0),)
+    stream.throttles = (TokenBucket(100, burst_ms=0),)
     leader.append(records("x" * 1000), ACKS_ALL, WALL_MS)
     stream.pump()
     assert follower.log.log_end_offset == 1
@@ -129,7 +129,7 @@ def test_a_lagging_follower_is_throttled_but_still_receives_offsets(tmp_path: Pa
 def test_an_in_sync_follower_is_never_throttled(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    stream.shares = (TokenBucket(0.001),)
+    stream.throttles = (TokenBucket(0.001),)
     for value in "abc":
         leader.append(records(value), ACKS_ALL, WALL_MS)
         stream.pump()
@@ -292,8 +292,8 @@ def test_a_follower_that_unsubscribes_counts_as_disconnected(tmp_path: Path) -> 
     stream.pump()
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
-    assert not leader.is_idle(1 + GONE_MS)
-    assert leader.is_idle(2 + GONE_MS)
+    assert not leader.is_idle(1 + DISCONNECTED_MS)
+    assert leader.is_idle(2 + DISCONNECTED_MS)
 
 
 @pytest.mark.parametrize(
@@ -483,7 +483,7 @@ def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> Non
         wake=lambda: None,
         wake_later=lambda: None,
         wake_after=lambda pause_ms: None,
-        shares=lambda *replica: (),
+        throttles=lambda *replica: (),
         on_failure=lambda error: None,
     )
 

@@ -48,7 +48,7 @@ def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition) -> Lead
         find=lambda key: partition,
         limits=SessionLimits(frame_bytes=1 << 20, in_flight_bytes=1 << 20),
         on_storage_error=lambda error: None,
-        shares=lambda *replica: (),
+        throttles=lambda *replica: (),
     )
 
 

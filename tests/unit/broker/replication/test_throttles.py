@@ -10,7 +10,7 @@ RATES = {
 
 
 def _rates(throttles: Throttles, topic: str, partition: int, follower: int) -> list[float]:
-    return [share.rate for share in throttles.of(topic, partition, follower)]
+    return [share.rate for share in throttles.buckets_for(topic, partition, follower)]
 
 
 def _image(leader_list: str, follower_list: str, **more):
@@ -41,11 +41,11 @@ def test_a_wildcard_matches_every_replica():
 def test_a_deficit_survives_other_config_changes_and_is_reset_with_the_replica_lists():
     throttles = Throttles(1)
     throttles.on_image(_image("0:1", ""))
-    (share,) = throttles.of("t", 0, 3)
+    (share,) = throttles.buckets_for("t", 0, 3)
     share.use(5000, 0)
     throttles.on_image(_image("0:1", "1:3"))
-    assert throttles.of("t", 0, 3) == (share,)
+    assert throttles.buckets_for("t", 0, 3) == (share,)
     throttles.on_image(cluster_image({}, broker_configs=RATES))
-    assert throttles.of("t", 0, 3) == ()
+    assert throttles.buckets_for("t", 0, 3) == ()
     throttles.on_image(_image("0:1", ""))
-    assert throttles.of("t", 0, 3)[0].deficit_ms(0) == 0
+    assert throttles.buckets_for("t", 0, 3)[0].deficit_ms(0) == 0

@@ -532,7 +532,7 @@ def test_the_leader_rejects_an_out_of_range_offset_without_redirecting(tmp_path:
 
 def test_no_redirect_to_a_disconnected_or_fenced_follower_or_without_a_selector(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path / "1")
-    broker.replicas.partition("t", 0).on_follower_gone(2, 20, 0)
+    broker.replicas.partition("t", 0).on_follower_disconnected(2, 20, 0)
     fenced = leader_in_racks(tmp_path / "2")
     fenced.controller.image = cluster_image(
         {"t": [partition_image(isr=(1, 2))]},

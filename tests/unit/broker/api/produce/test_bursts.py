@@ -272,7 +272,7 @@ async def outcome(pieces, config=None, others=None):
         group_commit = partition.log.config.flush_messages == 1
         minimum = others["min_insync_replicas"]
         partition.on_config(replace(partition.config, min_insync_replicas=minimum, group_commit=group_commit))
-        partition.role.gone = others["gone_followers"]
+        partition.role.disconnected = others["gone_followers"]
         partition.role.grace_until_ms = 10_000
         partition.log.producers.set_new_leader_grace(on=others["is_new_leader"])
         if others["quotas"]:

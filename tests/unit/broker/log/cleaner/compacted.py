@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from broker.log.cleaner.cleaner import Cleaning, Step, dirty_part_of
+from broker.log.cleaner.cleaner import CompactionPass, Step, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.partition_log import PartitionLog
@@ -57,20 +57,20 @@ def carry_out(disk: Disk, step: Step) -> None:
         file = disk.open(path)
         file.sync()
         file.close()
-    for folder in step.folders:
+    for folder in step.directories:
         disk.fsync_dir(folder)
 
 
 def clean(
     log: PartitionLog, now_ms: int = NOW, *, high_watermark: int | None = None, keys_max: int = 1000
-) -> Cleaning | None:
+) -> CompactionPass | None:
     """Run a whole cleaning. Return None if there is nothing to compact."""
     end = log.log_end_offset if high_watermark is None else high_watermark
     log.on_high_watermark(end)
     dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=end)
     if dirty is None:
         return None
-    cleaning = Cleaning(log, dirty, OffsetMap(keys_max), now_ms)
+    cleaning = CompactionPass(log, dirty, OffsetMap(keys_max), now_ms)
     for step in cleaning.steps():
         carry_out(log.files.disk, step)
     return cleaning

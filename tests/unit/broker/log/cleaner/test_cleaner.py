@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.log.cleaner.cleaner import CHUNK_BYTES, Cleaning, SyncDue, dirty_part_of
+from broker.log.cleaner.cleaner import CHUNK_BYTES, CompactionPass, SyncDue, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
@@ -391,16 +391,16 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
     broker.log.roll()
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=5000)
     assert dirty is not None
-    cleaning = Cleaning(broker.log, dirty, OffsetMap(10_000), NOW)
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), NOW)
     steps = []
     for step in cleaning.steps():
         carry_out(broker.log.files.disk, step)
         steps.append(step)
     assert steps.count(None) >= 2 * 5000 // 256
     syncs = [step for step in steps if isinstance(step, SyncDue)]
-    assert [(len(step.files), len(step.paths), step.folders) for step in syncs] == [
+    assert [(len(step.files), len(step.paths), step.directories) for step in syncs] == [
         (1, 2, ()),
-        (0, 0, (broker.log.folder,)),
+        (0, 0, (broker.log.directory,)),
     ]
     assert cleaning.completed
 
@@ -412,7 +412,7 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
     broker.flush()
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
-    cleaning = Cleaning(broker.log, dirty, OffsetMap(100), NOW)
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), NOW)
     for number, step in enumerate(cleaning.steps()):
         if number == after:
             broker.log.truncate_to(7)
@@ -434,7 +434,7 @@ def test_reads_work_between_all_cleaning_steps(broker: Broker) -> None:
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
     state = final_state(broker.log)
-    for step in Cleaning(broker.log, dirty, OffsetMap(100), NOW).steps():
+    for step in CompactionPass(broker.log, dirty, OffsetMap(100), NOW).steps():
         assert final_state(broker.log) == state
         carry_out(broker.log.files.disk, step)
         assert final_state(broker.log) == state
