@@ -151,7 +151,7 @@ class LogDir:
         return log
 
     def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
-        """Close the log and rename its directory, if it exists. Return the new name, to pass to `remove_directory` later.
+        """Close the log and rename its directory, if it exists. Return the new name, for `remove_directory`.
 
         The caller must then call `sync_renames`, once for all partitions that it deletes together.
         """

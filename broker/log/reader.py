@@ -176,7 +176,7 @@ class LogReader:
         log_end_offset: int,
         min_one_batch: bool,
     ) -> _Range | None:
-        """Return the range of batches from `first_batch` on, using the boundaries in the tail, or None if it is empty."""
+        """Return the range of batches from `first_batch` on, using the tail, or None if the range is empty."""
         base_offset, start = first_batch
         if limit_offset >= log_end_offset:
             next_offset, end = log_end_offset, segment.size

@@ -237,7 +237,7 @@ class Segment:
     def recover(self, leader_epoch_min: int, uncached_from: int | None = None) -> Iterator[tuple[int, BatchHeader]]:
         """Verify the whole file and rebuild the indexes. Yield (position, header) for each valid batch.
 
-        Data at or above the offset `uncached_from` is read from the disk rather than the page cache; None allows either.
+        Data at or above the offset `uncached_from` is read from the disk, not the page cache; None allows either.
         The segment is active from the first step on. Raises LogCorrupt at the first damaged batch. The segment then
         ends before that batch, but the file is not truncated.
         """
@@ -272,7 +272,7 @@ class Segment:
     # --- Writing
 
     def append(self, buffer: Buffer) -> int:
-        """Write whole batches at the end and return their position. The caller must call `index_batch` for each of them.
+        """Write whole batches at the end and return their position. Then call `index_batch` for each of them.
 
         A failed write leaves the segment unchanged.
         """

@@ -213,7 +213,7 @@ class LeaderSession:
     def on_pause_end(self) -> None:
         """Handle a timer that was set with `wake_after`.
 
-        The timer may fire slightly early. Clearing `_resume_at_ms` lets `_schedule_resume` set a new one for the remaining time.
+        The timer may fire slightly early. Clearing `_resume_at_ms` lets `_schedule_resume` set a new one.
         """
         self._resume_at_ms = 0.0
         self._wake()

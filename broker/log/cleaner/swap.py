@@ -103,7 +103,7 @@ def remove_unfinished(files: FileCache, directory: str) -> None:
 
 
 def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
-    """Replace the segments from `base_offset` to `end_offset` (exclusive) with the segment whose files have `extra_suffix`.
+    """Replace the segments from `base_offset` to `end_offset` (exclusive) with the files that have `extra_suffix`.
 
     `end_offset` is None for a swap by an earlier release, whose new segments ended where the old ones did.
     """

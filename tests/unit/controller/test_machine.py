@@ -105,10 +105,10 @@ def test_the_client_table_evicts_the_least_recently_seen_client() -> None:
     first, second = Uuid((0).to_bytes(16, "big")), Uuid((1).to_bytes(16, "big"))
     for number in range(CLIENTS_MAX):
         client = Uuid(number.to_bytes(16, "big"))
-        table.hear(client, 1, 0)
-        table.remember(client, 1, b"r")
-    table.hear(first, 2, 0)
-    table.hear(Uuid(b"x" * 16), 1, 0)
+        table.touch(client, 1, 0)
+        table.store(client, 1, b"r")
+    table.touch(first, 2, 0)
+    table.touch(Uuid(b"x" * 16), 1, 0)
     assert table.find(first, 1) == b"r"
     assert table.find(second, 1) is None
     assert len(table.snapshot()) == CLIENTS_MAX
@@ -117,8 +117,8 @@ def test_the_client_table_evicts_the_least_recently_seen_client() -> None:
 def test_the_results_kept_for_one_client_are_bounded() -> None:
     table = ClientTable()
     for sequence in range(1000):
-        table.hear(CLIENT, sequence, 0)
-        table.remember(CLIENT, sequence, b"r")
+        table.touch(CLIENT, sequence, 0)
+        table.store(CLIENT, sequence, b"r")
     (client,) = table.snapshot()
     assert len(client.results) == 64
     assert table.is_settled(CLIENT, 900)

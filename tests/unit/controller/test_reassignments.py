@@ -191,4 +191,4 @@ def test_newly_added_replicas_do_not_enter_the_elr() -> None:
 def test_the_change_record_names_the_reassignment_as_its_cause() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 1)
-    assert "a reassignment to [2, 1] was asked for" in world.last_change().cause.event
+    assert "a reassignment to brokers [2, 1]" in world.last_change().cause.event

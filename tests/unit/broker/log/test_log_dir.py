@@ -226,7 +226,7 @@ def test_a_missing_directory_is_not_treated_as_an_empty_log(tmp_path: Path) -> N
     shutil.rmtree(broker.folder)
     directory = load(tmp_path)
     assert not directory.logs
-    assert "the folder is gone" in str(directory.corrupt[PARTITION])
+    assert "the directory is missing" in str(directory.corrupt[PARTITION])
     directory.delete_partition(PARTITION, TOPIC_ID)
     directory.create_partition(PARTITION, TOPIC_ID, SMALL)
     assert PARTITION not in directory.corrupt

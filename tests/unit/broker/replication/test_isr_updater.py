@@ -65,7 +65,7 @@ def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
         assert [each.answers for each in partitions] == [[ErrorCode.NONE]] * len(partitions)
         assert len(caplog.messages) == isr_updater.CHANGES_LOGGED_MAX + 1
         assert caplog.messages[0] == "t-0: ISR [1] proposed, NONE"
-        assert caplog.messages[-1] == "50 more changes of the ISR are decided"
+        assert caplog.messages[-1] == "the controller responded to 50 more ISR changes"
 
     run(scene)
 

@@ -123,7 +123,7 @@ def test_an_unreadable_log_is_fully_checked_at_the_next_start(tmp_path, monkeypa
         monkeypatch.setattr(os, "pread", fail)
         with pytest.raises(KafkaError, match="the disk cannot read it"):
             replicas.read(partition, 0, 1000, 1, min_one_batch=True)
-        assert ["start this node again" in end for end in ends] == [True]
+        assert ["restart this node" in end for end in ends] == [True]
         assert not checkpoint.exists()
 
     run(scene)
@@ -241,7 +241,7 @@ def test_transactional_appends_need_verification_and_only_coordinators_write_mar
         replicas.on_image(MetadataImage().apply(created(NEW, 0), 1, 1))
         partition = replicas.partition("t", 0)
         producers = partition.log.producers
-        with pytest.raises(KafkaError, match="no transaction here"):
+        with pytest.raises(KafkaError, match="no verified transaction"):
             replicas.append(partition, batch(), ACKS_ALL, 0)
         replicas.append(partition, batch(), ACKS_ALL, 0, transaction_verified=True)
         assert producers.is_in_transaction(7, 0)

@@ -408,7 +408,7 @@ def test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_
     assert leader.high_watermark == 1
     later.leader_session.close(now_ms=60_000)
     leader.on_tick(now_ms=120_000)
-    with pytest.raises(KafkaError, match="are gone") as error:
+    with pytest.raises(KafkaError, match="disconnected") as error:
         leader.append(records("b"), ACKS_ALL, WALL_MS)
     assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
 

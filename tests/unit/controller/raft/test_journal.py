@@ -9,7 +9,7 @@ from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMember
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
-CURE = "move the folder /disk/.* away"
+CURE = "move the directory /disk/.* away"
 PATH = "journal"
 IDENTITY = Identity(1, (1, 2, 3))
 

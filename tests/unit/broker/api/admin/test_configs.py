@@ -396,7 +396,7 @@ async def test_file_only_secrets_are_not_sent_to_the_controller(tmp_path: Path, 
     broker = broker_with(tmp_path)
     (answer,) = (await broker.await_answer(changed(BROKER, "1", (key, "s3cret")), 1)).responses
     assert (answer.error_code, broker.controller.commands) == (ErrorCode.INVALID_REQUEST, [])
-    assert "is read at startup" in answer.error_message
+    assert "cannot be changed" in answer.error_message
     assert "s3cret" not in answer.error_message
 
 
