@@ -384,7 +384,7 @@ def _fill_sparsely(log: PartitionLog, template: bytearray, batches: int) -> None
         header = parse_header(template)
         file.pwrite([template[:200]], segment.size)
         file.pwrite([template[-200:]], segment.size + header.size - 200)
-        log._count(template, 0, header, log.log_end_offset, 0)
+        log._track_batch(template, 0, header, log.log_end_offset, 0)
 
 
 # A large cluster, as its controller and its brokers see it.

@@ -302,7 +302,7 @@ def test_a_directory_that_does_not_say_whose_it_is_stays_out(cluster: Cluster) -
     path.write_text("")
     assert "meta.properties cannot be read" in refusal(cluster)
     path.write_text(text.replace("node.id=3", "node.id=1"))
-    assert "is of node 1" in refusal(cluster)
+    assert "belongs to node 1" in refusal(cluster)
     check_stored(cluster, "whose")
     path.write_text(text)
     cluster.start(VICTIM)

@@ -24,7 +24,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "Coordinator": {"_reply_count": lambda it: it._reply_count},
     "VerificationQueue": {"_waiting_bytes": lambda it: it._waiting_bytes},
     "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
-    "LogReader": {"_fresh_size": lambda it: it._fresh_size - sum(len(batches) for _, batches in it._fresh)},
+    "LogReader": {"_recent_size": lambda it: it._recent_size - sum(len(batches) for _, batches in it._recent)},
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},
     "MetadataLog": {
         "_record_count": lambda it: it._record_count - sum(len(held.entry.records) for held in it._history),

@@ -103,7 +103,7 @@ def a_segment_that_grew_during_a_sync_counts_as_synced(patch: Patch) -> None:
 
 
 def names_of_new_files_are_not_synced(patch: Patch) -> None:
-    patch.setattr(PartitionLog, "_await_folder_sync", lambda _self, _folder: None)
+    patch.setattr(PartitionLog, "_mark_directory_unsynced", lambda _self, _folder: None)
 
 
 def a_recovery_point_vouches_for_what_is_not_on_disk(patch: Patch) -> None:
@@ -139,14 +139,14 @@ def the_high_watermark_waits_for_nobody(patch: Patch) -> None:
 
 
 def the_high_watermark_is_one_too_high(patch: Patch) -> None:
-    right = Partition._advance
+    right = Partition._advance_high_watermark
 
     def advance(self: Partition, role: LeaderRole) -> None:
         right(self, role)
         if role.followers and self.high_watermark < self.log.log_end_offset and len(role.isr.isr) >= self.min_isr:
             self.high_watermark += 1
 
-    patch.setattr(Partition, "_advance", advance)
+    patch.setattr(Partition, "_advance_high_watermark", advance)
 
 
 def the_high_watermark_moves_below_min_isr(patch: Patch) -> None:
@@ -212,18 +212,18 @@ def an_old_stream_ends_for_the_new_one(patch: Patch) -> None:
 
 
 def who_waits_for_the_disk_is_forgotten_with_the_epoch(patch: Patch) -> None:
-    lead = Partition._lead
+    lead = Partition._become_leader
 
     def forget(self: Partition, image: PartitionImage, now_ms: int) -> None:
         if isinstance(self.role, LeaderRole):
             self.role.disk_waiters.clear()
         lead(self, image, now_ms)
 
-    patch.setattr(Partition, "_lead", forget)
+    patch.setattr(Partition, "_become_leader", forget)
 
 
 def diverging_logs_are_not_noticed(patch: Patch) -> None:
-    patch.setattr(LeaderSession, "_diverges", lambda _self, _partition, _request: False)
+    patch.setattr(LeaderSession, "_reject_if_diverged", lambda _self, _partition, _request: False)
 
 
 def followers_cut_at_their_high_watermark(patch: Patch) -> None:
@@ -305,7 +305,7 @@ def changes_of_the_isr_are_not_compared(patch: Patch) -> None:
 
 
 def any_incarnation_may_join(patch: Patch) -> None:
-    patch.setattr(isr, "_ineligible", lambda *_arguments: ErrorCode.NONE)
+    patch.setattr(isr, "_check_eligibility", lambda *_arguments: ErrorCode.NONE)
 
 
 def a_stop_without_a_marker_counts_as_clean(patch: Patch) -> None:
