@@ -92,7 +92,7 @@ class MetadataApi:
         failover = self._failover
         if failover is None:
             return self._cached_response(image, request, references, context)
-        if failover.is_undecided:
+        if failover.is_failover_pending:
             return self._respond_after_election(failover, request, references, context)
         cached = self._cached_response(image, request, references, context)
         may_have_switched = failover.may_have_switched(context.client_address)
@@ -112,7 +112,7 @@ class MetadataApi:
     ) -> MetadataResponse | Encoded:
         """Respond to a client whose leader may have just died."""
         await failover.wait_for_failure(wait_ms)
-        if failover.is_undecided:
+        if failover.is_failover_pending:
             return await self._respond_after_election(failover, request, references, context)
         return self._cached_response(self._images.image, request, references, context)
 
@@ -207,7 +207,7 @@ class _ResponseBuilder:
 
     def response(self, request: MetadataRequest, references: Iterable[TopicNameOrId] | None) -> MetadataResponse:
         image, live = self._image, self._live
-        still_listed = [broker for broker in fenced_brokers(image, self._listener) if broker.node_id in self._listed]
+        recently_fenced = [broker for broker in fenced_brokers(image, self._listener) if broker.node_id in self._listed]
         if references is None:
             topics = [self._existing_topic(image.topics[image.topic_ids[name]]) for name in sorted(image.topic_ids)]
         else:
@@ -218,7 +218,7 @@ class _ResponseBuilder:
         return MetadataResponse(
             brokers=[
                 MetadataResponseBroker(node_id=b.node_id, host=b.host, port=b.port, rack=b.rack)
-                for b in sorted((*live, *still_listed))
+                for b in sorted((*live, *recently_fenced))
             ],
             cluster_id=image.cluster_id,
             controller_id=controller_id(live, self._broker_id),

@@ -107,7 +107,7 @@ class VerificationQueue:
     def _verify(self, key: _Key, queue: _Queue) -> None:
         params = queue.batches[0].params
         partition = queue.partition
-        partition.log.producers.expect_transaction(key.producer_id)
+        partition.log.producers.begin_verification(key.producer_id)
         self._txn_verifier.verify(
             params.producer,
             TopicPartition(partition.topic, partition.partition),
@@ -117,7 +117,7 @@ class VerificationQueue:
 
     def _on_result(self, key: _Key, queue: _Queue, code: ErrorCode) -> None:
         params = queue.batches[0].params
-        if code is ErrorCode.NONE and not queue.partition.log.producers.expects_transaction(key.producer_id):
+        if code is ErrorCode.NONE and not queue.partition.log.producers.is_verification_valid(key.producer_id):
             # A marker was written meanwhile, so the result may refer to the transaction that it ended. Verify again.
             self._verify(key, queue)
             return
@@ -126,7 +126,7 @@ class VerificationQueue:
             batch = queue.batches.popleft()
             self._waiting_bytes -= len(batch.records) + _OVERHEAD_BYTES
             batch.callback(batch.records, failure)
-        queue.partition.log.producers.forget_expected(key.producer_id)
+        queue.partition.log.producers.end_verification(key.producer_id)
         if queue.batches:
             self._verify(key, queue)
         else:

@@ -101,7 +101,7 @@ class AclsApi:
     async def _create(self, requested: list[Acl | str]) -> list[Outcome]:
         """Create the ACLs and return one outcome for each. A string in `requested` is the error of an invalid entry."""
         acls = tuple(acl for acl in requested if isinstance(acl, Acl))
-        decision = await decided(self._controller, CreateAcls(acls=acls), _TIMEOUT_MS)
+        decision = await submit_and_wait(self._controller, CreateAcls(acls=acls), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             acl_outcomes = iter([Outcome(error_code=decision.error_code, error_message=decision.message)] * len(acls))
         else:
@@ -120,7 +120,7 @@ class AclsApi:
             return DeleteAclsResponse(filter_results=[rejected for _ in request.filters])
         requested = [_filter(item) for item in request.filters]
         filters = tuple(item for item in requested if isinstance(item, AclFilter))
-        decision = await decided(self._controller, DeleteAcls(filters=filters), _TIMEOUT_MS)
+        decision = await submit_and_wait(self._controller, DeleteAcls(filters=filters), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = DeleteAclsFilterResult(error_code=decision.error_code, error_message=decision.message)
             return DeleteAclsResponse(filter_results=[failed for _ in request.filters])

@@ -58,7 +58,7 @@ class ScramCredentialsApi:
         items: list[ScramCredentialDeletion | ScramCredentialUpsertion] = [*request.deletions, *request.upsertions]
         unknown = {item.name for item in items if item.mechanism not in frozenset(ScramMechanism)}
         requested = tuple(_user_credential(item) for item in items if item.name not in unknown)
-        decision = await decided(self._controller, AlterScramCredentials(credentials=requested), _TIMEOUT_MS)
+        decision = await submit_and_wait(self._controller, AlterScramCredentials(credentials=requested), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = Outcome(error_code=decision.error_code, error_message=decision.message)
             outcomes = {item.user: failed for item in requested}
