@@ -33,7 +33,7 @@ READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 
 #: The errors to retry. An unknown topic name fails immediately.
-_RETRIED: Final = TRANSIENT | {ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INCONSISTENT_TOPIC_ID}
+_RETRIABLE: Final = TRANSIENT | {ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INCONSISTENT_TOPIC_ID}
 
 
 class OffsetAndTimestamp(NamedTuple):
@@ -75,11 +75,11 @@ async def list_offsets(
         }
         results.update(await _query_leaders(cluster, remaining, isolation_level, deadline))
         for result in results.values():
-            if isinstance(result, KafkaError) and result.code in _RETRIED:
+            if isinstance(result, KafkaError) and result.code in _RETRIABLE:
                 raise result
 
     try:
-        await cluster.retrying(attempt, deadline, _RETRIED)
+        await cluster.retrying(attempt, deadline, _RETRIABLE)
     except KafkaError:
         # The deadline passed. The partitions that still fail have their errors in the results.
         pass
@@ -138,7 +138,7 @@ async def _query_leader(
         for topic in response.topics
         for item in topic.partitions
     }
-    missing = failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker left this partition out of its response")
+    missing = failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker omitted this partition from its response")
     return {partition: responses.get(partition, missing) for partition, _ in requested}
 
 

@@ -39,13 +39,13 @@ P = ParamSpec("P")
 class _Facade(Generic[Inner_co]):
     """Wraps an asyncio client that runs on a private event loop. It cannot be used after closing."""
 
-    def __init__(self, make: Callable[[], Inner_co], name: str) -> None:
+    def __init__(self, create_client: Callable[[], Inner_co], name: str) -> None:
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name=name, daemon=True)
         self._thread.start()
         try:
             # A client must be created on the loop that will run it.
-            self._inner = self._call(make)
+            self._inner = self._call(create_client)
         except BaseException:
             self._stop()
             raise
@@ -171,8 +171,8 @@ class Producer(_Facade[producer.Producer]):
         partitioner: Partitioner | None = None,
         **settings: Setting,
     ) -> None:
-        given = {**(config or {}), **settings}
-        super().__init__(lambda: producer.Producer(given, partitioner=partitioner), "producer client")
+        merged = {**(config or {}), **settings}
+        super().__init__(lambda: producer.Producer(merged, partitioner=partitioner), "producer client")
 
     def __enter__(self) -> Self:
         return self
@@ -214,13 +214,13 @@ class Producer(_Facade[producer.Producer]):
             )
         )
 
-    async def _send(self, topic: str, value: bytes | None, **rest: Any) -> "Future[RecordMetadata]":
-        delivery = await self._inner.send(topic, value, **rest)
+    async def _send(self, topic: str, value: bytes | None, **options: Any) -> "Future[RecordMetadata]":
+        delivery = await self._inner.send(topic, value, **options)
         future: Future[RecordMetadata] = Future()
 
-        def complete(written: RecordMetadata | None, error: KafkaError | None) -> None:
-            if written is not None:
-                future.set_result(written)
+        def complete(metadata: RecordMetadata | None, error: KafkaError | None) -> None:
+            if metadata is not None:
+                future.set_result(metadata)
             else:
                 future.set_exception(error)
 

@@ -54,15 +54,15 @@ class AclAdmin(AdminCalls):
     async def describe_acls(self, wanted: AclFilter | None = None, *, timeout_ms: int | None = None) -> list[Acl]:
         """Return the ACLs that match the filter, or all ACLs if there is no filter. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
-        chosen = wanted or AclFilter()
+        acl_filter = wanted or AclFilter()
         request = DescribeAclsRequest(
-            resource_type_filter=chosen.resource_type,
-            resource_name_filter=chosen.resource_name,
-            pattern_type_filter=chosen.pattern_type,
-            principal_filter=chosen.principal,
-            host_filter=chosen.host,
-            operation=chosen.operation,
-            permission_type=chosen.permission,
+            resource_type_filter=acl_filter.resource_type,
+            resource_name_filter=acl_filter.resource_name,
+            pattern_type_filter=acl_filter.pattern_type,
+            principal_filter=acl_filter.principal,
+            host_filter=acl_filter.host,
+            operation=acl_filter.operation,
+            permission_type=acl_filter.permission,
         )
 
         async def attempt() -> list[Acl]:

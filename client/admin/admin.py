@@ -158,15 +158,15 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
     ) -> dict[str, CreatedTopic | KafkaError]:
         deadline = self._cluster.deadline(timeout_ms)
         request = CreateTopicsRequest(
-            topics=[_creatable(topic) for topic in topics],
+            topics=[_to_creatable_topic(topic) for topic in topics],
             timeout_ms=self._broker_timeout_ms(deadline),
             validate_only=validate_only,
         )
-        sent = 0
+        attempts = 0
 
         async def attempt() -> dict[str, CreatedTopic | KafkaError]:
-            nonlocal sent
-            sent += 1
+            nonlocal attempts
+            attempts += 1
             response = await self._call_controller(request, deadline)
             results: dict[str, CreatedTopic | KafkaError] = {}
             for item in response.topics:
@@ -183,13 +183,13 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
             return _raise_transient(results)
 
         results = await self._cluster.retrying(attempt, deadline)
-        return results if sent == 1 else {name: _note_possible_retry(result) for name, result in results.items()}
+        return results if attempts == 1 else {name: _note_possible_retry(result) for name, result in results.items()}
 
     async def create_topic(
         self, topic: NewTopic, *, validate_only: bool = False, timeout_ms: int | None = None
     ) -> CreatedTopic:
         results = await self.create_topics([topic], validate_only=validate_only, timeout_ms=timeout_ms)
-        return _only(results, topic.name)
+        return _single_result(results, topic.name)
 
     async def delete_topics(
         self, names: Collection[str], *, timeout_ms: int | None = None
@@ -279,7 +279,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         deadline = self._cluster.deadline(timeout_ms)
         by_node = _by_node(resources)
 
-        async def describe_at(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
+        async def describe_on_broker(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
             request = DescribeConfigsRequest(
                 resources=[
                     DescribeConfigsResource(
@@ -297,12 +297,12 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
                 for item in (await self._call(node_id, request, deadline)).results
             }
 
-        results = await self._cluster.retrying(partial(describe_at, None), deadline) if None in by_node else {}
+        results = await self._cluster.retrying(partial(describe_on_broker, None), deadline) if None in by_node else {}
         brokers = [node_id for node_id in by_node if node_id is not None]
-        for found in (await self._for_each_broker(brokers, describe_at, deadline)).values():
-            if isinstance(found, KafkaError):
-                raise found
-            results |= found
+        for result in (await self._for_each_broker(brokers, describe_on_broker, deadline)).values():
+            if isinstance(result, KafkaError):
+                raise result
+            results |= result
         return results
 
     async def alter_configs(
@@ -330,7 +330,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
             ],
             validate_only=validate_only,
         )
-        node_id = _node_of(resource)
+        node_id = _responsible_broker(resource)
 
         async def attempt() -> None:
             if node_id is None:
@@ -390,7 +390,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
         raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, str(partition), "the broker's response is empty")
 
 
-def _creatable(topic: NewTopic) -> CreatableTopic:
+def _to_creatable_topic(topic: NewTopic) -> CreatableTopic:
     return CreatableTopic(
         name=topic.name,
         num_partitions=topic.partitions,
@@ -417,10 +417,10 @@ def _note_possible_retry(result: CreatedTopic | KafkaError) -> CreatedTopic | Ka
     return result
 
 
-def _only(results: Mapping[str, ResultT | KafkaError], name: str) -> ResultT:
+def _single_result(results: Mapping[str, ResultT | KafkaError], name: str) -> ResultT:
     result = results.get(name)
     if result is None:
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, name, "the broker left this topic out of its response")
+        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, name, "the broker omitted this topic from its response")
     if isinstance(result, KafkaError):
         raise result
     return result
@@ -448,7 +448,7 @@ def _config_source(number: int) -> ConfigSource:
         return ConfigSource.UNKNOWN
 
 
-def _node_of(resource: ConfigResource) -> int | None:
+def _responsible_broker(resource: ConfigResource) -> int | None:
     """Return the id of the broker that must handle this resource, or None if any broker can."""
     if resource.type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER) and resource.name:
         return int(resource.name)
@@ -458,5 +458,5 @@ def _node_of(resource: ConfigResource) -> int | None:
 def _by_node(resources: Sequence[ConfigResource]) -> dict[int | None, list[ConfigResource]]:
     groups: dict[int | None, list[ConfigResource]] = {}
     for resource in resources:
-        groups.setdefault(_node_of(resource), []).append(resource)
+        groups.setdefault(_responsible_broker(resource), []).append(resource)
     return groups

@@ -94,7 +94,7 @@ class AdminCalls:
             try:
                 return await call(node_id)
             except KafkaError as error:
-                if error.code is ErrorCode.NETWORK_EXCEPTION and node_id not in await self._in_service(deadline):
+                if error.code is ErrorCode.NETWORK_EXCEPTION and node_id not in await self._live_broker_ids(deadline):
                     return error
                 raise
 
@@ -115,17 +115,17 @@ class AdminCalls:
         """
 
         async def attempt() -> list[T]:
-            calls = map(call, await self._in_service(deadline))
+            calls = map(call, await self._live_broker_ids(deadline))
             items: list[T] = []
-            for found in await asyncio.gather(*calls, return_exceptions=True):
-                if isinstance(found, BaseException):
-                    raise found
-                items += found
+            for result in await asyncio.gather(*calls, return_exceptions=True):
+                if isinstance(result, BaseException):
+                    raise result
+                items += result
             return items
 
         return await self._cluster.retrying(attempt, deadline)
 
-    async def _in_service(self, deadline: Deadline) -> list[int]:
+    async def _live_broker_ids(self, deadline: Deadline) -> list[int]:
         return [broker.node_id for broker in (await self._cluster.describe(deadline)).brokers]
 
     async def _for_each(self, names: Collection[str], call: Callable[[str], Awaitable[T]]) -> dict[str, T | KafkaError]:
@@ -139,8 +139,8 @@ class AdminCalls:
                 except KafkaError as error:
                     return error
 
-        each = list(dict.fromkeys(names))
-        return dict(zip(each, await asyncio.gather(*map(result_or_error, each)), strict=True))
+        unique_names = list(dict.fromkeys(names))
+        return dict(zip(unique_names, await asyncio.gather(*map(result_or_error, unique_names)), strict=True))
 
 
 def error_or_none(number: int, subject: str, detail: str | None = None) -> KafkaError | None:

@@ -94,10 +94,10 @@ class ClusterAdmin(AdminCalls):
             node_ids = [broker.node_id for broker in cluster.brokers]
         request = DescribeLogDirsRequest(topics=None, include_strays=True)
 
-        async def describe_at(node_id: int) -> list[LogDir]:
+        async def describe_on_broker(node_id: int) -> list[LogDir]:
             return _log_dirs(await self._call(node_id, request, deadline), node_id)
 
-        return await self._for_each_broker(node_ids, describe_at, deadline)
+        return await self._for_each_broker(node_ids, describe_on_broker, deadline)
 
     async def elect_leaders(
         self,

@@ -135,7 +135,7 @@ class GroupAdmin(AdminCalls):
         deadline = self._cluster.deadline(timeout_ms)
         request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
 
-        async def list_at(node_id: int) -> list[GroupListing]:
+        async def list_on_broker(node_id: int) -> list[GroupListing]:
             response = await self._call(node_id, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, f"broker {node_id}")
@@ -144,7 +144,9 @@ class GroupAdmin(AdminCalls):
                 for group in response.groups
             ]
 
-        return sorted(set(await self._collect_from_coordinators(list_at, deadline)), key=lambda group: group.group_id)
+        return sorted(
+            set(await self._collect_from_coordinators(list_on_broker, deadline)), key=lambda group: group.group_id
+        )
 
     async def describe_groups(
         self, group_ids: Collection[str], *, timeout_ms: int | None = None
@@ -240,10 +242,10 @@ class GroupAdmin(AdminCalls):
     ) -> dict[str, KafkaError | None]:
         """Remove members from a classic group, by group.instance.id or member id. None removes all members."""
         deadline = self._cluster.deadline(timeout_ms)
-        described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
-        if isinstance(described, KafkaError):
-            raise described
-        current = {member.group_instance_id or member.member_id: member for member in described.members}
+        description = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
+        if isinstance(description, KafkaError):
+            raise description
+        current = {member.group_instance_id or member.member_id: member for member in description.members}
         leaving = [
             MemberIdentity(
                 member_id="" if name in current and current[name].group_instance_id else name,
@@ -271,12 +273,12 @@ class GroupAdmin(AdminCalls):
     async def group_lag(self, group_id: str, *, timeout_ms: int | None = None) -> list[PartitionLag]:
         """Return the group's lag in every partition that has a committed offset or is assigned, sorted by partition."""
         deadline = self._cluster.deadline(timeout_ms)
-        described = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
-        if isinstance(described, KafkaError):
-            raise described
+        description = (await self.describe_groups([group_id], timeout_ms=deadline.remaining_ms()))[group_id]
+        if isinstance(description, KafkaError):
+            raise description
         committed = await self.list_group_offsets(group_id, timeout_ms=deadline.remaining_ms())
-        readers = {partition: member for member in described.members for partition in member.assignment}
-        partitions = sorted({*committed, *readers})
+        owners = {partition: member for member in description.members for partition in member.assignment}
+        partitions = sorted({*committed, *owners})
         ends = await list_offsets(self._cluster, dict.fromkeys(partitions, LATEST), READ_UNCOMMITTED, deadline)
         lags = []
         for partition in partitions:
@@ -286,7 +288,7 @@ class GroupAdmin(AdminCalls):
                     partition=partition,
                     committed=committed.get(partition),
                     end=None if end is None or isinstance(end, KafkaError) else end.offset,
-                    member=readers.get(partition),
+                    member=owners.get(partition),
                 )
             )
         return lags
@@ -302,13 +304,13 @@ class GroupAdmin(AdminCalls):
             assert node_id is not None
             try:
                 connection.version_for(CONSUMER_GROUP_DESCRIBE)
-                described = await self._describe_consumer_group(coordinator, node_id, group_id, deadline)
+                description = await self._describe_consumer_group(coordinator, node_id, group_id, deadline)
             except KafkaError as error:
                 # Either the broker predates KIP-848 or this is a classic group.
                 if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.GROUP_ID_NOT_FOUND):
                     raise
-                described = await self._describe_classic_group(coordinator, node_id, group_id, deadline)
-            return described
+                description = await self._describe_classic_group(coordinator, node_id, group_id, deadline)
+            return description
 
         return await self._retrying(attempt, deadline)
 

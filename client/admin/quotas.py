@@ -62,14 +62,14 @@ class QuotaAdmin(AdminCalls):
             response = await self._call(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "quotas", response.error_message)
-            found = [
+            quotas = [
                 ClientQuota(
                     entity={part.entity_type: part.entity_name for part in sorted(entry.entity, key=_entity_order)},
                     limits={value.key: value.value for value in sorted(entry.values, key=lambda value: value.key)},
                 )
                 for entry in response.entries or ()
             ]
-            return sorted(found, key=lambda quota: [(kind, name or "") for kind, name in quota.entity.items()])
+            return sorted(quotas, key=lambda quota: [(kind, name or "") for kind, name in quota.entity.items()])
 
         return await self._cluster.retrying(attempt, deadline)
 

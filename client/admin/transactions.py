@@ -33,8 +33,8 @@ from cluster.wire.messages.transactions import (
 )
 
 #: The first ListTransactions versions that support the duration and pattern filters.
-_VERSION_OF_DURATION: Final = 1
-_VERSION_OF_PATTERN: Final = 2
+_DURATION_FILTER_VERSION: Final = 1
+_PATTERN_FILTER_VERSION: Final = 2
 #: Transaction timeout sent when fencing. It never applies, because no transaction is started.
 _FENCING_TIMEOUT_MS: Final = 60_000
 #: Maximum number of partitions in one DescribeProducers request.
@@ -124,22 +124,22 @@ class TransactionAdmin(AdminCalls):
         )
         version_min = 0
         if pattern is not None:
-            version_min = _VERSION_OF_PATTERN
+            version_min = _PATTERN_FILTER_VERSION
         elif min_duration_ms is not None:
-            version_min = _VERSION_OF_DURATION
+            version_min = _DURATION_FILTER_VERSION
 
-        async def list_at(node_id: int) -> list[TransactionListing]:
+        async def list_on_broker(node_id: int) -> list[TransactionListing]:
             subject = f"broker {node_id}"
             await self._cluster.refresh_if_stale(deadline)
             connection = await self._cluster.connection(node_id)
             if connection.version_for(LIST_TRANSACTIONS) < version_min:
-                raise failure(ErrorCode.UNSUPPORTED_VERSION, subject, "it cannot filter transactions in this way")
+                raise failure(ErrorCode.UNSUPPORTED_VERSION, subject, "the broker does not support this filter")
             response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, subject)
             if response.unknown_state_filters:
                 unknown = ", ".join(response.unknown_state_filters)
-                raise failure(ErrorCode.INVALID_REQUEST, subject, f"it does not know the state {unknown}")
+                raise failure(ErrorCode.INVALID_REQUEST, subject, f"unknown transaction state {unknown}")
             return [
                 TransactionListing(
                     transactional_id=each.transactional_id,
@@ -150,7 +150,9 @@ class TransactionAdmin(AdminCalls):
                 for each in response.transaction_states
             ]
 
-        return sorted(await self._collect_from_coordinators(list_at, deadline), key=lambda each: each.transactional_id)
+        return sorted(
+            await self._collect_from_coordinators(list_on_broker, deadline), key=lambda each: each.transactional_id
+        )
 
     async def describe_transactions(
         self, transactional_ids: Collection[str], *, timeout_ms: int | None = None
@@ -314,12 +316,12 @@ class TransactionAdmin(AdminCalls):
 
     async def _pending_markers(self, producer_ids: set[int], deadline: Deadline) -> set[tuple[int, TopicPartition]]:
         """Return the (producer id, partition) pairs for which a coordinator will still write a marker."""
-        listed = await self.list_transactions(producer_ids=producer_ids, timeout_ms=deadline.remaining_ms())
-        described = await self.describe_transactions(
-            [each.transactional_id for each in listed], timeout_ms=deadline.remaining_ms()
+        listings = await self.list_transactions(producer_ids=producer_ids, timeout_ms=deadline.remaining_ms())
+        descriptions = await self.describe_transactions(
+            [each.transactional_id for each in listings], timeout_ms=deadline.remaining_ms()
         )
         expected = set()
-        for each in described.values():
+        for each in descriptions.values():
             if isinstance(each, TransactionDescription):
                 expected |= {(each.producer_id, partition) for partition in each.partitions}
             elif each.code is not ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
@@ -356,12 +358,12 @@ class TransactionAdmin(AdminCalls):
                         results[TopicPartition(topic_result.name, item.partition_index)] = (
                             failure(item.error_code, subject, item.error_message)
                             if item.error_code != ErrorCode.NONE
-                            else _active(item.active_producers)
+                            else _to_active_producers(item.active_producers)
                         )
         return results
 
 
-def _active(producers: Iterable[ProducerState]) -> tuple[ActiveProducer, ...]:
+def _to_active_producers(producers: Iterable[ProducerState]) -> tuple[ActiveProducer, ...]:
     return tuple(
         ActiveProducer(
             producer_id=each.producer_id,

@@ -21,14 +21,14 @@ def way_on(folder: Path) -> str | None:
         ids = [int(node["id"]) for node in nodes]
     except (OSError, ValueError, KeyError, TypeError):
         return None
-    missing = [node_id for node_id in ids if not _is_locked(folder / f"node-{node_id}" / "data" / "node.lock")]
-    if 2 * len(missing) < len(ids):
+    stopped = [node_id for node_id in ids if not _is_locked(folder / f"node-{node_id}" / "data" / "node.lock")]
+    if 2 * len(stopped) < len(ids):
         return None
-    if len(missing) == len(ids):
-        return f"none of its nodes runs; start them: blumfeld up --dir {folder} --detach"
+    if len(stopped) == len(ids):
+        return f"none of its nodes is running; start them: blumfeld up --dir {folder} --detach"
     return (
-        f"{len(ids) - len(missing)} of its {len(ids)} nodes run, and it takes more than half of them; start another "
-        f"one: blumfeld node start {missing[0]} --dir {folder}"
+        f"{len(ids) - len(stopped)} of its {len(ids)} nodes are running, but a majority is needed; start another "
+        f"one: blumfeld node start {stopped[0]} --dir {folder}"
     )
 
 

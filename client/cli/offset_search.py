@@ -36,10 +36,10 @@ async def offsets_at(
             beginnings = await source.beginning_offsets(list(ends))
             return {partition: max(beginnings[partition], end - records) for partition, end in ends.items()}
         case Since(timestamp_ms=timestamp_ms):
-            found = await source.offsets_for_times(dict.fromkeys(ends, timestamp_ms))
+            results = await source.offsets_for_times(dict.fromkeys(ends, timestamp_ms))
             offsets = {}
             for partition, end in ends.items():
-                first = found[partition]
+                first = results[partition]
                 offsets[partition] = end if first is None else first.offset
             return offsets
         case _:
@@ -50,12 +50,12 @@ async def _check_offset(source: Offsets, offset: int, ends: Mapping[TopicPartiti
     """Raise ClientError if `offset` is outside the range of any partition."""
     beginnings = await source.beginning_offsets(list(ends))
     for partition, end in ends.items():
-        begin = beginnings[partition]
-        if not begin <= offset <= end:
-            holds = f"offsets {begin} to {end - 1}" if begin < end else f"no records; the next one gets offset {end}"
+        start = beginnings[partition]
+        if not start <= offset <= end:
+            contents = f"offsets {start} to {end - 1}" if start < end else f"no records; the next one gets offset {end}"
             raise ClientError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,
-                f"there is no offset {offset}: the partition holds {holds}",
+                f"there is no offset {offset}: the partition holds {contents}",
                 subject=f"{partition.topic}/{partition.partition}",
                 advice="choose another offset, or the beginning, or another partition",
             )

@@ -63,23 +63,23 @@ class Consumer:
         self._clock = self._cluster.clock
         self._isolation_level = READ_COMMITTED if self._config.isolation_level == "read_committed" else READ_UNCOMMITTED
         self._fetcher = Fetcher(_fetcher_settings(self._config, self._isolation_level))
-        self._arrived = asyncio.Event()
+        self._poll_wakeup = asyncio.Event()
         # Wake up `poll` so that it can raise an authentication failure.
-        self._cluster.subscribe(self._arrived.set)
+        self._cluster.subscribe(self._poll_wakeup.set)
         self._coordinator = Coordinator(self._cluster, self._config.group_id) if self._config.group_id else None
-        committed = self._committed_for_start if self._coordinator is not None else None
-        self._loop = FetchLoop(
-            self._cluster, self._config, self._fetcher, self._isolation_level, committed, self._arrived.set
+        committed = self._lookup_committed if self._coordinator is not None else None
+        self._fetch_loop = FetchLoop(
+            self._cluster, self._config, self._fetcher, self._isolation_level, committed, self._poll_wakeup.set
         )
         self._session: GroupSession | None = None
         self._listener = RebalanceListener()
         #: Serializes the application's callbacks, even if several tasks poll.
         self._callback_lock = asyncio.Lock()
-        self._committing: set[asyncio.Task[None]] = set()
-        self._auto_commit: asyncio.Task[None] | None = None
-        self._auto_commit_ms = 0
-        self._iterated: deque[ConsumerRecord] = deque()
-        self._woken = False
+        self._commit_tasks: set[asyncio.Task[None]] = set()
+        self._auto_commit_task: asyncio.Task[None] | None = None
+        self._next_auto_commit_ms = 0
+        self._iterator_buffer: deque[ConsumerRecord] = deque()
+        self._wakeup_requested = False
         self._closed = False
 
     async def __aenter__(self) -> Self:
@@ -102,20 +102,20 @@ class Consumer:
         try:
             if self._session is not None:
                 await self._leave_group(self._session, deadline)
-            elif self._auto_commits:
-                await self._commit_quietly(self._consumed(), deadline)
-            if self._committing:
-                await asyncio.wait(self._committing, timeout=deadline.remaining_ms() / 1000)
+            elif self._is_auto_commit_enabled:
+                await self._commit_ignoring_errors(self._consumed(), deadline)
+            if self._commit_tasks:
+                await asyncio.wait(self._commit_tasks, timeout=deadline.remaining_ms() / 1000)
         finally:
             if self._session is not None:
                 await self._session.stop()
-            await self._loop.stop()
+            await self._fetch_loop.stop()
             await self._cluster.close()
 
     def wakeup(self) -> None:
         """Make the current `poll`, or else the next one, return immediately."""
-        self._woken = True
-        self._arrived.set()
+        self._wakeup_requested = True
+        self._poll_wakeup.set()
 
     # Assignment and positions.
 
@@ -139,9 +139,9 @@ class Consumer:
         assert not self._closed, "the consumer is closed"
         assert self._session is None, "this consumer has a subscription: unsubscribe first"
         self._fetcher.assign(partitions, from_committed=self._coordinator is not None)
-        self._iterated.clear()
+        self._iterator_buffer.clear()
         self._cluster.track({partition.topic for partition in self._fetcher.assignment})
-        self._loop.start()
+        self._fetch_loop.start()
         self._on_positions_changed()
 
     def subscribe(self, topics: Topics, listener: RebalanceListener | None = None) -> None:
@@ -152,8 +152,8 @@ class Consumer:
         """
         assert not self._closed, "the consumer is closed"
         if self._coordinator is None:
-            raise ConfigError("subscribing needs group.id: the name of the group that shares the topics")
-        assert not isinstance(topics, str), "give a list of topics, or a pattern"
+            raise ConfigError("subscribe() needs group.id")
+        assert not isinstance(topics, str), "topics must be a list of names or a pattern, not a string"
         assert self._session is not None or not self._fetcher.assignment, (
             "this consumer has a manual assignment: unassign first"
         )
@@ -164,13 +164,13 @@ class Consumer:
             self._session = GroupSession(
                 self._cluster,
                 self._coordinator,
-                self._membership(),
+                self._create_membership(),
                 rebalance_timeout_ms=self._config.max_poll_interval_ms,
                 exclude_internal=self._config.exclude_internal_topics,
-                notify=self._arrived.set,
+                notify=self._poll_wakeup.set,
             )
-            self._auto_commit_ms = self._clock.now_ms() + self._config.auto_commit_interval_ms
-        self._loop.start()
+            self._next_auto_commit_ms = self._clock.now_ms() + self._config.auto_commit_interval_ms
+        self._fetch_loop.start()
         if isinstance(topics, SubscriptionPattern):
             self._session.subscribe_regex(topics.pattern)
         elif isinstance(topics, re.Pattern):
@@ -184,7 +184,7 @@ class Consumer:
         if session is not None:
             await self._leave_group(session, self._cluster.deadline(timeout_ms))
         self._fetcher.assign(())
-        self._iterated.clear()
+        self._iterator_buffer.clear()
         self._on_positions_changed()
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
@@ -215,10 +215,10 @@ class Consumer:
         """Stop returning records from these partitions until `resume`. They stay assigned."""
         for partition in partitions:
             self._fetcher.pause(partition)
-            ahead = self._next_iterated(partition)
-            if ahead is not None:
+            buffered = self._next_buffered(partition)
+            if buffered is not None:
                 # Give the iterator's buffered records back, so that they are fetched again after `resume`.
-                self.seek(partition, ahead.offset)
+                self.seek(partition, buffered.offset)
 
     def resume(self, *partitions: TopicPartition) -> None:
         for partition in partitions:
@@ -232,14 +232,14 @@ class Consumer:
     async def position(self, partition: TopicPartition, *, timeout_ms: int | None = None) -> int:
         """Return the offset of the next record to be returned, looking it up if necessary. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
-        ahead = self._next_iterated(partition)
-        if ahead is not None:
-            return ahead.offset
+        buffered = self._next_buffered(partition)
+        if buffered is not None:
+            return buffered.offset
         while (offset := self._fetcher.position(partition)) is None:
-            self._arrived.clear()
+            self._poll_wakeup.clear()
             if not await self._wait(deadline):
                 subject = f"{partition.topic}/{partition.partition}"
-                raise timed_out(subject, f"its position is not known after {deadline.timeout_ms} ms") from None
+                raise timed_out(subject, f"the position is not known after {deadline.timeout_ms} ms") from None
         return offset
 
     def high_watermark(self, partition: TopicPartition) -> int | None:
@@ -266,13 +266,13 @@ class Consumer:
             self._session.begin_poll()
         try:
             while True:
-                self._arrived.clear()
+                self._poll_wakeup.clear()
                 await self._run_pending_work()
                 records = self._fetcher.take(max_records or self._config.max_poll_records)
                 # Taking records may have freed buffer space for prefetching.
-                self._loop.wake()
-                if records or deadline.remaining_ms() == 0 or self._woken:
-                    self._woken = False
+                self._fetch_loop.wake()
+                if records or deadline.remaining_ms() == 0 or self._wakeup_requested:
+                    self._wakeup_requested = False
                     return records
                 await self._wait(deadline)
         finally:
@@ -283,21 +283,21 @@ class Consumer:
         self, timeout_ms: int = 0, *, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
         """Like `poll`, but return the records grouped by partition."""
-        found: dict[TopicPartition, list[ConsumerRecord]] = {}
+        by_partition: dict[TopicPartition, list[ConsumerRecord]] = {}
         for record in await self.poll(timeout_ms, max_records=max_records):
-            found.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
-        return found
+            by_partition.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
+        return by_partition
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> ConsumerRecord:
         """Return the next record, waiting indefinitely."""
-        while not self._iterated:
-            # Two statements, because `poll` may replace `self._iterated`.
+        while not self._iterator_buffer:
+            # Two statements, because `poll` may replace `self._iterator_buffer`.
             records = await self.poll(self._config.default_api_timeout_ms)
-            self._iterated.extend(records)
-        return self._iterated.popleft()
+            self._iterator_buffer.extend(records)
+        return self._iterator_buffer.popleft()
 
     # Committed offsets.
 
@@ -323,8 +323,8 @@ class Consumer:
             error: KafkaError | None = None
             try:
                 await self._commit(requested, self._cluster.deadline())
-            except KafkaError as failed:
-                error = failed
+            except KafkaError as commit_error:
+                error = commit_error
             if callback is not None:
                 callback(requested, error)
 
@@ -335,12 +335,12 @@ class Consumer:
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
         """Return each partition's committed offset for group.id, or None if it has none. Raises KafkaError."""
         coordinator = self._require_coordinator()
-        found = await coordinator.committed(
+        offsets = await coordinator.committed(
             partitions,
             self._cluster.deadline(timeout_ms),
             require_stable=self._isolation_level == READ_COMMITTED,
         )
-        return {partition: found.get(partition) for partition in partitions}
+        return {partition: offsets.get(partition) for partition in partitions}
 
     # Offsets.
 
@@ -353,15 +353,15 @@ class Consumer:
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
         """Return the first offset of each partition. Raises KafkaError if any partition fails."""
-        found = await self._list_offsets(dict.fromkeys(partitions, EARLIEST), timeout_ms)
-        return {partition: offset.offset for partition, offset in found.items()}
+        offsets = await self._list_offsets(dict.fromkeys(partitions, EARLIEST), timeout_ms)
+        return {partition: offset.offset for partition, offset in offsets.items()}
 
     async def end_offsets(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
         """Return the offset after each partition's last readable record. Raises KafkaError if any partition fails."""
-        found = await self._list_offsets(dict.fromkeys(partitions, LATEST), timeout_ms)
-        return {partition: offset.offset for partition, offset in found.items()}
+        offsets = await self._list_offsets(dict.fromkeys(partitions, LATEST), timeout_ms)
+        return {partition: offset.offset for partition, offset in offsets.items()}
 
     async def offsets_for_times(
         self, times: Mapping[TopicPartition, int], *, timeout_ms: int | None = None
@@ -370,8 +370,8 @@ class Consumer:
 
         The result is None if there is no such record. Raises KafkaError if any partition fails.
         """
-        found = await self._list_offsets(times, timeout_ms)
-        return {partition: offset if offset.offset >= 0 else None for partition, offset in found.items()}
+        offsets = await self._list_offsets(times, timeout_ms)
+        return {partition: offset if offset.offset >= 0 else None for partition, offset in offsets.items()}
 
     async def _list_offsets(
         self, requested: Mapping[TopicPartition, int], timeout_ms: int | None
@@ -379,16 +379,16 @@ class Consumer:
         results = await list_offsets(
             self._cluster, requested, self._isolation_level, self._cluster.deadline(timeout_ms)
         )
-        found = {}
+        offsets = {}
         for partition, result in results.items():
             if isinstance(result, KafkaError):
                 raise result
-            found[partition] = result
-        return found
+            offsets[partition] = result
+        return offsets
 
     # Group membership.
 
-    def _membership(self) -> Membership:
+    def _create_membership(self) -> Membership:
         config = self._config
         settings = MembershipSettings(
             group_id=config.group_id,
@@ -408,12 +408,12 @@ class Consumer:
     async def _run_pending_work(self) -> None:
         """Raise errors from background tasks, run pending rebalance callbacks, and auto-commit if due."""
         session = self._session
-        for crash in (self._loop.crash, session.crash if session is not None else None):
+        for crash in (self._fetch_loop.crash, session.crash if session is not None else None):
             if crash is not None:
                 raise crash
-        refusal = self._cluster.take_refusal()
-        if refusal is not None:
-            raise refusal
+        auth_error = self._cluster.take_refusal()
+        if auth_error is not None:
+            raise auth_error
         if session is not None:
             async with self._callback_lock:
                 while (callback := session.membership.next_callback()) is not None:
@@ -421,13 +421,13 @@ class Consumer:
             if session.membership.error is not None:
                 raise session.membership.error
         now_ms = self._clock.now_ms()
-        if self._auto_commits and now_ms >= self._auto_commit_ms:
-            self._auto_commit_ms = now_ms + self._config.auto_commit_interval_ms
-            if self._auto_commit is None or self._auto_commit.done():
+        if self._is_auto_commit_enabled and now_ms >= self._next_auto_commit_ms:
+            self._next_auto_commit_ms = now_ms + self._config.auto_commit_interval_ms
+            if self._auto_commit_task is None or self._auto_commit_task.done():
                 consumed = self._consumed()
                 if consumed:
                     deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                    self._auto_commit = self._spawn(self._commit_quietly(consumed, deadline))
+                    self._auto_commit_task = self._spawn(self._commit_ignoring_errors(consumed, deadline))
 
     async def _run_callback(self, session: GroupSession, callback: Callback) -> None:
         partitions = sorted(callback.partitions)
@@ -437,9 +437,9 @@ class Consumer:
                     self._set_assignment({*self._fetcher.assignment, *partitions})
                     await tell(self._listener.on_partitions_assigned(partitions))
                 case Revoked():
-                    if self._auto_commits:
+                    if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                        await self._commit_quietly(self._consumed(), deadline)
+                        await self._commit_ignoring_errors(self._consumed(), deadline)
                     await tell(self._listener.on_partitions_revoked(partitions))
                 case Lost():
                     await tell(self._listener.on_partitions_lost(partitions))
@@ -452,10 +452,10 @@ class Consumer:
 
     def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.assign(partitions, from_committed=True)
-        self._iterated = deque(
-            record for record in self._iterated if TopicPartition(record.topic, record.partition) in partitions
+        self._iterator_buffer = deque(
+            record for record in self._iterator_buffer if TopicPartition(record.topic, record.partition) in partitions
         )
-        self._loop.wake()
+        self._fetch_loop.wake()
 
     async def _leave_group(self, session: GroupSession, deadline: Deadline) -> None:
         """Auto-commit, call the listener and leave the group."""
@@ -463,8 +463,8 @@ class Consumer:
             async with self._callback_lock:
                 owned = session.membership.owned
                 await session.stop()
-                if self._auto_commits:
-                    await self._commit_quietly(self._consumed(), deadline)
+                if self._is_auto_commit_enabled:
+                    await self._commit_ignoring_errors(self._consumed(), deadline)
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
@@ -473,12 +473,12 @@ class Consumer:
             await session.leave(deadline)
 
     @property
-    def _auto_commits(self) -> bool:
+    def _is_auto_commit_enabled(self) -> bool:
         return self._config.enable_auto_commit and self._coordinator is not None
 
     def _require_coordinator(self) -> Coordinator:
         if self._coordinator is None:
-            raise failure(ErrorCode.INVALID_GROUP_ID, "commit", "this consumer has no group.id to commit for")
+            raise failure(ErrorCode.INVALID_GROUP_ID, "commit", "this consumer has no group.id")
         return self._coordinator
 
     def _consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
@@ -491,7 +491,7 @@ class Consumer:
                 continue
             if position is not None:
                 consumed[partition] = OffsetAndMetadata(position, "", self._fetcher.last_epoch(partition))
-        for record in reversed(self._iterated):
+        for record in reversed(self._iterator_buffer):
             partition = TopicPartition(record.topic, record.partition)
             consumed[partition] = OffsetAndMetadata(record.offset, "", -1)
         return consumed
@@ -512,14 +512,16 @@ class Consumer:
         else:
             await coordinator.commit(lambda: session.membership.identity, offsets, deadline, session.on_commit_refused)
 
-    async def _commit_quietly(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
+    async def _commit_ignoring_errors(
+        self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline
+    ) -> None:
         """Commit and ignore errors. After a failed commit, the partitions' next owner reads the records again."""
         try:
             await self._commit(offsets, deadline)
         except KafkaError:
             pass
 
-    async def _committed_for_start(
+    async def _lookup_committed(
         self, partitions: Collection[TopicPartition]
     ) -> Mapping[TopicPartition, OffsetAndMetadata]:
         deadline = self._cluster.deadline(self._config.request_timeout_ms)
@@ -537,15 +539,15 @@ class Consumer:
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         task = asyncio.get_running_loop().create_task(work, name="consumer commit")
-        self._committing.add(task)
-        task.add_done_callback(self._committing.discard)
+        self._commit_tasks.add(task)
+        task.add_done_callback(self._commit_tasks.discard)
         return task
 
     async def _wait(self, deadline: Deadline) -> bool:
         """Wait until there may be something new to return. Return False if the deadline passes first."""
         try:
             async with asyncio.timeout(deadline.remaining_ms() / 1000):
-                await self._arrived.wait()
+                await self._poll_wakeup.wait()
         except TimeoutError:
             return False
         return True
@@ -556,18 +558,18 @@ class Consumer:
             self._fetcher.reset(partition, target)
         self._on_positions_changed(*moved)
 
-    def _next_iterated(self, partition: TopicPartition) -> ConsumerRecord | None:
+    def _next_buffered(self, partition: TopicPartition) -> ConsumerRecord | None:
         """Return the first record of `partition` that the iterator has buffered, if any."""
-        return next((record for record in self._iterated if (record.topic, record.partition) == partition), None)
+        return next((record for record in self._iterator_buffer if (record.topic, record.partition) == partition), None)
 
     def _on_positions_changed(self, *partitions: TopicPartition) -> None:
         """Wake up the fetch loop and `poll`, and discard the iterator's buffered records of `partitions`."""
         if partitions:
-            self._iterated = deque(
-                record for record in self._iterated if (record.topic, record.partition) not in partitions
+            self._iterator_buffer = deque(
+                record for record in self._iterator_buffer if (record.topic, record.partition) not in partitions
             )
-        self._loop.wake()
-        self._arrived.set()
+        self._fetch_loop.wake()
+        self._poll_wakeup.set()
 
 
 def _fetcher_settings(config: ConsumerConfig, isolation_level: int) -> FetcherSettings:

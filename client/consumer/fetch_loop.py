@@ -3,7 +3,7 @@
 `Fetcher` makes the decisions. This loop sends its requests (one in flight per broker, on a dedicated connection), looks
 up unknown positions, and notifies the consumer when records arrive.
 
-Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (hints at the new leader).
+Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (leader hints).
 """
 
 import asyncio
@@ -44,22 +44,22 @@ class FetchLoop:
         self._isolation_level = isolation_level
         self._committed = committed
         self._on_arrival = on_arrival
-        self._busy: set[int] = set()
+        self._nodes_in_flight: set[int] = set()
         self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
-        self._resolving: set[asyncio.Task[None]] = set()
+        self._lookup_tasks: set[asyncio.Task[None]] = set()
         self._wake = asyncio.Event()
-        self._runner: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
         #: An unexpected exception from a background task, which `poll` raises.
         self.crash: BaseException | None = None
         cluster.subscribe(self.wake)
 
     def start(self) -> None:
         """Start fetching the assigned partitions. Idempotent."""
-        if self._runner is None:
+        if self._task is None:
             self._cluster.keep_fresh()
-            self._runner = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
-            self._runner.add_done_callback(self._on_done)
+            self._task = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
+            self._task.add_done_callback(self._on_done)
 
     def wake(self) -> None:
         """Wake the loop after the assignment, a position or the free buffer space has changed."""
@@ -67,9 +67,9 @@ class FetchLoop:
 
     async def stop(self) -> None:
         """Cancel all background tasks. Idempotent."""
-        tasks: list[asyncio.Task[Any]] = [*self._connecting.values(), *self._resolving]
-        if self._runner is not None:
-            tasks.append(self._runner)
+        tasks: list[asyncio.Task[Any]] = [*self._connecting.values(), *self._lookup_tasks]
+        if self._task is not None:
+            tasks.append(self._task)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -78,12 +78,12 @@ class FetchLoop:
         while True:
             self._wake.clear()
             now_ms = self._clock.now_ms()
-            starts = self._fetcher.starts_due(now_ms)
-            if starts:
-                self._resolve(self._look_up_committed(starts))
+            uninitialized = self._fetcher.starts_due(now_ms)
+            if uninitialized:
+                self._start_lookup(self._look_up_committed(uninitialized))
             resets = self._fetcher.resets_due(now_ms)
             if resets:
-                self._resolve(self._look_up_offsets(resets))
+                self._start_lookup(self._look_up_offsets(resets))
             self._fetch_ready(now_ms)
             event_ms = self._fetcher.next_event_ms(now_ms)
             try:
@@ -93,7 +93,7 @@ class FetchLoop:
                 pass
 
     def _on_done(self, task: "asyncio.Task[None]") -> None:
-        self._resolving.discard(task)
+        self._lookup_tasks.discard(task)
         if not task.cancelled() and task.exception() is not None:
             self.crash = task.exception()
             self._on_arrival()
@@ -111,7 +111,7 @@ class FetchLoop:
             node_id = replica if replica in metadata.brokers and replica is not None else leader.node_id
             by_node.setdefault(node_id, {})[partition] = (leader, metadata.topics[partition.topic].topic_id)
         for node_id, partitions in by_node.items():
-            if node_id not in self._busy:
+            if node_id not in self._nodes_in_flight:
                 self._fetch_from(node_id, partitions, now_ms)
 
     def _fetch_from(self, node_id: int, partitions: dict[TopicPartition, tuple[Leader, Uuid]], now_ms: int) -> None:
@@ -130,11 +130,11 @@ class FetchLoop:
             self._update_leaders(self._fetcher.on_failure(fetch, error, now_ms), None)
             self._on_arrival()
             return
-        self._busy.add(node_id)
+        self._nodes_in_flight.add(node_id)
         future.add_done_callback(partial(self._on_response, node_id, fetch))
 
     def _on_response(self, node_id: int, fetch: Fetch, future: "asyncio.Future[FetchResponse]") -> None:
-        self._busy.discard(node_id)
+        self._nodes_in_flight.discard(node_id)
         self._wake.set()
         self._on_arrival()
         if future.cancelled():
@@ -151,7 +151,7 @@ class FetchLoop:
     def _update_leaders(self, stale: list[StaleLeader], response: FetchResponse | None) -> None:
         """Apply the broker's hint about each new leader (KIP-951), or refresh the metadata if there is none."""
         for each in stale:
-            hint = each.answer.current_leader if each.answer is not None else None
+            hint = each.partition_data.current_leader if each.partition_data is not None else None
             endpoints = response.node_endpoints if response is not None else ()
             if not self._cluster.metadata.apply_hint(each.partition, hint, endpoints):
                 self._cluster.request_refresh()
@@ -178,22 +178,22 @@ class FetchLoop:
 
     # Positions.
 
-    def _resolve(self, work: Coroutine[Any, Any, None]) -> None:
+    def _start_lookup(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work, name="consumer offsets")
-        self._resolving.add(task)
+        self._lookup_tasks.add(task)
         task.add_done_callback(self._on_done)
 
     async def _look_up_committed(self, partitions: set[TopicPartition]) -> None:
-        found: Mapping[TopicPartition, OffsetAndMetadata] = {}
+        offsets: Mapping[TopicPartition, OffsetAndMetadata] = {}
         error: KafkaError | None = None
         try:
             assert self._committed is not None, "only groups have committed offsets"
-            found = await self._committed(partitions)
-        except KafkaError as failed:
-            error = failed
+            offsets = await self._committed(partitions)
+        except KafkaError as lookup_error:
+            error = lookup_error
         for partition in partitions:
             if error is None:
-                self._fetcher.on_start(partition, found.get(partition))
+                self._fetcher.on_start(partition, offsets.get(partition))
             else:
                 self._fetcher.on_start_failed(partition, as_absence(error), self._clock.now_ms())
         self.wake()
@@ -203,10 +203,10 @@ class FetchLoop:
         deadline = self._cluster.deadline(self._config.request_timeout_ms)
         since_ms = max(0, self._clock.wall_ms() - self._config.reset_ago_ms)
         timestamps = {partition: since_ms if target == BY_DURATION else target for partition, target in resets.items()}
-        found = await list_offsets(self._cluster, timestamps, self._isolation_level, deadline)
+        offsets = await list_offsets(self._cluster, timestamps, self._isolation_level, deadline)
         missing = failure(ErrorCode.OFFSET_NOT_AVAILABLE)
         for partition, target in resets.items():
-            result = found.get(partition, missing)
+            result = offsets.get(partition, missing)
             if isinstance(result, KafkaError):
                 self._fetcher.on_offset_failed(partition, target, as_absence(result), self._clock.now_ms())
             else:

@@ -25,7 +25,7 @@ from cluster.records.record import ControlType, decode_records, parse_end_txn_ma
 from cluster.wire.messages.fetch import AbortedTransaction
 
 #: Byte offset of the length field in a batch header.
-_LENGTH_AT: Final = 8
+_LENGTH_OFFSET: Final = 8
 
 
 class FetchedBatches:
@@ -47,14 +47,14 @@ class FetchedBatches:
         self._partition = partition
         self._data = data
         self._check_crcs = check_crcs
-        self._batches = deque(_whole_batches(data))
+        self._batches = deque(_complete_batches(data))
         self._aborted = None if aborted is None else deque(sorted(aborted, key=lambda each: each.first_offset))
-        self._aborting: set[int] = set()
+        self._aborted_producers: set[int] = set()
         #: The records of the current batch, and how many of them have been returned.
         self._records: list[ConsumerRecord] = []
-        self._taken = 0
+        self._returned_count = 0
         #: The offset after the current batch.
-        self._open_end = 0
+        self._batch_end_offset = 0
         self._error: KafkaError | None = None
         #: Total size of the batches not yet decoded.
         self.size_bytes = sum(header.size for _, header in self._batches)
@@ -74,29 +74,29 @@ class FetchedBatches:
         taken: list[ConsumerRecord] = []
         while len(taken) < records_max and not self.is_empty:
             try:
-                if self._taken == len(self._records) and not self._open_next(position):
+                if self._returned_count == len(self._records) and not self._decode_next_batch(position):
                     continue
             except KafkaError as error:
                 if not taken:
                     raise
                 self._error = error
                 break
-            end = min(len(self._records), self._taken + records_max - len(taken))
-            taken += self._records[self._taken : end]
+            end = min(len(self._records), self._returned_count + records_max - len(taken))
+            taken += self._records[self._returned_count : end]
             position = self._records[end - 1].offset + 1
-            self._taken = end
+            self._returned_count = end
             if end == len(self._records):
                 # Compaction may have removed the batch's last records. Skip their offsets too.
-                position = max(position, self._open_end)
-                self._records, self._taken = [], 0
+                position = max(position, self._batch_end_offset)
+                self._records, self._returned_count = [], 0
         return taken, max(position, self.next_offset) if self.is_empty else position
 
     @property
     def is_empty(self) -> bool:
         """Whether all records have been returned."""
-        return not self._batches and self._taken == len(self._records) and self._error is None
+        return not self._batches and self._returned_count == len(self._records) and self._error is None
 
-    def _open_next(self, position: int) -> bool:
+    def _decode_next_batch(self, position: int) -> bool:
         """Decode the next batch. Return False if it has no visible records."""
         start, header = self._batches[0]
         records = self._read(start, header) if header.next_offset > position else []
@@ -104,7 +104,7 @@ class FetchedBatches:
         self.size_bytes -= header.size
         if records and records[0].offset < position:
             records = [record for record in records if record.offset >= position]
-        self._records, self._taken, self._open_end = records, 0, header.next_offset
+        self._records, self._returned_count, self._batch_end_offset = records, 0, header.next_offset
         return bool(records)
 
     def _read(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:
@@ -114,10 +114,10 @@ class FetchedBatches:
                 ErrorCode.CORRUPT_MESSAGE,
                 "the record batch does not match its checksum",
                 subject=subject,
-                advice=f"suspect the disk of the leader; to skip the batch, seek to {header.next_offset}",
+                advice=f"check the leader's disk; to skip the batch, seek to {header.next_offset}",
             )
         try:
-            return self._visible(start, header)
+            return self._visible_records(start, header)
         except KafkaError as error:
             raise ClientError(
                 error.code,
@@ -126,25 +126,27 @@ class FetchedBatches:
                 advice=f"the producer wrote an invalid batch; to skip the batch, seek to {header.next_offset}",
             ) from error
 
-    def _visible(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:
+    def _visible_records(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:
         if self._aborted is not None:
             while self._aborted and self._aborted[0].first_offset <= header.last_offset:
-                self._aborting.add(self._aborted.popleft().producer_id)
+                self._aborted_producers.add(self._aborted.popleft().producer_id)
         if header.is_control:
-            marker = parse_end_txn_marker(decode_records(self._data, header, start)) if self._aborting else None
+            marker = (
+                parse_end_txn_marker(decode_records(self._data, header, start)) if self._aborted_producers else None
+            )
             if marker is not None and marker.control_type is ControlType.ABORT:
-                self._aborting.discard(header.producer_id)
+                self._aborted_producers.discard(header.producer_id)
             return []
-        if header.is_transactional and header.producer_id in self._aborting:
+        if header.is_transactional and header.producer_id in self._aborted_producers:
             return []
         return read_records(self._partition, self._data, header, start)
 
 
-def _whole_batches(data: memoryview) -> list[tuple[int, BatchHeader]]:
+def _complete_batches(data: memoryview) -> list[tuple[int, BatchHeader]]:
     batches: list[tuple[int, BatchHeader]] = []
     position = 0
     while (remaining := len(data) - position) >= LOG_OVERHEAD:
-        batch_length = int.from_bytes(data[position + _LENGTH_AT : position + LOG_OVERHEAD], "big", signed=True)
+        batch_length = int.from_bytes(data[position + _LENGTH_OFFSET : position + LOG_OVERHEAD], "big", signed=True)
         if batch_length > remaining - LOG_OVERHEAD:
             break
         header = parse_header(data, position)

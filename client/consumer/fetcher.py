@@ -66,7 +66,7 @@ class Fetch:
 
     request: FetchRequest
     version_max: int | None
-    asked: Mapping[TopicPartition, _RequestedPartition]
+    requested: Mapping[TopicPartition, _RequestedPartition]
     names: Mapping[Uuid, str]
 
 
@@ -75,7 +75,7 @@ class StaleLeader:
     """Tells the caller that a partition's cached leader is out of date."""
 
     partition: TopicPartition
-    answer: PartitionData | None
+    partition_data: PartitionData | None
 
 
 class _Partition:
@@ -85,7 +85,7 @@ class _Partition:
         "generation",
         "high_watermark",
         "in_flight",
-        "is_new",
+        "needs_committed",
         "last_epoch",
         "last_stable_offset",
         "paused",
@@ -106,7 +106,7 @@ class _Partition:
         self.reset: int | None = None
         self.resolving = False
         #: True if the position must be looked up from the group's committed offset.
-        self.is_new = False
+        self.needs_committed = False
         self.buffer: deque[FetchedBatches] = deque()
         #: Leader epoch of the record before `position`, or -1 if unknown.
         self.last_epoch = NO_LEADER_EPOCH
@@ -124,7 +124,7 @@ class _Partition:
         """Change the position, and discard prefetched data and pending responses."""
         self.generation = object()
         self.position, self.reset = position, reset
-        self.resolving = self.is_new = False
+        self.resolving = self.needs_committed = False
         self.buffer.clear()
         self.last_epoch = NO_LEADER_EPOCH
         self.in_flight = False
@@ -171,9 +171,9 @@ class Fetcher:
             if state is None:
                 state = _Partition()
                 if from_committed:
-                    state.is_new = True
+                    state.needs_committed = True
                 else:
-                    self._lose_position(partition, state, "it has none yet")
+                    self._reset_position(partition, state, "the partition is newly assigned")
             self._partitions[partition] = state
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
@@ -189,7 +189,7 @@ class Fetcher:
         """Seek to the group's committed offset."""
         state = self._partitions[partition]
         state.move(None)
-        state.is_new = True
+        state.needs_committed = True
 
     def is_paused(self, partition: TopicPartition) -> bool:
         return self._partitions[partition].paused
@@ -229,7 +229,7 @@ class Fetcher:
         due = {
             partition
             for partition, state in self._partitions.items()
-            if state.is_new and not state.resolving and now_ms >= state.retry_at_ms
+            if state.needs_committed and not state.resolving and now_ms >= state.retry_at_ms
         }
         for partition in due:
             self._partitions[partition].resolving = True
@@ -238,22 +238,22 @@ class Fetcher:
     def on_start(self, partition: TopicPartition, committed: OffsetAndMetadata | None) -> None:
         """Set the position to the committed offset (None if there is none), unless the application has seeked since."""
         state = self._partitions.get(partition)
-        if state is None or not state.is_new or not state.resolving:
+        if state is None or not state.needs_committed or not state.resolving:
             return
         if committed is None:
-            self._lose_position(partition, state, "the group committed none")
+            self._reset_position(partition, state, "the group has no committed offset")
         else:
             state.move(committed.offset)
             state.last_epoch = committed.leader_epoch
 
     def on_start_failed(self, partition: TopicPartition, error: KafkaError, now_ms: int) -> None:
         state = self._partitions.get(partition)
-        if state is None or not state.is_new or not state.resolving:
+        if state is None or not state.needs_committed or not state.resolving:
             return
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
         if not error.code.retriable and error.code is not ErrorCode.STALE_MEMBER_EPOCH:
-            state.error, state.is_new = error, False
+            state.error, state.needs_committed = error, False
 
     def resets_due(self, now_ms: int) -> dict[TopicPartition, int]:
         """Return the ListOffsets lookups to make and mark them as pending.
@@ -294,7 +294,7 @@ class Fetcher:
         """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now."""
         if sum(state.buffered_bytes for state in self._partitions.values()) >= self._settings.fetch_max_bytes:
             return []
-        found = []
+        fetchable = []
         for partition, state in self._partitions.items():
             if (
                 state.position is not None
@@ -305,8 +305,8 @@ class Fetcher:
                 and state.buffered_bytes < max(1, self._settings.max_partition_fetch_bytes)
             ):
                 replica = state.preferred_replica if now_ms < state.preferred_until_ms else None
-                found.append((partition, replica))
-        return found
+                fetchable.append((partition, replica))
+        return fetchable
 
     def next_event_ms(self, now_ms: int) -> int | None:
         """Return the time at which the next backoff ends, or None."""
@@ -315,12 +315,12 @@ class Fetcher:
 
     def fetch(self, leaders: Mapping[TopicPartition, tuple[Leader, Uuid]]) -> Fetch:
         """Build a request for partitions on one broker. They count as in flight until `on_response` or `on_failure`."""
-        asked: dict[TopicPartition, _RequestedPartition] = {}
+        requested: dict[TopicPartition, _RequestedPartition] = {}
         topics: dict[str, FetchTopic] = {}
         for partition, (leader, topic_id) in leaders.items():
             state = self._partitions[partition]
             state.in_flight = True
-            asked[partition] = _RequestedPartition(state.generation, state.fetch_offset)
+            requested[partition] = _RequestedPartition(state.generation, state.fetch_offset)
             topic = topics.setdefault(
                 partition.topic, FetchTopic(topic=partition.topic, topic_id=topic_id, partitions=[])
             )
@@ -344,40 +344,40 @@ class Fetcher:
         )
         has_ids = all(topic.topic_id != ZERO_UUID for topic in topics.values())
         names = {topic.topic_id: topic.topic for topic in topics.values()}
-        return Fetch(request, None if has_ids else _VERSION_WITH_NAMES, asked, names)
+        return Fetch(request, None if has_ids else _VERSION_WITH_NAMES, requested, names)
 
     def on_response(self, fetch: Fetch, response: FetchResponse, now_ms: int) -> list[StaleLeader]:
         """Handle a fetch response. Return the partitions whose leader must be looked up again."""
         if response.error_code != ErrorCode.NONE:
             return self.on_failure(fetch, failure(response.error_code, "fetch"), now_ms)
-        effects: list[StaleLeader] = []
-        answered = set()
+        stale_leaders: list[StaleLeader] = []
+        responded = set()
         for topic in response.responses:
             name = topic.topic or fetch.names.get(topic.topic_id, "")
-            for answer in topic.partitions:
-                partition = TopicPartition(name, answer.partition_index)
-                answered.add(partition)
-                state = self._current(fetch, partition)
-                if state is not None and self._on_partition_data(partition, state, answer, now_ms):
-                    effects.append(StaleLeader(partition, answer))
-        for partition in fetch.asked.keys() - answered:
-            state = self._current(fetch, partition)
+            for partition_data in topic.partitions:
+                partition = TopicPartition(name, partition_data.partition_index)
+                responded.add(partition)
+                state = self._finish_fetch(fetch, partition)
+                if state is not None and self._on_partition_data(partition, state, partition_data, now_ms):
+                    stale_leaders.append(StaleLeader(partition, partition_data))
+        for partition in fetch.requested.keys() - responded:
+            state = self._finish_fetch(fetch, partition)
             if state is not None:
                 state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
-        return effects
+        return stale_leaders
 
     def on_failure(self, fetch: Fetch, error: KafkaError, now_ms: int) -> list[StaleLeader]:
         """Handle a failed fetch request. Return the partitions whose leader must be looked up again."""
-        effects = []
-        for partition in fetch.asked:
-            state = self._current(fetch, partition)
+        stale_leaders = []
+        for partition in fetch.requested:
+            state = self._finish_fetch(fetch, partition)
             if state is not None:
                 state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
                 state.preferred_replica, state.preferred_until_ms = None, 0
                 if error.code is ErrorCode.UNSUPPORTED_VERSION:
                     state.error = error
-                effects.append(StaleLeader(partition, None))
-        return effects
+                stale_leaders.append(StaleLeader(partition, None))
+        return stale_leaders
 
     def take(self, records_max: int) -> list[ConsumerRecord]:
         """Return up to `records_max` records, in order within each partition.
@@ -415,31 +415,33 @@ class Fetcher:
             self._partitions[partition] = self._partitions.pop(partition)
         return taken
 
-    def _current(self, fetch: Fetch, partition: TopicPartition) -> _Partition | None:
+    def _finish_fetch(self, fetch: Fetch, partition: TopicPartition) -> _Partition | None:
         """Clear the in-flight flag and return the partition's state, or None if a seek or unassignment intervened."""
         state = self._partitions.get(partition)
-        asked = fetch.asked.get(partition)
-        if state is None or asked is None or state.generation is not asked.generation:
+        requested = fetch.requested.get(partition)
+        if state is None or requested is None or state.generation is not requested.generation:
             return None
         state.in_flight = False
         return state
 
     def _on_partition_data(
-        self, partition: TopicPartition, state: _Partition, answer: PartitionData, now_ms: int
+        self, partition: TopicPartition, state: _Partition, partition_data: PartitionData, now_ms: int
     ) -> bool:
         """Handle one partition of a response. Return whether its leader must be looked up again."""
         subject = f"{partition.topic}/{partition.partition}"
-        if answer.error_code != ErrorCode.NONE:
-            return self._on_error(partition, state, failure(answer.error_code, subject), now_ms)
-        state.high_watermark = answer.high_watermark
-        state.last_stable_offset = answer.last_stable_offset
-        if answer.diverging_epoch is not None:
-            self._on_truncated(partition, state, answer.diverging_epoch.end_offset, answer.diverging_epoch.epoch)
+        if partition_data.error_code != ErrorCode.NONE:
+            return self._on_error(partition, state, failure(partition_data.error_code, subject), now_ms)
+        state.high_watermark = partition_data.high_watermark
+        state.last_stable_offset = partition_data.last_stable_offset
+        if partition_data.diverging_epoch is not None:
+            self._on_truncated(
+                partition, state, partition_data.diverging_epoch.end_offset, partition_data.diverging_epoch.epoch
+            )
             return False
-        if answer.preferred_read_replica >= 0:
-            state.preferred_replica = answer.preferred_read_replica
+        if partition_data.preferred_read_replica >= 0:
+            state.preferred_replica = partition_data.preferred_read_replica
             state.preferred_until_ms = now_ms + self._settings.preferred_replica_ms
-        data = records_view(answer.records)
+        data = records_view(partition_data.records)
         if data is None or not len(data):
             return False
         committed = self._settings.isolation_level == READ_COMMITTED
@@ -447,7 +449,7 @@ class Fetcher:
             fetched = FetchedBatches(
                 partition,
                 data,
-                (answer.aborted_transactions or ()) if committed else None,
+                (partition_data.aborted_transactions or ()) if committed else None,
                 check_crcs=self._settings.check_crcs,
             )
         except KafkaError as error:
@@ -460,7 +462,7 @@ class Fetcher:
                 ErrorCode.MESSAGE_TOO_LARGE,
                 subject,
                 f"the batch at offset {state.fetch_offset} is larger than max.partition.fetch.bytes and the broker "
-                "sends no more than that",
+                "does not exceed that limit",
             )
             return False
         state.buffer.append(fetched)
@@ -476,7 +478,7 @@ class Fetcher:
         elif error.code is ErrorCode.OFFSET_OUT_OF_RANGE:
             # Let the application take the buffered records first. A later fetch gets the same error.
             if not state.buffer:
-                self._lose_position(partition, state, f"offset {state.position} is not in the log")
+                self._reset_position(partition, state, f"offset {state.position} is not in the log")
         elif error.code not in TRANSIENT_OR_ABSENT:
             state.error = error
         return error.code in STALE_METADATA
@@ -486,7 +488,7 @@ class Fetcher:
         position = state.position
         assert position is not None
         if end_offset < 0:
-            self._lose_position(partition, state, "the log has nothing in common with what was read")
+            self._reset_position(partition, state, "the leader's log has diverged from all records read")
         elif position <= end_offset:
             # Only prefetched records were truncated.
             last_epoch = state.last_epoch
@@ -503,7 +505,7 @@ class Fetcher:
             state.move(end_offset)
             state.last_epoch = epoch
 
-    def _lose_position(self, partition: TopicPartition, state: _Partition, reason: str) -> None:
+    def _reset_position(self, partition: TopicPartition, state: _Partition, reason: str) -> None:
         state.move(None, self._settings.auto_offset_reset)
         if self._settings.auto_offset_reset is None:
             state.error = ClientError(

@@ -16,7 +16,7 @@ from cluster.seams import Buffer
 _NULL: Final = 1
 _NO_HEADERS: Final[Headers] = ()
 #: The decoded value of each single-byte zigzag varint.
-_SHORT: Final = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
+_ONE_BYTE_VARINTS: Final = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
 
 
 class ConsumerRecord(NamedTuple):
@@ -57,98 +57,100 @@ def _read(partition: TopicPartition, payload: bytes, header: BatchHeader) -> lis
     """
     topic, number = partition
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
-    kind, epoch = header.timestamp_type, header.leader_epoch
-    append_time = header.max_timestamp if kind is TimestampType.LOG_APPEND_TIME else None
-    make, size, at = tuple.__new__, len(payload), 0
+    timestamp_type, epoch = header.timestamp_type, header.leader_epoch
+    append_time = header.max_timestamp if timestamp_type is TimestampType.LOG_APPEND_TIME else None
+    new_record, size, pos = tuple.__new__, len(payload), 0
     records: list[ConsumerRecord] = []
-    add = records.append
+    append = records.append
     for _ in range(header.record_count):
         # A negative length puts `end` before the record's start, so the check of `end` below fails.
-        first = payload[at]
+        first = payload[pos]
         if first < 0x80:
-            at += 1
-            end = at + _SHORT[first]
-        elif (second := payload[at + 1]) < 0x80:
-            at += 2
+            pos += 1
+            end = pos + _ONE_BYTE_VARINTS[first]
+        elif (second := payload[pos + 1]) < 0x80:
+            pos += 2
             zigzag = first & 0x7F | second << 7
-            end = at + ((zigzag >> 1) ^ -(zigzag & 1))
+            end = pos + ((zigzag >> 1) ^ -(zigzag & 1))
         else:
-            length, at = decode_varint(payload, at)
-            end = at + length
+            length, pos = decode_varint(payload, pos)
+            end = pos + length
         # Skip the attributes byte, which is unused.
-        first = payload[at + 1]
+        first = payload[pos + 1]
         if first < 0x80:
-            timestamp = base_timestamp + _SHORT[first]
-            at += 2
+            timestamp = base_timestamp + _ONE_BYTE_VARINTS[first]
+            pos += 2
         else:
-            delta, at = decode_varint(payload, at + 1)
+            delta, pos = decode_varint(payload, pos + 1)
             timestamp = base_timestamp + delta
-        first = payload[at]
+        first = payload[pos]
         if first < 0x80:
-            offset = base_offset + _SHORT[first]
-            at += 1
-        elif (second := payload[at + 1]) < 0x80:
+            offset = base_offset + _ONE_BYTE_VARINTS[first]
+            pos += 1
+        elif (second := payload[pos + 1]) < 0x80:
             zigzag = first & 0x7F | second << 7
             offset = base_offset + ((zigzag >> 1) ^ -(zigzag & 1))
-            at += 2
+            pos += 2
         else:
-            delta, at = decode_varint(payload, at)
+            delta, pos = decode_varint(payload, pos)
             offset = base_offset + delta
-        key, at = _field(payload, at) if payload[at] != _NULL else (None, at + 1)
-        first = payload[at]
+        key, pos = _field(payload, pos) if payload[pos] != _NULL else (None, pos + 1)
+        first = payload[pos]
         value: bytes | None = None
         if first == _NULL:
-            at += 1
+            pos += 1
         elif first & 1:
             return None
         else:
             if first < 0x80:
-                start = at + 1
-                at = start + (first >> 1)
-            elif (second := payload[at + 1]) < 0x80:
-                start = at + 2
-                at = start + ((first & 0x7F | second << 7) >> 1)
+                start = pos + 1
+                pos = start + (first >> 1)
+            elif (second := payload[pos + 1]) < 0x80:
+                start = pos + 2
+                pos = start + ((first & 0x7F | second << 7) >> 1)
             else:
-                length, start = decode_varint(payload, at)
-                at = start + length
-            value = payload[start:at]
-        headers, at = _headers(payload, at) if payload[at] else (_NO_HEADERS, at + 1)
-        if at != end:
+                length, start = decode_varint(payload, pos)
+                pos = start + length
+            value = payload[start:pos]
+        headers, pos = _headers(payload, pos) if payload[pos] else (_NO_HEADERS, pos + 1)
+        if pos != end:
             return None
-        when = timestamp if append_time is None else append_time
-        add(make(ConsumerRecord, (topic, number, offset, when, kind, key, value, headers, epoch)))
-    return records if at == size else None
+        record_time = timestamp if append_time is None else append_time
+        append(
+            new_record(ConsumerRecord, (topic, number, offset, record_time, timestamp_type, key, value, headers, epoch))
+        )
+    return records if pos == size else None
 
 
-def _field(payload: bytes, at: int) -> tuple[bytes | None, int]:
-    first = payload[at]
+def _field(payload: bytes, pos: int) -> tuple[bytes | None, int]:
+    first = payload[pos]
     if first < 0x80:
-        length, at = (first >> 1) ^ -(first & 1), at + 1
-    elif (second := payload[at + 1]) < 0x80:
+        length, pos = (first >> 1) ^ -(first & 1), pos + 1
+    elif (second := payload[pos + 1]) < 0x80:
         zigzag = first & 0x7F | second << 7
-        length, at = (zigzag >> 1) ^ -(zigzag & 1), at + 2
+        length, pos = (zigzag >> 1) ^ -(zigzag & 1), pos + 2
     else:
-        length, at = decode_varint(payload, at)
+        length, pos = decode_varint(payload, pos)
     if length < 0:
-        return None, at
-    end = at + length
+        return None, pos
+    end = pos + length
     # A slice past the end is silently truncated. The caller's length checks detect that.
-    return payload[at:end], end
+    return payload[pos:end], end
 
 
-def _headers(payload: bytes, at: int) -> tuple[Headers, int]:
-    count, at = decode_varint(payload, at)
-    if not 0 <= 2 * count <= len(payload) - at:
+def _headers(payload: bytes, pos: int) -> tuple[Headers, int]:
+    count, pos = decode_varint(payload, pos)
+    if not 0 <= 2 * count <= len(payload) - pos:
         raise IndexError(count)
     headers = []
     for _ in range(count):
-        name, at = _field(payload, at)
+        name, pos = _field(payload, pos)
         if name is None:
-            raise IndexError(at)
-        value, at = _field(payload, at)
+            raise IndexError(pos)
+        value, pos = _field(payload, pos)
         # Replace invalid UTF-8, as other clients do, so that a header name cannot make a record unreadable.
         headers.append((name.decode("utf-8", "replace"), value))
-    return tuple(headers), at
+    return tuple(headers), pos
 
 
 def _read_slowly(partition: TopicPartition, buffer: Buffer, header: BatchHeader, position: int) -> list[ConsumerRecord]:

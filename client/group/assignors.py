@@ -42,11 +42,11 @@ def assign_range(members: Sequence[MemberSubscription], counts: Mapping[str, int
     assignment: Assignment = {member.member_id: [] for member in members}
     ordered = sorted(members, key=lambda member: member.order)
     for topic in sorted({topic for member in members for topic in member.topics}):
-        readers = [member.member_id for member in ordered if topic in member.topics]
-        share, rest = divmod(counts.get(topic, 0), len(readers))
+        subscribers = [member.member_id for member in ordered if topic in member.topics]
+        per_member, remainder = divmod(counts.get(topic, 0), len(subscribers))
         start = 0
-        for number, member_id in enumerate(readers):
-            end = start + share + (number < rest)
+        for number, member_id in enumerate(subscribers):
+            end = start + per_member + (number < remainder)
             assignment[member_id] += [TopicPartition(topic, partition) for partition in range(start, end)]
             start = end
     return assignment

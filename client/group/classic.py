@@ -4,7 +4,7 @@ It tracks the member id and generation, and orders the steps of a rebalance. Par
 (eager assignors) or right after the new assignment arrives (cooperative assignors). `Membership` describes the
 interface.
 
-Source: KIP-62 (heartbeats apart from polls), KIP-345 (static members), KIP-394 (member ids), KIP-429 (cooperative),
+Source: KIP-62 (background heartbeats), KIP-345 (static members), KIP-394 (member ids), KIP-429 (cooperative),
 KIP-559, KIP-792, KIP-800 (reasons), KIP-814 (static leaders).
 """
 
@@ -54,12 +54,12 @@ from cluster.wire.schema import Response
 
 #: Errors that mean the coordinator has removed this member or moved to a newer generation.
 _MEMBERSHIP_LOST: Final = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION})
-_TRY_LATER: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
+_RETRIABLE: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 class _Phase(Enum):
     #: Not in the group. The member joins once no callback is pending.
-    OUT = auto()
+    UNJOINED = auto()
     #: Joined, and waiting for the assignment or (as the leader) computing it.
     JOINED = auto()
     STABLE = auto()
@@ -75,7 +75,7 @@ class ClassicMembership:
         self._is_cooperative = all(assignor.is_cooperative for assignor in self._assignors)
         self._topics: frozenset[str] | None = None
         self._joined_topics: frozenset[str] = frozenset()
-        self._phase = _Phase.OUT
+        self._phase = _Phase.UNJOINED
         self._member_id = ""
         self._generation = NO_GENERATION
         self._protocol = ""
@@ -83,12 +83,12 @@ class ClassicMembership:
         #: The last assignment and its generation, kept after revocation for the sticky assignor.
         self._last_assignment: tuple[frozenset[TopicPartition], int] = (frozenset(), NO_GENERATION)
         #: The reason for a pending rejoin, or None if none is pending.
-        self._reason: str | None = None
+        self._rejoin_reason: str | None = None
         self._in_flight: GroupRequest | None = None
         #: The generation in which the in-flight request was sent.
         self._request_generation = NO_GENERATION
         self._not_before_ms = 0
-        self._heartbeat_ms = 0
+        self._next_heartbeat_ms = 0
         self._poll_timer = Attendance(settings.max_poll_interval_ms)
         self._leader_task: LeaderTask | None = None
         #: The assignments to send in SyncGroup: empty for a follower, None until the leader has computed them.
@@ -96,7 +96,7 @@ class ClassicMembership:
         #: The partition counts from which this leader computed the assignment. None for a follower.
         self._assigned_counts: dict[str, int] | None = None
         self._group_topics: frozenset[str] = frozenset()
-        self._counts: Mapping[str, int] = {}
+        self._partition_counts: Mapping[str, int] = {}
         self.error: KafkaError | None = None
 
     @property
@@ -110,7 +110,7 @@ class ClassicMembership:
 
     @property
     def is_settled(self) -> bool:
-        return self._phase is _Phase.STABLE and self._reason is None and self._partitions.is_quiet
+        return self._phase is _Phase.STABLE and self._rejoin_reason is None and self._partitions.is_quiet
 
     @property
     def leader_task(self) -> LeaderTask | None:
@@ -130,8 +130,8 @@ class ClassicMembership:
         """Set the subscribed topics. `regex` must be None: classic members resolve patterns on the client."""
         assert regex is None
         subscribed = frozenset(topics)
-        if self._topics is not None and subscribed != self._joined_topics and self._phase is not _Phase.OUT:
-            self._reason = self._reason or "the subscription changed"
+        if self._topics is not None and subscribed != self._joined_topics and self._phase is not _Phase.UNJOINED:
+            self._rejoin_reason = self._rejoin_reason or "the subscription changed"
         self._topics = subscribed
         self.error = None
 
@@ -153,18 +153,18 @@ class ClassicMembership:
         if self._in_flight is not None or self.error is not None:
             return None
         if self._generation != NO_GENERATION and self._poll_timer.is_overdue(now_ms):
-            return self._send(self._leave_overdue())
+            return self._send(self._leave_after_poll_timeout())
         if now_ms < self._not_before_ms:
             return None
-        if self._phase is _Phase.STABLE and self._reason is not None and self._partitions.is_quiet:
+        if self._phase is _Phase.STABLE and self._rejoin_reason is not None and self._partitions.is_quiet:
             self._rejoin()
         if self._partitions.is_quiet and self._topics is not None and self._poll_timer.is_present:
-            if self._phase is _Phase.OUT:
+            if self._phase is _Phase.UNJOINED:
                 return self._send(self._join())
             if self._phase is _Phase.JOINED and self._assignments is not None:
                 return self._send(self._sync(self._assignments))
-        if self._generation != NO_GENERATION and now_ms >= self._heartbeat_ms:
-            self._heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
+        if self._generation != NO_GENERATION and now_ms >= self._next_heartbeat_ms:
+            self._next_heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
             return self._send(self._heartbeat())
         return None
 
@@ -173,7 +173,7 @@ class ClassicMembership:
             return None
         times_ms = []
         if self._generation != NO_GENERATION:
-            times_ms.append(max(self._heartbeat_ms, self._not_before_ms))
+            times_ms.append(max(self._next_heartbeat_ms, self._not_before_ms))
             if (overdue_ms := self._poll_timer.overdue_ms) is not None:
                 times_ms.append(overdue_ms)
         elif now_ms < self._not_before_ms:
@@ -195,7 +195,7 @@ class ClassicMembership:
         settings = self._settings
         assert self._topics is not None
         self._joined_topics = self._topics
-        reason, self._reason = self._reason or "the consumer starts", None
+        reason, self._rejoin_reason = self._rejoin_reason or "the consumer is starting", None
         last_assigned, generation = self._last_assignment
         protocols = [
             JoinGroupRequestProtocol(
@@ -256,7 +256,7 @@ class ClassicMembership:
             ],
         )
 
-    def _leave_overdue(self) -> GroupRequest | None:
+    def _leave_after_poll_timeout(self) -> GroupRequest | None:
         """Leave the group because polling stopped. A static member only stops heartbeating and lets its session
         expire.
         """
@@ -291,9 +291,9 @@ class ClassicMembership:
 
     def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
         if code in _MEMBERSHIP_LOST:
-            self._reset_membership(code, f"a commit was refused with {code.name}")
+            self._reset_membership(code, f"a commit was rejected with {code.name}")
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
-            self._reason = self._reason or "a commit was refused because the group rebalances"
+            self._rejoin_reason = self._rejoin_reason or "a commit was rejected because the group is rebalancing"
         elif code is ErrorCode.FENCED_INSTANCE_ID:
             self._fail(failure(code, self._settings.group_id))
 
@@ -308,23 +308,24 @@ class ClassicMembership:
         self._assigned_counts = {topic: counts.get(topic, 0) for topic in self._group_topics}
 
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
-        self._counts = counts
-        if self._phase is _Phase.STABLE and self._is_outdated():
-            self._reason = self._reason or "the partitions of the group's topics changed"
+        self._partition_counts = counts
+        if self._phase is _Phase.STABLE and self._is_assignment_outdated():
+            self._rejoin_reason = self._rejoin_reason or "the partitions of the group's topics changed"
 
-    def _is_outdated(self) -> bool:
+    def _is_assignment_outdated(self) -> bool:
         """Return whether a partition count has changed since this leader computed the assignment."""
         if self._assigned_counts is None:
             return False
         return any(
-            topic in self._counts and self._counts[topic] != count for topic, count in self._assigned_counts.items()
+            topic in self._partition_counts and self._partition_counts[topic] != count
+            for topic, count in self._assigned_counts.items()
         )
 
     def _on_joined(self, response: JoinGroupResponse, now_ms: int) -> None:
         self._member_id = response.member_id
         self._generation = response.generation_id
         self._protocol = response.protocol_name or ""
-        self._heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
+        self._next_heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
         self._phase = _Phase.JOINED
         self._assigned_counts = None
         self._group_topics = frozenset()
@@ -360,7 +361,9 @@ class ClassicMembership:
             # A static leader rejoined, and the existing assignment stays in place (KIP-814).
             topics = frozenset(topic for member in members for topic in member.topics)
             self._group_topics = topics
-            self._assigned_counts = {topic: self._counts[topic] for topic in topics if topic in self._counts}
+            self._assigned_counts = {
+                topic: self._partition_counts[topic] for topic in topics if topic in self._partition_counts
+            }
             return
         self._assignments = None
         self._leader_task = LeaderTask(self._protocol, members)
@@ -374,42 +377,42 @@ class ClassicMembership:
             return
         self._phase = _Phase.STABLE
         self._assignments = None
-        self._heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
+        self._next_heartbeat_ms = now_ms + self._settings.heartbeat_interval_ms
         self._last_assignment = (assigned, self._generation)
         revoked = self._partitions.owned - assigned
         if revoked:
             self._partitions.tell(Revoked(revoked))
-            self._reason = "it gave up partitions that others wait for"
+            self._rejoin_reason = "the member revoked partitions that are moving to other members"
         self._partitions.tell(Assigned(assigned - self._partitions.owned))
         if self._topics != self._joined_topics:
-            self._reason = self._reason or "the subscription changed"
-        elif self._is_outdated():
-            self._reason = self._reason or "the partitions of the group's topics changed"
+            self._rejoin_reason = self._rejoin_reason or "the subscription changed"
+        elif self._is_assignment_outdated():
+            self._rejoin_reason = self._rejoin_reason or "the partitions of the group's topics changed"
 
     def _on_error(self, request: GroupRequest, response: Response | KafkaError, code: ErrorCode, now_ms: int) -> bool:
         is_heartbeat = isinstance(request, HeartbeatRequest)
-        if code in COORDINATOR_GONE or code in _TRY_LATER:
+        if code in COORDINATOR_GONE or code in _RETRIABLE:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             if is_heartbeat:
-                self._heartbeat_ms = self._not_before_ms
+                self._next_heartbeat_ms = self._not_before_ms
             elif isinstance(request, SyncGroupRequest):
-                self._rejoin("the coordinator changed while it assigned")
+                self._rejoin("the coordinator changed during SyncGroup")
             return code in COORDINATOR_GONE
         if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(response, JoinGroupResponse):
             self._member_id = response.member_id
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
             if is_heartbeat:
                 if self._phase is _Phase.STABLE:
-                    self._reason = self._reason or "the group rebalances"
+                    self._rejoin_reason = self._rejoin_reason or "the group is rebalancing"
             else:
-                self._rejoin("the group rebalances")
+                self._rejoin("the group is rebalancing")
         elif code in _MEMBERSHIP_LOST:
-            self._reset_membership(code, f"the coordinator answered {code.name}")
+            self._reset_membership(code, f"the coordinator responded with {code.name}")
         else:
             self._fail(
                 response
                 if isinstance(response, KafkaError)
-                else failure(code, self._settings.group_id, _ADVICE.get(code, ""))
+                else failure(code, self._settings.group_id, _ERROR_DETAILS.get(code, ""))
             )
         return False
 
@@ -417,8 +420,8 @@ class ClassicMembership:
 
     def _rejoin(self, reason: str | None = None) -> None:
         """Prepare to rejoin, revoking the partitions that cannot be kept during the rebalance."""
-        self._reason = self._reason or reason
-        self._phase = _Phase.OUT
+        self._rejoin_reason = self._rejoin_reason or reason
+        self._phase = _Phase.UNJOINED
         self._leader_task = self._assignments = None
         if self._is_cooperative:
             assert self._topics is not None
@@ -435,19 +438,19 @@ class ClassicMembership:
         if code is ErrorCode.UNKNOWN_MEMBER_ID:
             self._member_id = ""
         self._generation = NO_GENERATION
-        self._phase = _Phase.OUT
-        self._reason = reason
+        self._phase = _Phase.UNJOINED
+        self._rejoin_reason = reason
         self._leader_task = self._assignments = None
         self._partitions.lose_all()
 
     def _fail(self, error: KafkaError) -> None:
         self.error = error
         self._generation = NO_GENERATION
-        self._phase = _Phase.OUT
+        self._phase = _Phase.UNJOINED
         self._partitions.lose_all()
 
 
-_ADVICE: Final = {
+_ERROR_DETAILS: Final = {
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "no assignor of this consumer is known to all members of the group",
     ErrorCode.INVALID_SESSION_TIMEOUT: "session.timeout.ms is not between the broker's group.min.session.timeout.ms "
     "and group.max.session.timeout.ms",

@@ -61,29 +61,29 @@ class Holdings:
 
     def __init__(self) -> None:
         self.owned: frozenset[TopicPartition] = frozenset()
-        self._due: deque[Callback] = deque()
+        self._pending: deque[Callback] = deque()
 
     @property
     def is_quiet(self) -> bool:
         """Whether no callback is pending."""
-        return not self._due
+        return not self._pending
 
     @property
     def next_callback(self) -> Callback | None:
-        return self._due[0] if self._due else None
+        return self._pending[0] if self._pending else None
 
     def tell(self, callback: Callback) -> None:
-        self._due.append(callback)
+        self._pending.append(callback)
 
     def lose_all(self) -> None:
         """Replace all pending callbacks with one that reports every owned partition as lost."""
-        self._due.clear()
+        self._pending.clear()
         if self.owned:
-            self._due.append(Lost(self.owned))
+            self._pending.append(Lost(self.owned))
 
     def on_told(self, callback: Callback) -> None:
         """Apply a callback that has run. If `lose_all` was called meanwhile, report the resulting set as lost."""
-        is_current = bool(self._due) and self._due[0] is callback
+        is_current = bool(self._pending) and self._pending[0] is callback
         match callback:
             case Revoked(partitions=partitions) | Lost(partitions=partitions):
                 self.owned -= partitions
@@ -92,7 +92,7 @@ class Holdings:
             case _:
                 assert_never(callback)
         if is_current:
-            self._due.popleft()
+            self._pending.popleft()
         else:
             self.lose_all()
 

@@ -11,18 +11,18 @@ class Attendance:
         self._interval_ms = interval_ms
         self._is_polling = False
         #: Time of the last poll, or None before the first.
-        self._polled_ms: int | None = None
+        self._last_poll_ms: int | None = None
         #: True if the interval was exceeded. The member stays out of the group until the next poll.
         self._is_expired = False
 
     def on_poll_begin(self, now_ms: int) -> None:
         self._is_polling = True
-        self._polled_ms = now_ms
+        self._last_poll_ms = now_ms
         self._is_expired = False
 
     def on_poll_end(self, now_ms: int) -> None:
         self._is_polling = False
-        self._polled_ms = now_ms
+        self._last_poll_ms = now_ms
 
     def give_up(self) -> None:
         """Record that the member is leaving because the application stopped polling."""
@@ -31,14 +31,14 @@ class Attendance:
     @property
     def is_present(self) -> bool:
         """Whether the application has polled and the timer has not expired since."""
-        return self._polled_ms is not None and not self._is_expired
+        return self._last_poll_ms is not None and not self._is_expired
 
     @property
     def overdue_ms(self) -> int | None:
         """The time at which the timer expires, or None during a poll and before the first poll."""
-        if self._is_polling or self._polled_ms is None:
+        if self._is_polling or self._last_poll_ms is None:
             return None
-        return self._polled_ms + self._interval_ms + 1
+        return self._last_poll_ms + self._interval_ms + 1
 
     def is_overdue(self, now_ms: int) -> bool:
         due_ms = self.overdue_ms

@@ -4,7 +4,7 @@ The member reconciles with its target assignment in three steps: revoke the remo
 acknowledge. The only request is the heartbeat, which carries just the fields that changed, or all fields after an
 error. `Membership` describes the interface.
 
-Source: KIP-848, KIP-1082 (member ids made by clients).
+Source: KIP-848, KIP-1082 (client-generated member ids).
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -37,11 +37,11 @@ _JOIN_EPOCH: Final = 0
 _LEAVE_EPOCH: Final = -1
 _LEAVE_STATIC_EPOCH: Final = -2
 #: The heartbeat interval until the coordinator sends one.
-_INTERVAL_MS: Final = 5000
+_INITIAL_INTERVAL_MS: Final = 5000
 
 #: Errors that mean the coordinator has removed this member or rejects its epoch.
 _FENCED: Final = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID})
-_TRY_LATER: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
+_RETRIABLE: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 class ReconciledMembership:
@@ -56,14 +56,14 @@ class ReconciledMembership:
         self._partitions = Holdings()
         #: The target assignment, or None until the coordinator has sent one.
         self._target: dict[Uuid, frozenset[int]] | None = None
-        self._ids: dict[str, Uuid] = {}
-        self._names: Mapping[Uuid, str] = {}
+        self._topic_ids: dict[str, Uuid] = {}
+        self._topic_names: Mapping[Uuid, str] = {}
         self._in_flight: ConsumerGroupHeartbeatRequest | None = None
         #: (topics, regex, owned partitions) as last sent, or None if the next heartbeat must carry all fields.
         self._last_sent: tuple[frozenset[str], str | None, frozenset[TopicPartition]] | None = None
         self._is_ack_due = False
-        self._interval_ms = _INTERVAL_MS
-        self._heartbeat_ms = 0
+        self._interval_ms = _INITIAL_INTERVAL_MS
+        self._next_heartbeat_ms = 0
         self._not_before_ms = 0
         self._poll_timer = Attendance(settings.max_poll_interval_ms)
         self.error: KafkaError | None = None
@@ -99,7 +99,7 @@ class ReconciledMembership:
 
     @property
     def unnamed_topics(self) -> frozenset[Uuid]:
-        return frozenset(self._target or ()) - self._names.keys()
+        return frozenset(self._target or ()) - self._topic_names.keys()
 
     # Calls from the application.
 
@@ -139,9 +139,9 @@ class ReconciledMembership:
             # The callback for lost partitions must run before the member rejoins.
             return None
         is_changed = self._last_sent is None or self._last_sent[:2] != (self._topics, self._regex)
-        if not is_changed and not self._is_ack_due and now_ms < self._heartbeat_ms:
+        if not is_changed and not self._is_ack_due and now_ms < self._next_heartbeat_ms:
             return None
-        self._heartbeat_ms = now_ms + self._interval_ms
+        self._next_heartbeat_ms = now_ms + self._interval_ms
         self._in_flight = self._heartbeat()
         return self._in_flight
 
@@ -151,7 +151,7 @@ class ReconciledMembership:
         if not self._poll_timer.is_present or (self._epoch == _JOIN_EPOCH and not self._partitions.is_quiet):
             # Nothing can happen until the application polls.
             return None
-        times_ms = [max(self._heartbeat_ms, self._not_before_ms)]
+        times_ms = [max(self._next_heartbeat_ms, self._not_before_ms)]
         if self._epoch > _JOIN_EPOCH and (overdue_ms := self._poll_timer.overdue_ms) is not None:
             times_ms.append(overdue_ms)
         return min(times_ms)
@@ -182,7 +182,8 @@ class ReconciledMembership:
         if sent is None or self._is_ack_due or sent[2] != self._partitions.owned:
             owned = self._partitions.owned if self._epoch > _JOIN_EPOCH else frozenset()
             request.topic_partitions = [
-                TopicPartitions(topic_id=self._ids[topic], partitions=numbers) for topic, numbers in by_topic(owned)
+                TopicPartitions(topic_id=self._topic_ids[topic], partitions=numbers)
+                for topic, numbers in by_topic(owned)
             ]
         self._is_ack_due = False
         self._last_sent = (self._topics, self._regex, self._partitions.owned)
@@ -211,12 +212,12 @@ class ReconciledMembership:
             return code in COORDINATOR_GONE
         if code is ErrorCode.NONE:
             assert isinstance(answer, ConsumerGroupHeartbeatResponse)
-            self._on_accepted(answer, now_ms)
+            self._on_success(answer, now_ms)
             return False
         # The coordinator may not have applied the changes, so send all fields next time.
         self._last_sent = None
-        if code in COORDINATOR_GONE or code in _TRY_LATER:
-            self._not_before_ms = self._heartbeat_ms = now_ms + self._settings.retry_backoff_ms
+        if code in COORDINATOR_GONE or code in _RETRIABLE:
+            self._not_before_ms = self._next_heartbeat_ms = now_ms + self._settings.retry_backoff_ms
             return code in COORDINATOR_GONE
         if code in _FENCED:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
@@ -231,7 +232,7 @@ class ReconciledMembership:
             self._reset_membership()
         elif code is ErrorCode.STALE_MEMBER_EPOCH:
             # The next heartbeat response carries the new epoch.
-            self._heartbeat_ms = now_ms
+            self._next_heartbeat_ms = now_ms
 
     def on_divided(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
@@ -240,16 +241,16 @@ class ReconciledMembership:
 
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
         # Keep the names of assigned topics: a lagging broker may briefly omit one, which must not revoke it.
-        known = {topic_id: name for topic_id, name in self._names.items() if topic_id in (self._target or ())}
-        self._names = {**known, **names}
+        known = {topic_id: name for topic_id, name in self._topic_names.items() if topic_id in (self._target or ())}
+        self._topic_names = {**known, **names}
         if self._partitions.is_quiet:
             self._reconcile()
 
-    def _on_accepted(self, response: ConsumerGroupHeartbeatResponse, now_ms: int) -> None:
+    def _on_success(self, response: ConsumerGroupHeartbeatResponse, now_ms: int) -> None:
         self._member_id = response.member_id or self._member_id
         self._epoch = response.member_epoch
         self._interval_ms = response.heartbeat_interval_ms or self._interval_ms
-        self._heartbeat_ms = now_ms + self._interval_ms
+        self._next_heartbeat_ms = now_ms + self._interval_ms
         if response.assignment is not None:
             self._target = {
                 topic.topic_id: frozenset(topic.partitions) for topic in response.assignment.topic_partitions
@@ -263,9 +264,9 @@ class ReconciledMembership:
     def _target_partitions(self) -> frozenset[TopicPartition]:
         """Return the target partitions whose topic names are known."""
         return frozenset(
-            TopicPartition(self._names[topic_id], number)
+            TopicPartition(self._topic_names[topic_id], number)
             for topic_id, numbers in (self._target or {}).items()
-            if topic_id in self._names
+            if topic_id in self._topic_names
             for number in numbers
         )
 
@@ -275,8 +276,8 @@ class ReconciledMembership:
             return False
         target = self._target_partitions()
         for topic_id in self._target:
-            if topic_id in self._names:
-                self._ids[self._names[topic_id]] = topic_id
+            if topic_id in self._topic_names:
+                self._topic_ids[self._topic_names[topic_id]] = topic_id
         revoked, added = self._partitions.owned - target, target - self._partitions.owned
         if revoked:
             self._partitions.tell(Revoked(revoked))
@@ -287,7 +288,7 @@ class ReconciledMembership:
     def _reset_membership(self) -> None:
         """Reset to rejoin from scratch. The partitions are lost, as another member may already own them."""
         self._epoch = _JOIN_EPOCH
-        self._heartbeat_ms = 0
+        self._next_heartbeat_ms = 0
         self._target = None
         self._last_sent = None
         self._is_ack_due = False

@@ -48,7 +48,7 @@ class GroupSession:
         self._wake = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._is_recheck_scheduled = False
-        self._naming_not_before_ms = 0
+        self._next_name_lookup_ms = 0
         #: An unexpected exception from a background task, which `poll` raises.
         self.crash: BaseException | None = None
         self._closed = False
@@ -88,7 +88,7 @@ class GroupSession:
     def on_told(self, callback: Callback) -> None:
         """Record that `callback` has run."""
         self.membership.on_callback_done(callback)
-        self._track()
+        self._track_topics()
         self.wake()
 
     def on_commit_refused(self, code: ErrorCode) -> None:
@@ -179,32 +179,32 @@ class GroupSession:
                 response = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
         if self.membership.on_answer(response, self._clock.now_ms()):
             self._coordinator.forget()
-        self._track()
+        self._track_topics()
         if self.membership.next_callback() is not None or self.membership.error is not None:
             self._notify()
 
     async def _compute_assignment(self, task: LeaderTask) -> None:
         """Compute the group's assignment as the leader, from fresh metadata of all members' topics."""
-        self._track(task.topics)
+        self._track_topics(task.topics)
         try:
             await self._cluster.refresh(self._cluster.deadline(self._cluster.config.request_timeout_ms))
         except KafkaError:
             # Use the cached metadata. If a later refresh finds more partitions, the group rebalances.
             self._cluster.request_refresh()
-        counts = self._counts()
+        counts = self._partition_counts()
         assignments = ASSIGNORS[task.assignor].assign(task.members, counts)
         self.membership.on_divided(assignments, counts, self._clock.now_ms())
-        self._track()
+        self._track_topics()
 
     async def _resolve_topic_names(self) -> None:
         """Look up the names of assigned topics that are known only by id."""
         now_ms = self._clock.now_ms()
-        if now_ms < self._naming_not_before_ms:
+        if now_ms < self._next_name_lookup_ms:
             return
         # Limit the lookup rate, because the id of a deleted topic never resolves.
-        pause_ms = self._cluster.config.retry_backoff_max_ms
-        self._naming_not_before_ms = now_ms + pause_ms
-        self._clock.call_later_ms(pause_ms + 1, self.wake)
+        interval_ms = self._cluster.config.retry_backoff_max_ms
+        self._next_name_lookup_ms = now_ms + interval_ms
+        self._clock.call_later_ms(interval_ms + 1, self.wake)
         deadline = self._cluster.deadline(self._cluster.config.request_timeout_ms)
         try:
             await self._cluster.find_topics(self.membership.unnamed_topics, deadline)
@@ -242,22 +242,22 @@ class GroupSession:
     def _set_topics(self, topics: frozenset[str]) -> None:
         self._topics = topics
         self.membership.subscribe(topics)
-        self._track()
+        self._track_topics()
         if topics - self._cluster.metadata.topics.keys():
             self._cluster.request_refresh()
         self.wake()
 
-    def _track(self, more: Collection[str] = ()) -> None:
+    def _track_topics(self, extra_topics: Collection[str] = ()) -> None:
         """Track the metadata of all topics that this member owns, subscribes to or has assigned as the leader."""
         owned = {partition.topic for partition in self.membership.owned}
         callback = self.membership.next_callback()
-        coming = {partition.topic for partition in callback.partitions} if callback is not None else set()
-        self._cluster.track({*self._topics, *owned, *coming, *self.membership.group_topics, *more})
+        incoming = {partition.topic for partition in callback.partitions} if callback is not None else set()
+        self._cluster.track({*self._topics, *owned, *incoming, *self.membership.group_topics, *extra_topics})
 
     def _on_metadata(self) -> None:
         if self._closed or not self._tasks:
             return
-        self.membership.on_metadata(self._counts(), self._cluster.metadata.names, self._clock.now_ms())
+        self.membership.on_metadata(self._partition_counts(), self._cluster.metadata.names, self._clock.now_ms())
         self.wake()
         if self._topics - self._cluster.metadata.topics.keys() and not self._is_recheck_scheduled:
             # A subscribed topic does not exist yet. Keep checking, as it may be created soon.
@@ -269,5 +269,5 @@ class GroupSession:
         if not self._closed:
             self._cluster.request_refresh()
 
-    def _counts(self) -> Mapping[str, int]:
+    def _partition_counts(self) -> Mapping[str, int]:
         return {name: len(topic.partitions) for name, topic in self._cluster.metadata.topics.items()}

@@ -17,10 +17,10 @@ def assign_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, in
     """Return each member's partitions, sorted."""
     owners = owners_of(members, counts)
     if len({member.topics for member in members}) <= 1:
-        held = _assign_uniform(members, counts, owners)
+        assigned = _assign_uniform(members, counts, owners)
     else:
-        held = _assign_general(members, counts, owners)
-    return {member_id: sorted(partitions) for member_id, partitions in held.items()}
+        assigned = _assign_general(members, counts, owners)
+    return {member_id: sorted(partitions) for member_id, partitions in assigned.items()}
 
 
 def hold_back_moved(
@@ -58,9 +58,9 @@ def owners_of(members: Sequence[MemberSubscription], counts: Mapping[str, int]) 
     owners = {}
     for partition, claimed in claims.items():
         latest = max(generation for generation, _ in claimed)
-        holders = [member_id for generation, member_id in claimed if generation == latest]
-        if len(holders) == 1:
-            owners[partition] = holders[0]
+        claimants = [member_id for generation, member_id in claimed if generation == latest]
+        if len(claimants) == 1:
+            owners[partition] = claimants[0]
     return owners
 
 
@@ -69,7 +69,7 @@ def _assign_uniform(
 ) -> dict[str, list[TopicPartition]]:
     """Assign partitions among members with identical subscriptions. Their counts differ by at most one."""
     partitions = partitions_of(counts, members[0].topics if members else ())
-    kept = _kept(members, owners)
+    kept = _current_assignment(members, owners)
     share, larger_shares = divmod(len(partitions), len(members)) if members else (0, 0)
     # Give the larger shares to the members that own the most, to minimize moves.
     for member_id in sorted(kept, key=lambda each: (-len(kept[each]), each)):
@@ -78,7 +78,7 @@ def _assign_uniform(
             larger_shares -= 1
             limit += 1
         del kept[member_id][limit:]
-    return _fill(kept, partitions, {topic: sorted(kept) for topic in counts})
+    return _assign_remaining(kept, partitions, {topic: sorted(kept) for topic in counts})
 
 
 def _assign_general(
@@ -88,12 +88,12 @@ def _assign_general(
     subscribers = {topic: sorted(member.member_id for member in members if topic in member.topics) for topic in topics}
     # Assign partitions with few subscribers first, because the others have more options.
     partitions = sorted(partitions_of(counts, topics), key=lambda each: (len(subscribers[each.topic]), each))
-    held = _fill(_kept(members, owners), partitions, subscribers)
-    _even_out(held, subscribers)
-    return held
+    assigned = _assign_remaining(_current_assignment(members, owners), partitions, subscribers)
+    _balance(assigned, subscribers)
+    return assigned
 
 
-def _kept(
+def _current_assignment(
     members: Sequence[MemberSubscription], owners: Mapping[TopicPartition, str]
 ) -> dict[str, list[TopicPartition]]:
     kept: dict[str, list[TopicPartition]] = {member.member_id: [] for member in members}
@@ -102,33 +102,33 @@ def _kept(
     return kept
 
 
-def _fill(
-    held: dict[str, list[TopicPartition]],
+def _assign_remaining(
+    assigned: dict[str, list[TopicPartition]],
     partitions: Sequence[TopicPartition],
     subscribers: Mapping[str, Sequence[str]],
 ) -> dict[str, list[TopicPartition]]:
     """Assign each unassigned partition to its subscriber with the fewest partitions."""
-    taken = {partition for mine in held.values() for partition in mine}
+    taken = {partition for member_partitions in assigned.values() for partition in member_partitions}
     loads: dict[str, list[tuple[int, str]]] = {}
     shared: dict[tuple[str, ...], list[tuple[int, str]]] = {}
     for topic, ids in subscribers.items():
         # Topics with the same subscribers share a heap. A stale load in a heap can only be too low.
-        loads[topic] = shared.setdefault(tuple(ids), [(len(held[member_id]), member_id) for member_id in ids])
+        loads[topic] = shared.setdefault(tuple(ids), [(len(assigned[member_id]), member_id) for member_id in ids])
     for heap in shared.values():
         heapq.heapify(heap)
     for partition in partitions:
         if partition in taken:
             continue
         heap = loads[partition.topic]
-        while heap[0][0] != len(held[heap[0][1]]):
-            heapq.heapreplace(heap, (len(held[heap[0][1]]), heap[0][1]))
+        while heap[0][0] != len(assigned[heap[0][1]]):
+            heapq.heapreplace(heap, (len(assigned[heap[0][1]]), heap[0][1]))
         member_id = heap[0][1]
-        held[member_id].append(partition)
-        heapq.heapreplace(heap, (len(held[member_id]), member_id))
-    return held
+        assigned[member_id].append(partition)
+        heapq.heapreplace(heap, (len(assigned[member_id]), member_id))
+    return assigned
 
 
-def _even_out(held: dict[str, list[TopicPartition]], subscribers: Mapping[str, Sequence[str]]) -> None:
+def _balance(assigned: dict[str, list[TopicPartition]], subscribers: Mapping[str, Sequence[str]]) -> None:
     """Move partitions to subscribers that have at least two fewer, until no such move is left.
 
     This terminates because each move reduces the sum of the squared loads.
@@ -136,14 +136,14 @@ def _even_out(held: dict[str, list[TopicPartition]], subscribers: Mapping[str, S
     moved = True
     while moved:
         moved = False
-        for giver in sorted(held, key=lambda member_id: (-len(held[member_id]), member_id)):
-            for topic in sorted({partition.topic for partition in held[giver]}):
-                taker = min(subscribers[topic], key=lambda member_id: (len(held[member_id]), member_id))
-                while len(held[giver]) - len(held[taker]) > 1:
-                    partition = next((each for each in reversed(held[giver]) if each.topic == topic), None)
+        for source in sorted(assigned, key=lambda member_id: (-len(assigned[member_id]), member_id)):
+            for topic in sorted({partition.topic for partition in assigned[source]}):
+                destination = min(subscribers[topic], key=lambda member_id: (len(assigned[member_id]), member_id))
+                while len(assigned[source]) - len(assigned[destination]) > 1:
+                    partition = next((each for each in reversed(assigned[source]) if each.topic == topic), None)
                     if partition is None:
                         break
-                    held[giver].remove(partition)
-                    held[taker].append(partition)
+                    assigned[source].remove(partition)
+                    assigned[destination].append(partition)
                     moved = True
-                    taker = min(subscribers[topic], key=lambda member_id: (len(held[member_id]), member_id))
+                    destination = min(subscribers[topic], key=lambda member_id: (len(assigned[member_id]), member_id))

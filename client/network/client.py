@@ -3,7 +3,7 @@
 Every request to any broker, the controller or a partition leader gets its connection here. The caller builds the
 request and interprets the errors in the response. Retries share one deadline and use backoff.
 
-Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), KIP-580 (back-off), KIP-951.
+Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), KIP-580 (backoff), KIP-951.
 """
 
 import asyncio
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 #: Maximum wait for a connection attempt before the next address is tried in parallel.
-_NEXT_ADDRESS_MS_MAX: Final = 250
+_CONNECT_STAGGER_MS_MAX: Final = 250
 _FIRST_VERSION_WITH_FENCED: Final = 2
-_FENCED: Final = "it does not respond, and the cluster has fenced it"
+_FENCED_REASON: Final = "the broker does not respond and has been fenced"
 
 
 class Channel(Enum):
@@ -76,14 +76,14 @@ class Cluster:
             connect_timeout_ms=config.socket_connection_setup_timeout_ms,
             request_timeout_ms=config.request_timeout_ms,
             frame_size_max=config.receive_message_max_bytes,
-            tls=_tls_of(config),
-            credentials=_credentials_of(config, self.clock),
+            tls=_load_tls(config),
+            credentials=_load_credentials(config, self.clock),
         )
         self._connections: dict[tuple[Endpoint, Channel], Connection] = {}
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
         #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
         self._open_timeouts: dict[tuple[Endpoint, Channel], asyncio.Timeout] = {}
-        self._stalls = StallWatch(self.clock, self._waits, self._disconnect_fenced)
+        self._stalls = StallWatch(self.clock, self._pending_operations, self._disconnect_fenced)
         self._topics: set[str] = set()
         self._stale = True
         self._refreshed_ms = 0
@@ -130,7 +130,7 @@ class Cluster:
         At the deadline, raises the error of the last attempt that the deadline did not interrupt.
         """
         backoff = self.backoff()
-        retried: KafkaError | None = None
+        previous_error: KafkaError | None = None
         while True:
             try:
                 return await attempt()
@@ -138,14 +138,14 @@ class Cluster:
                 if error.code in STALE_METADATA:
                     self._stale = True
                 delay_ms = backoff.next_ms()
-                is_over = deadline.remaining_ms() <= delay_ms
-                if is_over and retried is not None and error.code is ErrorCode.REQUEST_TIMED_OUT:
-                    raise _deadline_error(retried, deadline) from error
+                is_expired = deadline.remaining_ms() <= delay_ms
+                if is_expired and previous_error is not None and error.code is ErrorCode.REQUEST_TIMED_OUT:
+                    raise _deadline_error(previous_error, deadline) from error
                 if error.code not in retry_on:
                     raise
-                if is_over:
+                if is_expired:
                     raise _deadline_error(error, deadline) from error
-                retried = error
+                previous_error = error
             await self.clock.sleep_ms(delay_ms)
 
     def take_refusal(self) -> AuthenticationError | None:
@@ -153,8 +153,8 @@ class Cluster:
 
         Background tasks retry silently, so the producer and consumer use this to report the failure to the application.
         """
-        refusal, self._auth_error = self._auth_error, None
-        return refusal
+        auth_error, self._auth_error = self._auth_error, None
+        return auth_error
 
     # Connections.
 
@@ -169,7 +169,7 @@ class Cluster:
         if broker is None:
             self._stale = True
             raise ClientError(
-                ErrorCode.NETWORK_EXCEPTION, "the metadata does not name this broker", subject=f"broker {node_id}"
+                ErrorCode.NETWORK_EXCEPTION, "this broker is not in the metadata", subject=f"broker {node_id}"
             )
         return await self._connection_to(broker.endpoint, channel)
 
@@ -199,7 +199,7 @@ class Cluster:
             return min(ready, key=lambda connection: connection.in_flight)
         known = [broker.endpoint for broker in self.metadata.brokers.values()]
         endpoints = list(dict.fromkeys((*self._shuffled(known), *self._shuffled(self.config.bootstrap_servers))))
-        return await self._first_of(endpoints)
+        return await self._connect_to_any(endpoints)
 
     async def _metadata_connection(self) -> Connection:
         """Return a connection for a metadata request, to a different broker than last time if possible.
@@ -210,7 +210,7 @@ class Cluster:
         known = [broker.endpoint for broker in self.metadata.brokers.values() if broker.endpoint != last]
         if last is not None and known:
             fallbacks = (last, *self._shuffled(self.config.bootstrap_servers))
-            connection = await self._first_of(list(dict.fromkeys((*self._shuffled(known), *fallbacks))))
+            connection = await self._connect_to_any(list(dict.fromkeys((*self._shuffled(known), *fallbacks))))
         else:
             connection = await self.any_connection()
         self._last_metadata_endpoint = connection.endpoint
@@ -324,9 +324,9 @@ class Cluster:
 
     async def describe(self, deadline: Deadline) -> ClusterDescription:
         """Return the active and the fenced brokers, without retries. Raises ClientError."""
-        return await self._describe_at(await self._metadata_connection(), deadline)
+        return await self._describe_via(await self._metadata_connection(), deadline)
 
-    async def _describe_at(self, connection: Connection, deadline: Deadline) -> ClusterDescription:
+    async def _describe_via(self, connection: Connection, deadline: Deadline) -> ClusterDescription:
         """Describe the cluster through one connection. Prefers DescribeCluster, as Metadata may list fenced brokers."""
         timeout_ms = deadline.cap(self.config.request_timeout_ms)
         try:
@@ -364,16 +364,16 @@ class Cluster:
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, "metadata")
         if not response.brokers:
-            connection.abort("it knows no brokers")
-            raise disconnected(f"broker {connection.endpoint}", "it knows no brokers yet")
+            connection.abort("the broker's metadata lists no brokers")
+            raise disconnected(f"broker {connection.endpoint}", "its metadata lists no brokers yet")
         return response
 
     async def _refresh_forever(self) -> None:
         backoff = self.backoff()
         while True:
-            age_left_ms = self._refreshed_ms + self.config.metadata_max_age_ms - self.clock.now_ms()
+            expires_in_ms = self._refreshed_ms + self.config.metadata_max_age_ms - self.clock.now_ms()
             try:
-                async with asyncio.timeout(max(0.0, age_left_ms / 1000)):
+                async with asyncio.timeout(max(0.0, expires_in_ms / 1000)):
                     await self._refresh_requested.wait()
             except TimeoutError:
                 pass
@@ -416,7 +416,7 @@ class Cluster:
             async with asyncio.timeout(None) as self._open_timeouts[key]:
                 connection = await Connection.open(key[0], self._settings, self.clock)
         except TimeoutError:
-            raise disconnected(f"broker {key[0]}", _FENCED) from None
+            raise disconnected(f"broker {key[0]}", _FENCED_REASON) from None
         except AuthenticationError as error:
             self._auth_error = error
             self._notify()
@@ -435,16 +435,16 @@ class Cluster:
             # Mark the exception as retrieved, because all waiters may have been cancelled.
             task.exception()
 
-    def _waits(self) -> dict[Hashable, Endpoint] | None:
+    def _pending_operations(self) -> dict[Hashable, Endpoint] | None:
         """Return the pending connection attempts and requests for `StallWatch`, or None if nothing is open."""
         connections = [connection for connection in self._connections.values() if connection.is_open]
         if not connections and not self._opening:
             return None
-        waits: dict[Hashable, Endpoint] = {task: endpoint for (endpoint, _), task in self._opening.items()}
+        operations: dict[Hashable, Endpoint] = {task: endpoint for (endpoint, _), task in self._opening.items()}
         for connection in connections:
             if connection.oldest_in_flight is not None:
-                waits[connection, connection.oldest_in_flight] = connection.endpoint
-        return waits
+                operations[connection, connection.oldest_in_flight] = connection.endpoint
+        return operations
 
     async def _disconnect_fenced(self, stalled: set[Endpoint]) -> None:
         """Close the connections to `stalled` brokers that another broker reports as fenced. Raises ClientError."""
@@ -452,7 +452,7 @@ class Cluster:
         others = [each for each in known or self.config.bootstrap_servers if each not in stalled]
         if not others:
             return
-        description = await self._describe_at(await self._first_of(self._shuffled(others)), self.deadline())
+        description = await self._describe_via(await self._connect_to_any(self._shuffled(others)), self.deadline())
         registered = {*known, *(broker.endpoint for broker in description.fenced)}
         fenced = (stalled & registered) - {broker.endpoint for broker in description.brokers}
         if not fenced or not description.brokers:
@@ -460,25 +460,25 @@ class Cluster:
         self._stale = True
         for (endpoint, _), connection in tuple(self._connections.items()):
             if endpoint in fenced:
-                connection.abort(_FENCED)
+                connection.abort(_FENCED_REASON)
         for (endpoint, _), timeout in self._open_timeouts.items():
             if endpoint in fenced and not timeout.expired():
                 timeout.reschedule(0)
 
-    async def _first_of(self, endpoints: list[Endpoint]) -> Connection:
+    async def _connect_to_any(self, endpoints: list[Endpoint]) -> Connection:
         """Return the first connection that opens. Addresses are tried in order; a slow attempt overlaps the next."""
-        waiting = list(endpoints)
+        untried = list(endpoints)
         pending: set[asyncio.Task[Connection]] = set()
         failures: list[BaseException] = []
         loop = asyncio.get_running_loop()
-        stagger_ms = min(_NEXT_ADDRESS_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
+        stagger_ms = min(_CONNECT_STAGGER_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
         try:
-            while waiting or pending:
-                if waiting:
-                    pending.add(loop.create_task(self._connection_to(waiting.pop(0), Channel.MAIN)))
+            while untried or pending:
+                if untried:
+                    pending.add(loop.create_task(self._connection_to(untried.pop(0), Channel.MAIN)))
                 done, pending = await asyncio.wait(
                     pending,
-                    timeout=stagger_ms / 1000 if waiting else None,
+                    timeout=stagger_ms / 1000 if untried else None,
                     return_when=asyncio.FIRST_COMPLETED,
                 )
                 for task in done:
@@ -511,7 +511,7 @@ def _system_rng() -> Rng:
     return SystemRng()
 
 
-def _tls_of(config: ClientConfig) -> "ClientTls | None":
+def _load_tls(config: ClientConfig) -> "ClientTls | None":
     """Return the TLS settings, or None for plaintext. Raises ConfigError."""
     if not config.uses_tls:
         return None
@@ -520,7 +520,7 @@ def _tls_of(config: ClientConfig) -> "ClientTls | None":
     return ClientTls(config)
 
 
-def _credentials_of(config: ClientConfig, clock: Clock) -> "Credentials | None":
+def _load_credentials(config: ClientConfig, clock: Clock) -> "Credentials | None":
     """Return the SASL credentials, or None without SASL. Raises ConfigError."""
     if not config.uses_sasl:
         return None
@@ -531,7 +531,7 @@ def _credentials_of(config: ClientConfig, clock: Clock) -> "Credentials | None":
 
 def _deadline_error(error: KafkaError, deadline: Deadline) -> ClientError:
     cause = error if isinstance(error, ClientError) else ClientError(error.code, error.message)
-    return cause.with_message(f"{cause.message}; given up after {deadline.timeout_ms} ms")
+    return cause.with_message(f"{cause.message}; gave up after {deadline.timeout_ms} ms")
 
 
 def _unreachable_error(endpoints: list[Endpoint], failures: list[BaseException]) -> ClientError:

@@ -7,7 +7,7 @@ fails all requests in flight and closes the connection permanently. Retries and 
 A SASL session is renewed before it expires. During re-authentication, new requests are held back until all earlier
 responses have arrived and the broker has accepted the login. An idle connection does not re-authenticate.
 
-Source: the protocol guide; KIP-35 and KIP-511 (ApiVersions), KIP-368 (renewed logins).
+Source: the protocol guide; KIP-35 and KIP-511 (ApiVersions), KIP-368 (re-authentication).
 """
 
 import asyncio
@@ -43,13 +43,13 @@ IN_FLIGHT_MAX: Final = 1000
 _SHARED_BUFFER_SIZE: Final = 64 * 1024
 #: Unsent bytes above which `is_writable` becomes false.
 _WRITE_BUFFER_SIZE: Final = 1024 * 1024
-_ERROR_CODE_AT: Final = 4
+_ERROR_CODE_OFFSET: Final = 4
 _CORRELATION_ID_MASK: Final = 0x7FFFFFFF
 #: The first bytes of the alert with which a TLS server responds to plaintext.
 _TLS_ALERT: Final = b"\x15\x03"
 #: As in Kafka, a session is renewed after this fraction of its lifetime, plus a random jitter.
-_RENEWED_AFTER: Final = 0.85
-_RENEWED_JITTER: Final = 0.1
+_REAUTH_FRACTION: Final = 0.85
+_REAUTH_JITTER: Final = 0.1
 #: No request is sent this close to the session's expiry, because a late request makes the broker disconnect.
 _EXPIRY_MARGIN_MS: Final = 250
 #: Kafka rejects a re-authentication within one second of the previous one.
@@ -80,12 +80,12 @@ class _InFlight:
     timer: Timer
 
 
-class _Held(NamedTuple):
+class _HeldRequest(NamedTuple):
     """A request that is held back during re-authentication."""
 
     buffers: list[Buffer]
     #: None if the request has no response (acks=0).
-    waiting: _InFlight | None
+    pending: _InFlight | None
 
 
 class _FrameReceiver(asyncio.BufferedProtocol):
@@ -137,18 +137,18 @@ class _FrameReceiver(asyncio.BufferedProtocol):
     def _split_frames(self) -> None:
         buffer, start, end = self._buffer, 0, self._end
         while True:
-            found = find_frame(buffer, start, end, self._frame_size_max)
-            if isinstance(found, NeedMore):
+            frame_info = find_frame(buffer, start, end, self._frame_size_max)
+            if isinstance(frame_info, NeedMore):
                 break
             if buffer is self._shared:
-                self._on_frame(memoryview(bytes(memoryview(buffer)[found.start : found.end])))
+                self._on_frame(memoryview(bytes(memoryview(buffer)[frame_info.start : frame_info.end])))
             else:
-                self._on_frame(memoryview(buffer)[found.start : found.end])
-            start = found.end
-        if start == 0 and found.size_bytes <= len(buffer):
+                self._on_frame(memoryview(buffer)[frame_info.start : frame_info.end])
+            start = frame_info.end
+        if start == 0 and frame_info.size_bytes <= len(buffer):
             return
         # Move the remaining bytes to the start of a buffer that is large enough for the next frame.
-        self._buffer = bytearray(found.size_bytes) if found.size_bytes > len(self._shared) else self._shared
+        self._buffer = bytearray(frame_info.size_bytes) if frame_info.size_bytes > len(self._shared) else self._shared
         self._buffer[: end - start] = memoryview(buffer)[start:end]
         self._end = end - start
 
@@ -173,14 +173,14 @@ class Connection:
         self._writable.set()
         self._is_congested = False
         #: Correlation id of the first request after version negotiation and authentication.
-        self._first_id = 0
+        self._first_request_id = 0
         #: Monotonic time at which to re-authenticate, or None if the session does not expire.
-        self._renew_at_ms: int | None = None
+        self._reauth_at_ms: int | None = None
         self._send_until_ms = 0
         self._logged_in_ms = 0
-        self._renewal: asyncio.Task[None] | None = None
+        self._reauth_task: asyncio.Task[None] | None = None
         #: Requests held back during re-authentication, or None while requests are sent directly.
-        self._held: deque[_Held] | None = None
+        self._held: deque[_HeldRequest] | None = None
         self._all_responses_received: asyncio.Future[None] | None = None
 
     @classmethod
@@ -197,10 +197,10 @@ class Connection:
                 await connection._connect()
                 await connection._negotiate()
                 if settings.credentials is not None:
-                    await connection._log_in(await settings.credentials.begin())
-                connection._first_id = connection._next_correlation_id
+                    await connection._log_in(await settings.credentials.first_bytes())
+                connection._first_request_id = connection._next_correlation_id
         except TimeoutError:
-            connection.abort("it took too long to connect")
+            connection.abort("the connection attempt timed out")
             reason = f"the connection was not set up within {settings.connect_timeout_ms} ms"
             raise disconnected(connection._subject, reason) from None
         except BaseException:
@@ -241,12 +241,12 @@ class Connection:
         if version_max is not None:
             high = min(high, version_max)
         if high < max(api.versions.start, offered.start):
-            theirs = f"{offered.start} to {offered.stop - 1}" if offered else "none"
+            broker_versions = f"{offered.start} to {offered.stop - 1}" if offered else "none"
             raise ClientError(
                 ErrorCode.UNSUPPORTED_VERSION,
-                f"no common version of {api.name}: the broker offers {theirs}",
+                f"no common version of {api.name}: the broker offers {broker_versions}",
                 subject=self._subject,
-                advice="use a broker that offers it",
+                advice="use a broker that supports this API",
             )
         return high
 
@@ -294,7 +294,7 @@ class Connection:
         wait_ms = self._settings.request_timeout_ms if timeout_ms is None else timeout_ms
         label = f"{request.api.name} v{version}"
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        waiting = _InFlight(
+        pending = _InFlight(
             correlation_id=correlation_id,
             label=label,
             decode=decode,
@@ -302,9 +302,9 @@ class Connection:
             timer=self._clock.call_later_ms(wait_ms, lambda: self._on_timeout(future, label, wait_ms)),
         )
         if is_login:
-            self._write(buffers, waiting)
+            self._write(buffers, pending)
         else:
-            self._send(buffers, waiting)
+            self._send(buffers, pending)
         return future
 
     def _encode(self, request: Request[Any], version: int) -> tuple[int, list[Buffer]]:
@@ -316,19 +316,19 @@ class Connection:
         self._next_correlation_id = (correlation_id + 1) & _CORRELATION_ID_MASK
         return correlation_id, buffers
 
-    def _send(self, buffers: list[Buffer], waiting: _InFlight | None) -> None:
+    def _send(self, buffers: list[Buffer], pending: _InFlight | None) -> None:
         """Write a request, or hold it back until re-authentication finishes."""
-        if self._renew_at_ms is not None:
+        if self._reauth_at_ms is not None:
             self._check_session_expiry(self._clock.now_ms())
             if self._held is not None:
-                self._held.append(_Held(buffers, waiting))
+                self._held.append(_HeldRequest(buffers, pending))
                 return
-        self._write(buffers, waiting)
+        self._write(buffers, pending)
 
-    def _write(self, buffers: list[Buffer], waiting: _InFlight | None) -> None:
+    def _write(self, buffers: list[Buffer], pending: _InFlight | None) -> None:
         assert self._transport is not None
-        if waiting is not None:
-            self._in_flight.append(waiting)
+        if pending is not None:
+            self._in_flight.append(pending)
         self._transport.writelines(buffers)
 
     async def _connect(self) -> None:
@@ -340,9 +340,9 @@ class Connection:
         except OSError as error:
             if tls is not None:
                 await self._explain_tls(tls, error)
-            raise disconnected(self._subject, f"it cannot be reached: {_os_reason(error)}") from error
+            raise disconnected(self._subject, f"cannot connect: {_os_reason(error)}") from error
         except UnicodeError as error:
-            raise disconnected(self._subject, "it cannot be reached: the host name is not valid") from error
+            raise disconnected(self._subject, "cannot connect: the host name is not valid") from error
 
     async def _explain_tls(self, tls: "ClientTls", error: OSError) -> None:
         """Raise a specific ClientError if the TLS handshake failed. Return if the TCP connection failed."""
@@ -357,11 +357,11 @@ class Connection:
             return
         # The peer disconnected at the ClientHello. It may be shutting down, or it may be a plaintext listener that read
         # the hello as an oversized request. Probe with plaintext to find out.
-        plain = replace(self._settings, tls=None, credentials=None)
+        plaintext_settings = replace(self._settings, tls=None, credentials=None)
         try:
-            (await Connection.open(self.endpoint, plain, self._clock)).abort()
+            (await Connection.open(self.endpoint, plaintext_settings, self._clock)).abort()
         except ClientError:
-            raise disconnected(self._subject, "it closed the connection in the middle of the TLS handshake") from error
+            raise disconnected(self._subject, "the broker closed the connection during the TLS handshake") from error
         raise speaks_plainly(self.endpoint) from error
 
     def _receiver(self) -> _FrameReceiver:
@@ -400,7 +400,9 @@ class Connection:
             offered = [key.max_version for key in response.api_keys if key.api_key == API_VERSIONS.key]
             lower = min(offered[0] if offered else 0, version - 1)
             if response.error_code != ErrorCode.UNSUPPORTED_VERSION or lower < 0:
-                raise disconnected(self._subject, f"it rejected the ApiVersions request (error {response.error_code})")
+                raise disconnected(
+                    self._subject, f"the broker rejected the ApiVersions request (error {response.error_code})"
+                )
             version = lower
         self._versions = {key.api_key: range(key.min_version, key.max_version + 1) for key in response.api_keys}
         self.features = {feature.name: feature.max_version_level for feature in response.finalized_features}
@@ -408,7 +410,7 @@ class Connection:
 
     async def _request_versions(self, version: int) -> ApiVersionsResponse:
         def decode(frame: memoryview) -> ApiVersionsResponse:
-            error = int.from_bytes(frame[_ERROR_CODE_AT : _ERROR_CODE_AT + 2], "big", signed=True)
+            error = int.from_bytes(frame[_ERROR_CODE_OFFSET : _ERROR_CODE_OFFSET + 2], "big", signed=True)
             return decode_response(ApiVersionsResponse, 0 if error == ErrorCode.UNSUPPORTED_VERSION else version, frame)
 
         request = ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
@@ -425,17 +427,17 @@ class Connection:
         assert credentials is not None
         if SASL_HANDSHAKE.key not in self._versions:
             raise nobody_logs_in(self._subject)
-        began_ms = self._clock.now_ms()
+        started_ms = self._clock.now_ms()
         lifetime_ms = await log_in(self._call_sasl, credentials.mechanism, exchange, self._subject)
-        self._logged_in_ms = began_ms
-        self._renew_at_ms = None
+        self._logged_in_ms = started_ms
+        self._reauth_at_ms = None
         if lifetime_ms > 0:
             import random
 
-            part = _RENEWED_AFTER + _RENEWED_JITTER * random.random()
-            self._send_until_ms = began_ms + lifetime_ms - _EXPIRY_MARGIN_MS
+            fraction = _REAUTH_FRACTION + _REAUTH_JITTER * random.random()
+            self._send_until_ms = started_ms + lifetime_ms - _EXPIRY_MARGIN_MS
             # Renewal must start no later than requests are held back, or they would never be released.
-            self._renew_at_ms = min(began_ms + int(lifetime_ms * part), self._send_until_ms)
+            self._reauth_at_ms = min(started_ms + int(lifetime_ms * fraction), self._send_until_ms)
 
     async def _call_sasl(self, request: Request[ResponseT]) -> ResponseT:
         """Send a SASL request, bypassing the held requests."""
@@ -448,9 +450,11 @@ class Connection:
 
     def _check_session_expiry(self, now_ms: int) -> None:
         """Start re-authentication if it is due, and hold back requests if the session is about to expire."""
-        assert self._renew_at_ms is not None
-        if now_ms >= self._renew_at_ms and self._renewal is None:
-            self._renewal = asyncio.get_running_loop().create_task(self._renew(), name=f"login at {self.endpoint}")
+        assert self._reauth_at_ms is not None
+        if now_ms >= self._reauth_at_ms and self._reauth_task is None:
+            self._reauth_task = asyncio.get_running_loop().create_task(
+                self._reauthenticate(), name=f"login at {self.endpoint}"
+            )
         if now_ms >= self._send_until_ms:
             self._hold()
 
@@ -459,13 +463,13 @@ class Connection:
             self._held = deque()
             self._update_writable()
 
-    async def _renew(self) -> None:
+    async def _reauthenticate(self) -> None:
         credentials = self._settings.credentials
         assert credentials is not None
         try:
             # Requests continue to be sent while a token is being obtained.
             async with asyncio.timeout(self._settings.connect_timeout_ms / 1000):
-                exchange = await credentials.begin()
+                exchange = await credentials.first_bytes()
             await self._clock.sleep_ms(max(0, self._logged_in_ms + _LOGIN_INTERVAL_MS - self._clock.now_ms()))
             self._hold()
             if self._in_flight:
@@ -473,27 +477,27 @@ class Connection:
                 await self._all_responses_received
             await self._log_in(exchange)
         except (ClientError, TimeoutError) as error:
-            self._on_not_renewed(error)
+            self._on_reauth_failed(error)
         except Exception as error:
             # A bug in this library or the application. Fail the held requests so that they do not hang.
-            self._fail(f"the login could not be renewed: {error!r}")
+            self._fail(f"re-authentication failed: {error!r}")
             raise
         else:
-            self._release()
+            self._send_held()
         finally:
-            self._renewal = None
+            self._reauth_task = None
 
-    def _on_not_renewed(self, error: ClientError | TimeoutError) -> None:
+    def _on_reauth_failed(self, error: ClientError | TimeoutError) -> None:
         now_ms = self._clock.now_ms()
         if self._held is None and not isinstance(error, AuthenticationError):
             # No token could be obtained, but the session is still valid. Retry later.
-            self._renew_at_ms = now_ms + _LOGIN_INTERVAL_MS
+            self._reauth_at_ms = now_ms + _LOGIN_INTERVAL_MS
             return
-        reason = error.message if isinstance(error, ClientError) else "it took too long"
-        message = f"the login could not be renewed: {reason}"
+        reason = error.message if isinstance(error, ClientError) else "timed out"
+        message = f"re-authentication failed: {reason}"
         self._fail(message, error.with_message(message) if isinstance(error, AuthenticationError) else None)
 
-    def _release(self) -> None:
+    def _send_held(self) -> None:
         """Send the held requests in order."""
         held, self._held = self._held or (), None
         self._update_writable()
@@ -502,9 +506,9 @@ class Connection:
 
     # Responses.
 
-    def _on_bad_frame(self, error: FrameError, begin: bytes) -> None:
+    def _on_bad_frame(self, error: FrameError, first_bytes: bytes) -> None:
         auth_error: AuthenticationError | None = None
-        if begin == _TLS_ALERT and self._settings.tls is None:
+        if first_bytes == _TLS_ALERT and self._settings.tls is None:
             from client.security.tls import wants_tls
 
             auth_error = wants_tls(self.endpoint)
@@ -520,17 +524,17 @@ class Connection:
     def _diagnose_close(self) -> tuple[str, str]:
         """Return (likely cause, advice) for a broker closing a newly opened connection."""
         if not self._versions and self._settings.tls is None:
-            return "; perhaps it speaks TLS on this port", "set security.protocol=SSL, or SASL_SSL to log in as well"
+            return "; this port may require TLS", "set security.protocol=SSL, or SASL_SSL to log in as well"
         if not self._versions:
             return (
-                "; perhaps it requires a client certificate or does not trust this one",
-                "set ssl.keystore.location to a certificate that it trusts",
+                "; the broker may require a client certificate or not trust this one",
+                "set ssl.keystore.location to a certificate that the broker trusts",
             )
-        is_first = bool(self._in_flight) and self._in_flight[0].correlation_id == self._first_id
+        is_first = bool(self._in_flight) and self._in_flight[0].correlation_id == self._first_request_id
         if is_first and self._settings.credentials is None:
             protocol = "SASL_PLAINTEXT" if self._settings.tls is None else "SASL_SSL"
             return (
-                "; perhaps it wants a login on this port",
+                "; this port may require SASL authentication",
                 f"set security.protocol={protocol}, sasl.mechanism, sasl.username",
             )
         return "", BROKER_GONE
@@ -539,26 +543,26 @@ class Connection:
         if self._failure is not None:
             return
         if not self._in_flight:
-            self._fail("it sent a response without a request")
+            self._fail("the broker sent a response without a request")
             return
-        waiting = self._in_flight.popleft()
-        waiting.timer.cancel()
+        pending = self._in_flight.popleft()
+        pending.timer.cancel()
         if self._all_responses_received is not None and not self._in_flight and not self._all_responses_received.done():
             self._all_responses_received.set_result(None)
         try:
             correlation_id = decode_correlation_id(frame)
-            if correlation_id != waiting.correlation_id:
+            if correlation_id != pending.correlation_id:
                 raise DecodeError(
-                    waiting.label, "correlation_id", 0, f"is {correlation_id}, expected {waiting.correlation_id}"
+                    pending.label, "correlation_id", 0, f"is {correlation_id}, expected {pending.correlation_id}"
                 )
-            if waiting.future.done():
+            if pending.future.done():
                 return
-            waiting.future.set_result(waiting.decode(frame))
+            pending.future.set_result(pending.decode(frame))
         except DecodeError as error:
             _set_exception(
-                waiting.future,
+                pending.future,
                 ClientError(
-                    ErrorCode.CORRUPT_MESSAGE, f"its response cannot be decoded: {error}", subject=self._subject
+                    ErrorCode.CORRUPT_MESSAGE, f"the response cannot be decoded: {error}", subject=self._subject
                 ),
             )
             self._fail(f"a response could not be decoded: {error}")
@@ -578,15 +582,15 @@ class Connection:
         self._writable.set()
         if self._transport is not None:
             self._transport.abort()
-        if self._renewal is not None and self._renewal is not asyncio.current_task():
-            self._renewal.cancel()
-        lost = [*self._in_flight, *(each.waiting for each in self._held or () if each.waiting is not None)]
+        if self._reauth_task is not None and self._reauth_task is not asyncio.current_task():
+            self._reauth_task.cancel()
+        unanswered = [*self._in_flight, *(each.pending for each in self._held or () if each.pending is not None)]
         self._in_flight.clear()
         self._held = None
-        for waiting in lost:
-            waiting.timer.cancel()
-            error = disconnected(self._subject, f"{reason}; {waiting.label} has no response{hint}", advice)
-            _set_exception(waiting.future, error if auth_error is None else auth_error.with_message(auth_error.message))
+        for pending in unanswered:
+            pending.timer.cancel()
+            error = disconnected(self._subject, f"{reason}; {pending.label} got no response{hint}", advice)
+            _set_exception(pending.future, error if auth_error is None else auth_error.with_message(auth_error.message))
 
 
 def _set_exception(future: "asyncio.Future[Any]", error: ClientError) -> None:

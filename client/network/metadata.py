@@ -3,7 +3,7 @@
 For a given topic id, a partition's leader epoch never decreases, so a late response from a lagging broker cannot
 overwrite newer data.
 
-Source: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (hints at the new leader).
+Source: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (leader hints).
 """
 
 from collections.abc import Iterable, Mapping
@@ -111,7 +111,7 @@ class MetadataCache:
             if entry.name is None:
                 continue
             if entry.error_code != ErrorCode.NONE:
-                self._forget(entry.name)
+                self._evict(entry.name)
                 self.errors[entry.name] = entry.error_code
                 continue
             self.errors.pop(entry.name, None)
@@ -127,7 +127,7 @@ class MetadataCache:
         """Drop all topics except those in `keep`."""
         kept = set(keep)
         for name in [name for name in self.topics if name not in kept]:
-            self._forget(name)
+            self._evict(name)
         self.errors = {name: code for name, code in self.errors.items() if name in kept}
 
     def leader(self, partition: TopicPartition) -> Leader | None:
@@ -164,12 +164,12 @@ class MetadataCache:
         return topic.partitions.get(partition.partition) if topic is not None else None
 
     def _store(self, topic: TopicMetadata) -> None:
-        self._forget(topic.name)
+        self._evict(topic.name)
         self.topics[topic.name] = topic
         if topic.topic_id != ZERO_UUID:
             self._names[topic.topic_id] = topic.name
 
-    def _forget(self, name: str) -> None:
+    def _evict(self, name: str) -> None:
         known = self.topics.pop(name, None)
         if known is not None:
             self._names.pop(known.topic_id, None)
@@ -208,7 +208,7 @@ def newest(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
         return told
     partitions = dict(told.partitions)
     for number, partition in told.partitions.items():
-        before = known.partitions.get(number)
-        if before is not None and partition.leader_epoch < before.leader_epoch and partition.leader_epoch >= 0:
-            partitions[number] = before
+        cached = known.partitions.get(number)
+        if cached is not None and partition.leader_epoch < cached.leader_epoch and partition.leader_epoch >= 0:
+            partitions[number] = cached
     return replace(told, partitions=partitions)

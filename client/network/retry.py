@@ -1,6 +1,6 @@
 """Deadlines, backoff and the sets of retriable error codes. This module computes delays but never sleeps.
 
-Source: KIP-580 (exponential back-off with jitter).
+Source: KIP-580 (exponential backoff with jitter).
 """
 
 from typing import Final
@@ -8,7 +8,7 @@ from typing import Final
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Rng
 
-_GROWTH: Final = 2.0
+_MULTIPLIER: Final = 2.0
 _JITTER: Final = 0.2
 _DOUBLINGS_MAX: Final = 30
 
@@ -82,8 +82,8 @@ def pause_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> floa
 
     `chance` is a random number in [0, 1). It keeps clients from retrying in lockstep.
     """
-    grown_ms = min(initial_ms * _GROWTH ** min(attempts - 1, _DOUBLINGS_MAX), max_ms)
-    return grown_ms * (1 - _JITTER + 2 * _JITTER * chance)
+    delay_ms = min(initial_ms * _MULTIPLIER ** min(attempts - 1, _DOUBLINGS_MAX), max_ms)
+    return delay_ms * (1 - _JITTER + 2 * _JITTER * chance)
 
 
 class Backoff:

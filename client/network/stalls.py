@@ -1,4 +1,4 @@
-"""Connections to a broker that has stopped responding, such as a paused process or a machine that lost its network.
+"""Detects connections to a broker that has stopped responding, such as a paused process or a partitioned machine.
 
 Such a connection stays open, and only a timeout would end it. But the cluster fences the broker much sooner. So when a
 connection has made no progress for a while, the client asks another broker, and closes its connections to brokers that
@@ -23,18 +23,18 @@ CHECK_INTERVAL_MS: Final = 600
 class StallWatch:
     """Calls `on_stall` with the endpoints that made no progress between two checks.
 
-    `waits` returns one entry per busy connection: a key that changes with every response, and the endpoint. It returns
-    None if no connection is open, which stops the checks until the next `start`.
+    `pending_operations` returns one entry per busy connection: a key that changes with every response, and the
+    endpoint. It returns None if no connection is open, which stops the checks until the next `start`.
     """
 
     def __init__(
         self,
         clock: Clock,
-        waits: Callable[[], Mapping[Hashable, Endpoint] | None],
+        pending_operations: Callable[[], Mapping[Hashable, Endpoint] | None],
         on_stall: Callable[[set[Endpoint]], Awaitable[None]],
     ) -> None:
         self._clock = clock
-        self._waits = waits
+        self._pending_operations = pending_operations
         self._on_stall = on_stall
         self._previous: Mapping[Hashable, Endpoint] = {}
         self._timer: Timer | None = None
@@ -54,11 +54,11 @@ class StallWatch:
 
     def _check(self) -> None:
         self._timer = None
-        waits = self._waits()
-        if waits is None:
+        pending_operations = self._pending_operations()
+        if pending_operations is None:
             return
-        stalled = {endpoint for key, endpoint in waits.items() if key in self._previous}
-        self._previous = waits
+        stalled = {endpoint for key, endpoint in pending_operations.items() if key in self._previous}
+        self._previous = pending_operations
         if stalled and (self._task is None or self._task.done()):
             self._task = asyncio.get_running_loop().create_task(self._report(stalled), name="stalled connections")
         self.start()

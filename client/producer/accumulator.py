@@ -26,7 +26,7 @@ from cluster.records.record import BatchBuilder, NewRecord
 #: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32
 _HEADER_OVERHEAD_MAX: Final = 10
-_SEQUENCE_END: Final = 1 << 31
+_SEQUENCE_MODULUS: Final = 1 << 31
 _EPOCH_MAX: Final = (1 << 15) - 2
 
 #: Errors that mean the broker rejected the batch's sequence number or epoch and wrote nothing.
@@ -144,7 +144,7 @@ class Appended(NamedTuple):
 
     batch: Batch
     #: Zero-based index of the record in the batch.
-    place: int
+    record_index: int
     is_new: bool
     is_full: bool
 
@@ -152,7 +152,7 @@ class Appended(NamedTuple):
 class _Partition:
     """The batches and sequence state of one partition."""
 
-    __slots__ = ("has_gap", "is_known", "must_renumber", "next_sequence", "producer", "queue", "unacked")
+    __slots__ = ("has_gap", "has_acked_batch", "must_renumber", "next_sequence", "producer", "queue", "unacked")
 
     def __init__(self) -> None:
         #: Batches not yet sent. New records go into the last one.
@@ -164,7 +164,7 @@ class _Partition:
         self.next_sequence = 0
         #: True once the leader has acknowledged a batch from this producer. Until then the leader accepts any starting
         #: sequence number, so it could write a second batch after rejecting the first, which would block the retry.
-        self.is_known = False
+        self.has_acked_batch = False
         #: True if a sent batch was dropped, so the sequence number that the broker expects next is unknown.
         self.has_gap = False
         #: True if sequence numbers must restart with a new epoch once nothing is in flight.
@@ -227,19 +227,19 @@ class Accumulator:
             self._next_number += 1
             state.queue.append(batch)
         assert batch is not None
-        place = batch.append(record, size_bytes)
+        record_index = batch.append(record, size_bytes)
         self._used_bytes += size_bytes
         is_full = len(state.queue) > 1 or batch.builder_size_bytes >= self._settings.batch_size
-        return Appended(batch, place, is_new, is_full)
+        return Appended(batch, record_index, is_new, is_full)
 
     def ready(self, now_ms: int) -> list[TopicPartition]:
         """Return the partitions that have a batch ready to send, oldest batch first."""
-        found = []
+        sendable = []
         for partition, state in self._partitions.items():
             batch = self._sendable(state, now_ms)
             if batch is not None:
-                found.append((batch.number, partition))
-        return [partition for _, partition in sorted(found)]
+                sendable.append((batch.number, partition))
+        return [partition for _, partition in sorted(sendable)]
 
     def next_event_ms(self, now_ms: int) -> int | None:
         """Return the next time after `now_ms` at which a batch becomes ready or expires, or None if there is none."""
@@ -268,7 +268,7 @@ class Accumulator:
             size_bytes += len(batch.encoded)
             if drained and size_bytes > size_bytes_max:
                 break
-            self._take(state, batch)
+            self._mark_in_flight(state, batch)
             drained.append(batch)
         return drained
 
@@ -276,7 +276,7 @@ class Accumulator:
         """Remove a batch that the broker has acknowledged."""
         state = self._partitions.get(batch.partition)
         if state is not None and batch in state.unacked:
-            state.is_known = True
+            state.has_acked_batch = True
         self._remove(batch)
 
     def on_failed(self, batch: Batch, code: ErrorCode, now_ms: int, retry_at_ms: int) -> bool:
@@ -370,7 +370,7 @@ class Accumulator:
         if any(not batch.in_flight for batch in state.unacked):
             oldest = state.unacked[0]
             return None if oldest.in_flight or now_ms < oldest.retry_at_ms else oldest
-        in_flight_max = self._settings.max_in_flight if state.is_known or not self._settings.idempotent else 1
+        in_flight_max = self._settings.max_in_flight if state.has_acked_batch or not self._settings.idempotent else 1
         if not state.queue or state.has_gap or len(state.unacked) >= in_flight_max:
             return None
         head = state.queue[0]
@@ -383,24 +383,24 @@ class Accumulator:
         )
         return head if is_due else None
 
-    def _take(self, state: _Partition, batch: Batch) -> None:
+    def _mark_in_flight(self, state: _Partition, batch: Batch) -> None:
         if state.must_renumber:
             self._renumber(state)
         if state.queue and batch is state.queue[0]:
             state.queue.popleft()
             if self._settings.idempotent:
-                self._number(state, batch)
+                self._assign_sequence(state, batch)
             state.unacked.append(batch)
         batch.in_flight = True
         batch.attempts += 1
 
-    def _number(self, state: _Partition, batch: Batch) -> None:
+    def _assign_sequence(self, state: _Partition, batch: Batch) -> None:
         if not state.unacked and state.producer != self._producer:
             # Another partition bumped the epoch. This one can switch safely now that it has no unacked batch.
-            state.producer, state.next_sequence, state.is_known = self._producer, 0, False
+            state.producer, state.next_sequence, state.has_acked_batch = self._producer, 0, False
         assert state.producer is not None
         batch.number_as(state.producer, state.next_sequence)
-        state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_END
+        state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_MODULUS
 
     def _renumber_later(self, state: _Partition) -> None:
         state.has_gap = False
@@ -408,16 +408,16 @@ class Accumulator:
         if state.producer == self._producer and self._producer is not None:
             # The producer may bump its own epoch without a request. When the epochs run out, it needs a new producer
             # id.
-            raised = self._producer._replace(epoch=self._producer.epoch + 1)
-            self._producer = raised if raised.epoch <= _EPOCH_MAX else None
+            bumped = self._producer._replace(epoch=self._producer.epoch + 1)
+            self._producer = bumped if bumped.epoch <= _EPOCH_MAX else None
 
     def _renumber(self, state: _Partition) -> None:
         assert self._producer is not None
-        state.must_renumber = state.is_known = False
+        state.must_renumber = state.has_acked_batch = False
         state.producer, state.next_sequence = self._producer, 0
         for batch in state.unacked:
             batch.number_as(self._producer, state.next_sequence)
-            state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_END
+            state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_MODULUS
 
     def _drop(self, batch: Batch) -> bool:
         """Drop the batch. Always returns True."""

@@ -17,7 +17,7 @@ _SEED: Final = 0x9747B28C
 _MULTIPLIER: Final = 0x5BD1E995
 _ROTATION: Final = 24
 _MASK: Final = 0xFFFFFFFF
-_POSITIVE: Final = 0x7FFFFFFF
+_SIGN_BIT_MASK: Final = 0x7FFFFFFF
 _WORD: Final = Struct("<I")
 
 
@@ -39,7 +39,7 @@ def murmur2(data: bytes) -> int:
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
     """Return the partition for `key`, from 0 to `partition_count` - 1."""
-    return (murmur2(key) & _POSITIVE) % partition_count
+    return (murmur2(key) & _SIGN_BIT_MASK) % partition_count
 
 
 class StickyPartition:
@@ -50,13 +50,13 @@ class StickyPartition:
         self._size_bytes = size_bytes
         self._rng = rng
         self._current = -1
-        self._got_bytes = 0
+        self._assigned_bytes = 0
 
     def choose(self, available: Sequence[int], size_bytes: int) -> int:
         """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`."""
-        if self._current < 0 or self._got_bytes >= self._size_bytes or self._current not in available:
+        if self._current < 0 or self._assigned_bytes >= self._size_bytes or self._current not in available:
             others = [partition for partition in available if partition != self._current] or available
             self._current = others[self._rng.randint(0, len(others) - 1)]
-            self._got_bytes = 0
-        self._got_bytes += size_bytes
+            self._assigned_bytes = 0
+        self._assigned_bytes += size_bytes
         return self._current

@@ -7,7 +7,7 @@ With a transactional id, every record belongs to a transaction. `Transactions` d
 `TransactionSession` sends the requests to the coordinator.
 
 Source: KIP-98 (idempotence, transactions), KIP-91 (delivery timeout), KIP-480 and KIP-794 (records without a key),
-KIP-951 (hints).
+KIP-951 (leader hints).
 """
 
 import asyncio
@@ -50,7 +50,7 @@ _VERSION_WITH_NAMES: Final = 12
 #: The last version of Produce that does not add partitions to transactions (KIP-890).
 _VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
 #: Minimum time that `close` allows for aborting an open transaction, which blocks read_committed consumers.
-_CLOSE_ABORT_MS: Final = 5000
+_CLOSE_ABORT_TIMEOUT_MS: Final = 5000
 _NO_OFFSET: Final = -1
 
 HeaderPairs = Iterable[tuple[str, bytes | None]]
@@ -85,7 +85,7 @@ class Counters:
 OnDelivery = Callable[[RecordMetadata | None, KafkaError | None], None]
 
 
-class _Written(NamedTuple):
+class _BatchAck(NamedTuple):
     """The leader's acknowledgement of a batch."""
 
     base_offset: int
@@ -98,14 +98,14 @@ class Delivery:
     Awaiting raises the record's error. If the delivery is never awaited, a failure only shows in `Producer.counters`.
     """
 
-    __slots__ = ("_outcome", "_partition", "_place", "_timestamp")
+    __slots__ = ("_outcome", "_partition", "_record_index", "_timestamp")
 
     def __init__(
-        self, outcome: "asyncio.Future[_Written]", partition: TopicPartition, place: int, timestamp: int
+        self, outcome: "asyncio.Future[_BatchAck]", partition: TopicPartition, place: int, timestamp: int
     ) -> None:
         self._outcome = outcome
         self._partition = partition
-        self._place = place
+        self._record_index = place
         self._timestamp = timestamp
 
     def done(self) -> bool:
@@ -119,7 +119,7 @@ class Delivery:
         # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
         return self._metadata((yield from await_shared(self._outcome).__await__()))
 
-    def _run_callback(self, callback: OnDelivery, outcome: "asyncio.Future[_Written]") -> None:
+    def _run_callback(self, callback: OnDelivery, outcome: "asyncio.Future[_BatchAck]") -> None:
         error = outcome.exception()
         if error is None:
             callback(self._metadata(outcome.result()), None)
@@ -127,13 +127,13 @@ class Delivery:
             assert isinstance(error, KafkaError), error
             callback(None, error)
 
-    def _metadata(self, written: _Written) -> RecordMetadata:
-        offset = written.base_offset
+    def _metadata(self, ack: _BatchAck) -> RecordMetadata:
+        offset = ack.base_offset
         return RecordMetadata(
             self._partition.topic,
             self._partition.partition,
-            offset if offset == _NO_OFFSET else offset + self._place,
-            self._timestamp if written.log_append_time < 0 else written.log_append_time,
+            offset if offset == _NO_OFFSET else offset + self._record_index,
+            self._timestamp if ack.log_append_time < 0 else ack.log_append_time,
         )
 
 
@@ -178,7 +178,7 @@ class Producer:
                 lambda: self._accumulator.is_empty,
                 self._wake_up,
             )
-        self._outcomes: dict[int, asyncio.Future[_Written]] = {}
+        self._outcomes: dict[int, asyncio.Future[_BatchAck]] = {}
         self._sticky: dict[str, StickyPartition] = {}
         self._buffer_waiters: deque[asyncio.Future[None]] = deque()
         self._in_flight: dict[int, int] = {}
@@ -241,7 +241,7 @@ class Producer:
                     f"the record takes up to {size_bytes} bytes, max.request.size is {self._config.max_request_size}",
                 )
             metadata = self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
-            target = TopicPartition(topic, self._choose(metadata, key, partition, size_bytes))
+            target = TopicPartition(topic, self._choose_partition(metadata, key, partition, size_bytes))
             if self._buffer_waiters or not self._accumulator.has_room(size_bytes):
                 await self._wait_for_buffer(size_bytes)
             if transactions is not None:
@@ -255,7 +255,7 @@ class Producer:
         self.counters.pending += 1
         if appended.is_new:
             self._outcomes[appended.batch.number] = asyncio.get_running_loop().create_future()
-        delivery = Delivery(self._outcomes[appended.batch.number], target, appended.place, timestamp)
+        delivery = Delivery(self._outcomes[appended.batch.number], target, appended.record_index, timestamp)
         if on_delivery is not None:
             delivery.add_done_callback(on_delivery)
         if appended.is_new or appended.is_full:
@@ -322,7 +322,7 @@ class Producer:
         try:
             yield
         except BaseException:
-            await self._abort_quietly()
+            await self._abort_ignoring_errors()
             raise
         if transactions.phase is Phase.IDLE:
             # The block has already committed or aborted.
@@ -331,7 +331,7 @@ class Producer:
             await self.commit()
         except BaseException as error:
             if transactions.can_abort:
-                await self._abort_quietly()
+                await self._abort_ignoring_errors()
                 if isinstance(error, KafkaError) and not isinstance(error, AbortableError):
                     raise AbortableError.because(error, self._config.transactional_id) from error
             raise
@@ -375,7 +375,7 @@ class Producer:
                 deadline, "the group's coordinator does not have the offsets yet", "abort, and try again"
             )
             if not pending.is_done:
-                _check_same(transactions, number)
+                _check_still_open(transactions, number)
 
     async def commit(self, *, timeout_ms: int | None = None) -> None:
         """Flush and commit the transaction. Waits up to `timeout_ms` (default: max.block.ms).
@@ -401,7 +401,7 @@ class Producer:
         self._wake.set()
         await self._require_session().abort(self._deadline(timeout_ms))
 
-    async def _abort_quietly(self) -> None:
+    async def _abort_ignoring_errors(self) -> None:
         try:
             if self._require_transactions().can_abort:
                 await self.abort()
@@ -412,7 +412,7 @@ class Producer:
     def _add_to_transaction(self, partition: TopicPartition, number: int) -> None:
         """Add a partition to transaction `number`. Raises KafkaError if that transaction has ended meanwhile."""
         transactions = self._require_transactions()
-        _check_same(transactions, number)
+        _check_still_open(transactions, number)
         if not transactions.may_send(partition):
             transactions.enlist(partition)
             self._require_session().wake()
@@ -420,7 +420,9 @@ class Producer:
     def _require_transactions(self) -> Transactions:
         assert not self._closed, "the producer is closed"
         if self._transactions is None:
-            raise ConfigError("transactions need transactional.id: a name for this producer that outlives restarts")
+            raise ConfigError(
+                "transactions need transactional.id: a name for this producer that is stable across restarts"
+            )
         return self._transactions
 
     def _require_session(self) -> TransactionSession:
@@ -435,7 +437,7 @@ class Producer:
         transactions = self._transactions
         if transactions is None or transactions.phase is Phase.IDLE or transactions.fatal is not None:
             return
-        wait_ms = max(_CLOSE_ABORT_MS, timeout_ms or 0) if timeout_ms is not None else None
+        wait_ms = max(_CLOSE_ABORT_TIMEOUT_MS, timeout_ms or 0) if timeout_ms is not None else None
         try:
             if transactions.can_abort:
                 await self.abort(timeout_ms=wait_ms)
@@ -468,27 +470,27 @@ class Producer:
             await asyncio.gather(*tasks, return_exceptions=True)
             if self._session is not None:
                 await self._session.stop()
-            self._fail_all(timed_out("producer", "it was closed before the broker acknowledged the record"))
+            self._fail_all(timed_out("producer", "the producer was closed before the broker acknowledged the record"))
             await self._cluster.close()
 
     # Accepting records.
 
     async def _wait_for_topic(self, topic: str) -> TopicMetadata:
         """Wait for a topic's metadata. Concurrent callers share one lookup and resume in arrival order."""
-        waiting = self._metadata_lookups.get(topic)
-        if waiting is None:
+        lookup = self._metadata_lookups.get(topic)
+        if lookup is None:
             deadline = self._cluster.deadline(self._config.max_block_ms)
-            waiting = asyncio.get_running_loop().create_task(
+            lookup = asyncio.get_running_loop().create_task(
                 self._cluster.wait_for_topic(topic, deadline), name=f"metadata of {topic}"
             )
-            self._metadata_lookups[topic] = waiting
-            waiting.add_done_callback(lambda _: self._metadata_lookups.pop(topic))
-        return await await_shared(waiting)
+            self._metadata_lookups[topic] = lookup
+            lookup.add_done_callback(lambda _: self._metadata_lookups.pop(topic))
+        return await await_shared(lookup)
 
-    def _choose(self, topic: TopicMetadata, key: bytes | None, partition: int | None, size_bytes: int) -> int:
+    def _choose_partition(self, topic: TopicMetadata, key: bytes | None, partition: int | None, size_bytes: int) -> int:
         if partition is None and self._partitioner is not None:
-            led = [number for number, each in topic.partitions.items() if each.leader_id >= 0]
-            partition = self._partitioner(topic.name, key, list(topic.partitions), led)
+            available = [number for number, each in topic.partitions.items() if each.leader_id >= 0]
+            partition = self._partitioner(topic.name, key, list(topic.partitions), available)
         if partition is not None:
             if partition not in topic.partitions:
                 raise failure(
@@ -502,8 +504,8 @@ class Producer:
         sticky = self._sticky.get(topic.name)
         if sticky is None:
             sticky = self._sticky[topic.name] = StickyPartition(max(1, self._config.batch_size), self._cluster.rng)
-        led = [number for number, partition in topic.partitions.items() if partition.leader_id >= 0]
-        return sticky.choose(led or list(topic.partitions), size_bytes)
+        available = [number for number, partition in topic.partitions.items() if partition.leader_id >= 0]
+        return sticky.choose(available or list(topic.partitions), size_bytes)
 
     async def _wait_for_buffer(self, size_bytes: int) -> None:
         """Wait for buffer space. Waiters are served in arrival order."""
@@ -522,7 +524,7 @@ class Producer:
         except TimeoutError:
             raise timed_out(
                 "buffer.memory",
-                f"no room for a record of {size_bytes} bytes within {self._config.max_block_ms} ms",
+                f"no buffer space for a record of {size_bytes} bytes within {self._config.max_block_ms} ms",
                 "send more slowly, raise buffer.memory, or check why the brokers do not keep up",
             ) from None
         finally:
@@ -544,14 +546,16 @@ class Producer:
 
     def _on_sender_done(self, sender: "asyncio.Task[None]") -> None:
         if not sender.cancelled() and sender.exception() is not None:
-            self._fail_all(failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"it failed: {sender.exception()!r}"))
+            self._fail_all(
+                failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {sender.exception()!r}")
+            )
 
     async def _run(self) -> None:
         while True:
             self._wake.clear()
             now_ms = self._clock.now_ms()
             for batch in self._accumulator.expire(now_ms):
-                self._give_up(batch, self._expired(batch))
+                self._fail_and_report(batch, self._expiry_error(batch))
             if self._transactions is not None:
                 self._fail_uncommittable(self._transactions)
             self._send_ready(now_ms)
@@ -575,7 +579,7 @@ class Producer:
                 continue
             leader = self._cluster.metadata.leader(partition)
             if leader is None:
-                self._last_error = self._leaderless(partition)
+                self._last_error = self._no_leader_error(partition)
                 self._cluster.request_refresh()
             else:
                 by_leader.setdefault(leader.node_id, []).append(partition)
@@ -605,7 +609,7 @@ class Producer:
                 if self._config.acks == 0:
                     connection.tell(request, version_max=version_max)
                     for batch in batches:
-                        self._acknowledge(batch, _Written(_NO_OFFSET, -1))
+                        self._acknowledge(batch, _BatchAck(_NO_OFFSET, -1))
                     continue
                 future = connection.start(request, timeout_ms=timeout_ms, version_max=version_max)
             except KafkaError as error:
@@ -666,13 +670,13 @@ class Producer:
     def _on_auth_failed(self, node_id: int, error: AuthenticationError) -> None:
         """Fail the waiting batches for a leader with which authentication failed, as retries would not help."""
         metadata = self._cluster.metadata
-        led = [
+        affected = [
             partition
             for partition in self._accumulator.partitions
             if (leader := metadata.leader(partition)) is not None and leader.node_id == node_id
         ]
-        for batch in self._accumulator.give_up_waiting(led):
-            self._give_up(batch, error)
+        for batch in self._accumulator.give_up_waiting(affected):
+            self._fail_and_report(batch, error)
 
     def _request_producer_id(self) -> None:
         if self._producer_id_task is None and not self._accumulator.is_empty:
@@ -724,41 +728,43 @@ class Producer:
             # If the topic was recreated meanwhile, its old id no longer maps to a name. The batch is then retried.
             result = results.get((batch.partition.topic, batch.partition.partition))
             if result is None:
-                self._on_batch_failed(batch, failure(ErrorCode.UNKNOWN_TOPIC_ID, _subject(batch)), hinted=False)
+                self._on_batch_failed(
+                    batch, failure(ErrorCode.UNKNOWN_TOPIC_ID, _subject(batch)), has_leader_hint=False
+                )
             elif result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
-                self._acknowledge(batch, _Written(result.base_offset, result.log_append_time_ms))
+                self._acknowledge(batch, _BatchAck(result.base_offset, result.log_append_time_ms))
             else:
-                hinted = self._cluster.metadata.apply_hint(
+                has_leader_hint = self._cluster.metadata.apply_hint(
                     batch.partition, result.current_leader, response.node_endpoints
                 )
-                self._on_batch_failed(batch, _batch_error(batch, result), hinted=hinted)
+                self._on_batch_failed(batch, _batch_error(batch, result), has_leader_hint=has_leader_hint)
 
     def _on_request_failed(self, batches: list[Batch], error: KafkaError) -> None:
         """Handle a request that got no response. Its batches may or may not have been written."""
         for batch in batches:
-            self._on_batch_failed(batch, error, hinted=False)
+            self._on_batch_failed(batch, error, has_leader_hint=False)
 
-    def _on_batch_failed(self, batch: Batch, error: KafkaError, *, hinted: bool) -> None:
+    def _on_batch_failed(self, batch: Batch, error: KafkaError, *, has_leader_hint: bool) -> None:
         batch.last_error = self._last_error = error
-        if error.code in STALE_METADATA and not hinted:
+        if error.code in STALE_METADATA and not has_leader_hint:
             self._cluster.request_refresh()
         now_ms = self._clock.now_ms()
         delay_ms = 0.0
-        if not hinted:
+        if not has_leader_hint:
             config, jitter = self._config, self._cluster.rng.random()
             delay_ms = pause_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, jitter)
         if error.code is ErrorCode.CONCURRENT_TRANSACTIONS:
             delay_ms = min(delay_ms, COMPLETING_MS)
         if not self._accumulator.on_failed(batch, error.code, now_ms, now_ms + round(delay_ms)):
-            self._give_up(batch, error)
+            self._fail_and_report(batch, error)
         self._wake.set()
 
-    def _acknowledge(self, batch: Batch, written: _Written) -> None:
+    def _acknowledge(self, batch: Batch, ack: _BatchAck) -> None:
         self._accumulator.on_acknowledged(batch)
         self._last_error = None
         outcome = self._outcomes.pop(batch.number, None)
         if outcome is not None and not outcome.done():
-            outcome.set_result(written)
+            outcome.set_result(ack)
             self.counters.pending -= batch.record_count
             self.counters.acknowledged += batch.record_count
         self._wake_next_waiter()
@@ -782,7 +788,7 @@ class Producer:
             for batch in self._accumulator.give_up_unsent():
                 self._fail(batch, error)
 
-    def _give_up(self, batch: Batch, error: KafkaError) -> None:
+    def _fail_and_report(self, batch: Batch, error: KafkaError) -> None:
         """Fail a batch and report the failure to the open transaction, if any."""
         if self._transactions is not None and self._session is not None:
             self._transactions.on_records_failed(error, were_sent=batch.attempts > 0)
@@ -805,29 +811,29 @@ class Producer:
         for batch in self._accumulator.give_up_all():
             self._fail(batch, error)
 
-    def _expired(self, batch: Batch) -> ClientError:
-        tried = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"
-        message = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {tried}"
+    def _expiry_error(self, batch: Batch) -> ClientError:
+        attempts_text = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"
+        message = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {attempts_text}"
         cause = batch.last_error
         if self._cluster.metadata.leader(batch.partition) is None:
-            cause = self._leaderless(batch.partition)
+            cause = self._no_leader_error(batch.partition)
         if not isinstance(cause, ClientError):
-            return timed_out(_subject(batch), message, "look at the health of the partition's leader")
+            return timed_out(_subject(batch), message, "check the health of the partition's leader")
         error = timed_out(_subject(batch), f"{message}: {cause.code.name}, {cause.message}", cause.advice)
         error.__cause__ = cause
         return error
 
-    def _leaderless(self, partition: TopicPartition) -> ClientError:
+    def _no_leader_error(self, partition: TopicPartition) -> ClientError:
         """Return the error that explains why a partition has no known leader."""
         code = self._cluster.metadata.errors.get(partition.topic, ErrorCode.LEADER_NOT_AVAILABLE)
         return failure(code, f"{partition.topic}/{partition.partition}")
 
 
-def _check_same(transactions: Transactions, number: int) -> None:
+def _check_still_open(transactions: Transactions, number: int) -> None:
     """Raise KafkaError if transaction `number` is no longer open or cannot be committed."""
     transactions.check_open()
     if transactions.number != number:
-        raise failure(ErrorCode.INVALID_TXN_STATE, detail="the transaction was ended before this was part of it")
+        raise failure(ErrorCode.INVALID_TXN_STATE, detail="the transaction ended while this call was waiting")
 
 
 def _subject(batch: Batch) -> str:

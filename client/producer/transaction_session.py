@@ -55,7 +55,7 @@ class TransactionSession:
     async def begin(self, deadline: Deadline) -> None:
         """Open a transaction, waiting until that is possible. Raises KafkaError."""
         while not self._transactions.begin(self._cluster.feature(_FEATURE)):
-            await self.change(deadline, "no transaction could be begun", "try again")
+            await self.change(deadline, "could not begin a transaction", "try again")
 
     async def commit(self, deadline: Deadline) -> None:
         """Commit the transaction and wait for the result. Raises KafkaError."""
@@ -66,7 +66,7 @@ class TransactionSession:
             error = transactions.fatal or transactions.broken
             if error is not None:
                 raise error
-            reason = "it is not known yet whether the transaction is committed"
+            reason = "the outcome of the commit is still unknown"
             await self.change(deadline, reason, "call commit() again, which continues the same commit")
         transactions.on_committed_told(number)
 
@@ -78,7 +78,7 @@ class TransactionSession:
         while transactions.number == number and transactions.phase is not Phase.IDLE:
             if transactions.fatal is not None:
                 raise transactions.fatal
-            await self.change(deadline, "the transaction is not aborted yet", "call begin(), which waits for that")
+            await self.change(deadline, "the transaction is not aborted yet", "call begin(), which waits for the abort")
 
     async def change(self, deadline: Deadline, reason: str, advice: str) -> None:
         """Wait for the next state change. At the deadline, raises ClientError(REQUEST_TIMED_OUT) with `reason`."""
@@ -90,11 +90,15 @@ class TransactionSession:
             async with asyncio.timeout(deadline.remaining_ms() / 1000):
                 await changed.wait()
         except TimeoutError:
-            trouble = self._transactions.trouble
-            cause = f": {trouble.code.name}, {trouble.message}" if trouble is not None else ""
+            last_retriable_error = self._transactions.last_retriable_error
+            cause = (
+                f": {last_retriable_error.code.name}, {last_retriable_error.message}"
+                if last_retriable_error is not None
+                else ""
+            )
             raise timed_out(
                 self._transactional_id, f"{reason} after {deadline.timeout_ms} ms{cause}", advice
-            ) from trouble
+            ) from last_retriable_error
         if self._crash is not None:
             raise self._crash
 

@@ -72,10 +72,10 @@ class Phase(Enum):
 class _Severity(IntEnum):
     """The class of an error, in order of increasing severity."""
 
-    FINE = auto()
-    TRY_AGAIN = auto()
+    NONE = auto()
+    RETRIABLE = auto()
     #: The coordinator has moved.
-    TRY_ELSEWHERE = auto()
+    COORDINATOR_MOVED = auto()
     ABORTABLE = auto()
     #: The coordinator does not know this producer. There is nothing to abort, and a new producer id is needed.
     UNKNOWN_PRODUCER = auto()
@@ -103,7 +103,7 @@ class OffsetsToSend:
     all.
     """
 
-    __slots__ = ("group", "has_joined", "is_done", "offsets")
+    __slots__ = ("group", "is_done", "is_group_added", "offsets")
 
     def __init__(self, group: Identity, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
         self.group = group
@@ -140,7 +140,7 @@ class Transactions:
         #: The error that prevents the open transaction from committing.
         self.broken: AbortableError | None = None
         #: The latest retriable error. A successful request clears it.
-        self.trouble: KafkaError | None = None
+        self.last_retriable_error: KafkaError | None = None
         #: The number of the latest transaction that was committed.
         self.committed = 0
         #: True if the application has requested a commit and has not received the outcome yet.
@@ -157,10 +157,10 @@ class Transactions:
         self._offsets: deque[OffsetsToSend] = deque()
         self._in_flight: TransactionRequest | None = None
         #: A protocol version 1 request that got no response and may have started the transaction.
-        self._unsure_start: TransactionRequest | None = None
+        self._unconfirmed_add: TransactionRequest | None = None
         #: Whether EndTxn was sent, and whether an attempt may have succeeded without a response.
         self._end_was_sent = False
-        self._end_is_unsure = False
+        self._end_outcome_unknown = False
         self._not_before_ms = 0
 
     # Calls from the application.
@@ -173,7 +173,7 @@ class Transactions:
         """
         self._raise_fatal()
         if self.phase is Phase.OPEN:
-            raise self._state_error("a transaction is open already", "commit or abort it first")
+            raise self._state_error("a transaction is already open", "commit or abort it first")
         if self.phase is Phase.COMMITTING or self._outcome_unreported:
             # Even if the commit has finished: an application that missed the outcome might repeat the work.
             raise self._state_error(
@@ -317,25 +317,25 @@ class Transactions:
     def _next(self, is_drained: bool) -> TransactionRequest | None:
         if self.phase is Phase.IDLE:
             return self._init_producer_id() if self._needs_init else None
-        is_good = self.phase is not Phase.ABORTING and self.broken is None
-        if is_good and self._to_add:
+        can_commit = self.phase is not Phase.ABORTING and self.broken is None
+        if can_commit and self._to_add:
             return self._add_partitions()
-        if is_good and self._offsets:
+        if can_commit and self._offsets:
             first = self._offsets[0]
             implicit = self.version >= IMPLICIT_JOINING
             self._has_started = self._has_started or implicit
             return self._commit_offsets(first) if implicit or first.has_joined else self._add_group(first)
-        if not is_drained or (self.phase is Phase.COMMITTING and not is_good) or self.phase is Phase.OPEN:
+        if not is_drained or (self.phase is Phase.COMMITTING and not can_commit) or self.phase is Phase.OPEN:
             return None
         if self._is_unknown_producer:
             self._finish()
-        elif not self._has_started and self._unsure_start is not None:
+        elif not self._has_started and self._unconfirmed_add is not None:
             # EndTxn is required if the transaction started and rejected if it did not. Resend to remove the doubt.
-            return self._unsure_start
+            return self._unconfirmed_add
         elif not self._has_started:
             self._finish()
         else:
-            producer = self._known_producer()
+            producer = self._require_producer()
             return EndTxnRequest(
                 transactional_id=self._settings.transactional_id,
                 producer_id=producer.producer_id,
@@ -354,7 +354,7 @@ class Transactions:
         return request
 
     def _add_partitions(self) -> AddPartitionsToTxnRequest:
-        producer = self._known_producer()
+        producer = self._require_producer()
         return AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self._settings.transactional_id,
             v3_and_below_producer_id=producer.producer_id,
@@ -365,7 +365,7 @@ class Transactions:
         )
 
     def _add_group(self, pending: OffsetsToSend) -> AddOffsetsToTxnRequest:
-        producer = self._known_producer()
+        producer = self._require_producer()
         return AddOffsetsToTxnRequest(
             transactional_id=self._settings.transactional_id,
             producer_id=producer.producer_id,
@@ -374,7 +374,7 @@ class Transactions:
         )
 
     def _commit_offsets(self, pending: OffsetsToSend) -> TxnOffsetCommitRequest:
-        producer = self._known_producer()
+        producer = self._require_producer()
         return TxnOffsetCommitRequest(
             transactional_id=self._settings.transactional_id,
             group_id=pending.group.group_id,
@@ -415,17 +415,17 @@ class Transactions:
             self._track_unknown_outcome(request, answer, worst, severity)
         if isinstance(answer, TxnOffsetCommitResponse):
             self._on_offsets(answer)
-        if severity is _Severity.FINE:
-            self.trouble = None
+        if severity is _Severity.NONE:
+            self.last_retriable_error = None
             self._on_success(request, answer)
             return False
         error = answer if isinstance(answer, KafkaError) else failure(worst, self._subject(request))
-        if severity <= _Severity.TRY_ELSEWHERE:
-            self.trouble = error
-            is_short = worst is ErrorCode.CONCURRENT_TRANSACTIONS
+        if severity <= _Severity.COORDINATOR_MOVED:
+            self.last_retriable_error = error
+            is_concurrent = worst is ErrorCode.CONCURRENT_TRANSACTIONS
             backoff_ms = self._settings.retry_backoff_ms
-            self._not_before_ms = now_ms + (min(COMPLETING_MS, backoff_ms) if is_short else backoff_ms)
-            return severity is _Severity.TRY_ELSEWHERE
+            self._not_before_ms = now_ms + (min(COMPLETING_MS, backoff_ms) if is_concurrent else backoff_ms)
+            return severity is _Severity.COORDINATOR_MOVED
         if severity is _Severity.FATAL or self._is_fatal_for(request, severity):
             self._fail(error)
             return False
@@ -438,24 +438,26 @@ class Transactions:
         self, request: TransactionRequest, response: Response | KafkaError, code: ErrorCode, severity: _Severity
     ) -> None:
         """Track requests that may have taken effect although the response was lost or the coordinator moved."""
-        no_response = severity is _Severity.TRY_ELSEWHERE or (
-            isinstance(response, KafkaError) and severity is _Severity.TRY_AGAIN
+        no_response = severity is _Severity.COORDINATOR_MOVED or (
+            isinstance(response, KafkaError) and severity is _Severity.RETRIABLE
         )
         if isinstance(request, EndTxnRequest):
             self._end_was_sent = True
-            self._end_is_unsure = self._end_is_unsure or no_response or code is ErrorCode.UNKNOWN_SERVER_ERROR
+            self._end_outcome_unknown = (
+                self._end_outcome_unknown or no_response or code is ErrorCode.UNKNOWN_SERVER_ERROR
+            )
         elif isinstance(request, AddPartitionsToTxnRequest | AddOffsetsToTxnRequest):
             if no_response:
-                self._unsure_start = request
-            elif severity is not _Severity.TRY_AGAIN:
-                self._unsure_start = None
+                self._unconfirmed_add = request
+            elif severity is not _Severity.RETRIABLE:
+                self._unconfirmed_add = None
 
     def _is_fatal_for(self, request: TransactionRequest, severity: _Severity) -> bool:
         """Return whether a normally abortable error is fatal for this request."""
         if not isinstance(request, EndTxnRequest):
             return False
         # A rejection after an unknown outcome proves nothing: the earlier attempt may have committed.
-        return self._end_is_unsure if self.phase is Phase.COMMITTING else severity is _Severity.ABORTABLE
+        return self._end_outcome_unknown if self.phase is Phase.COMMITTING else severity is _Severity.ABORTABLE
 
     def _on_success(self, request: TransactionRequest, response: Response | KafkaError) -> None:
         match response:
@@ -509,8 +511,8 @@ class Transactions:
         self.broken = None
         # Request a new epoch right away, so that the next transaction does not have to wait for it.
         self._needs_init = self._needs_new_epoch
-        self._is_unknown_producer = self._has_started = self._end_was_sent = self._end_is_unsure = False
-        self._unsure_start = None
+        self._is_unknown_producer = self._has_started = self._end_was_sent = self._end_outcome_unknown = False
+        self._unconfirmed_add = None
         self._added.clear()
         self._to_add.clear()
         self._offsets.clear()
@@ -526,7 +528,7 @@ class Transactions:
         if error.code in _FENCED:
             error = failure(ErrorCode.PRODUCER_FENCED)
         fatal = FatalError.because(error, self._settings.transactional_id)
-        if self.phase is Phase.COMMITTING and self._end_is_unsure:
+        if self.phase is Phase.COMMITTING and self._end_outcome_unknown:
             fatal = FatalError(
                 fatal.code,
                 f"{fatal.message}; an earlier commit attempt got no response, so it may have succeeded",
@@ -542,7 +544,7 @@ class Transactions:
     def _state_error(self, reason: str, advice: str) -> ClientError:
         return ClientError(ErrorCode.INVALID_TXN_STATE, reason, subject=self._settings.transactional_id, advice=advice)
 
-    def _known_producer(self) -> ProducerId:
+    def _require_producer(self) -> ProducerId:
         assert self.producer is not None
         return self.producer
 
@@ -581,11 +583,11 @@ def _codes(request: TransactionRequest, response: Response | KafkaError) -> list
 
 def _severity(request: TransactionRequest, code: ErrorCode) -> _Severity:
     if code is ErrorCode.NONE:
-        return _Severity.FINE
+        return _Severity.NONE
     if code in COORDINATOR_GONE:
-        return _Severity.TRY_ELSEWHERE
+        return _Severity.COORDINATOR_MOVED
     if code.retriable:
-        return _Severity.TRY_AGAIN
+        return _Severity.RETRIABLE
     if code in _FENCED or code in _FATAL or isinstance(request, InitProducerIdRequest):
         return _Severity.FATAL
     if code in _UNKNOWN_PRODUCER:

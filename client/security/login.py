@@ -87,9 +87,13 @@ def _handshake_error(code: int, mechanism: str, offered: list[str], subject: str
     error = failure(code)
     reason, advice = error.message, error.advice
     if error.code is ErrorCode.UNSUPPORTED_SASL_MECHANISM:
-        ours = [name for name in offered if name in MECHANISMS]
-        reason = f"it does not take {mechanism}, only {', '.join(offered) or 'nothing'}"
-        advice = f"set sasl.mechanism={ours[0]}" if ours else "ask its administrator for a mechanism that both know"
+        supported = [name for name in offered if name in MECHANISMS]
+        reason = f"the broker does not support {mechanism}, only {', '.join(offered) or 'nothing'}"
+        advice = (
+            f"set sasl.mechanism={supported[0]}"
+            if supported
+            else "ask the administrator to enable a supported mechanism"
+        )
     elif error.code is ErrorCode.ILLEGAL_SASL_STATE:
         return nobody_logs_in(subject)
     return AuthenticationError(error.code, reason, subject=subject, advice=advice)
@@ -146,15 +150,15 @@ def credentials_of(config: SecurityConfig, timeout_ms: int, clock: Clock) -> Cre
     options = _jaas_options(config.sasl_jaas_config)
     mechanism = config.sasl_mechanism
     if not mechanism:
-        raise ConfigError(f"sasl.mechanism is missing: it takes one of {', '.join(MECHANISMS)}")
+        raise ConfigError(f"sasl.mechanism is missing: expected one of {', '.join(MECHANISMS)}")
     if mechanism == "OAUTHBEARER":
         return TokenCredentials(_token_source(config, options, timeout_ms, clock), _extensions(config, options))
     # The dedicated keys take precedence over the options in sasl.jaas.config.
     username = config.sasl_username or options.get("username", "")
     password = config.sasl_password or options.get("password", "")
     if not username or not password:
-        lacks = "sasl.username" if not username else "sasl.password"
-        raise ConfigError(f"sasl.mechanism={mechanism} needs {lacks}, or sasl.jaas.config with the same")
+        missing_key = "sasl.username" if not username else "sasl.password"
+        raise ConfigError(f"sasl.mechanism={mechanism} needs {missing_key}, or the equivalent in sasl.jaas.config")
     if "\0" in username + password:
         raise ConfigError("sasl.username and sasl.password cannot hold a null character")
     is_token = options.get("tokenauth", "").lower() == "true" and not config.sasl_username
@@ -199,10 +203,12 @@ def _token_source(config: SecurityConfig, options: Mapping[str, str], timeout_ms
 
 
 def _extensions(config: SecurityConfig, options: Mapping[str, str]) -> dict[str, str]:
-    found = {name.removeprefix(_EXTENSION): value for name, value in options.items() if name.startswith(_EXTENSION)}
+    extensions = {
+        name.removeprefix(_EXTENSION): value for name, value in options.items() if name.startswith(_EXTENSION)
+    }
     for text in config.sasl_oauthbearer_extensions:
         name, equals, value = text.partition("=")
         if not equals:
             raise ConfigError(f"sasl.oauthbearer.extensions: {text!r} is not name=value")
-        found[name] = value
-    return found
+        extensions[name] = value
+    return extensions

@@ -54,11 +54,11 @@ class BearerExchange:
 
     def __init__(self, token: str, extensions: Mapping[str, str]) -> None:
         if not _TOKEN.fullmatch(token):
-            raise ValueError("it has characters other than A-Z a-z 0-9 - . _ ~ + /")
+            raise ValueError("the token has characters other than A-Z a-z 0-9 - . _ ~ + /")
         fields = [("auth", f"Bearer {token}"), *extensions.items()]
         for name, value in fields[1:]:
             if name == "auth" or not _EXTENSION_NAME.fullmatch(name) or not _EXTENSION_VALUE.fullmatch(value):
-                raise ValueError(f"its extension {name!r} has a name or a value that cannot be sent")
+                raise ValueError(f"the extension {name!r} has an invalid name or value")
         self.first = "\1".join(("n,,", *(f"{name}={value}" for name, value in fields), "", "")).encode()
 
     def reply(self, challenge: bytes) -> bytes | None:
@@ -74,12 +74,12 @@ class SaltedPasswords:
     def __init__(self, mechanism: ScramMechanism, password: str) -> None:
         self._mechanism = mechanism
         self._password = password
-        self._known: tuple[bytes, int, bytes] | None = None
+        self._cached: tuple[bytes, int, bytes] | None = None
 
     def salted(self, salt: bytes, iterations: int) -> bytes:
-        if self._known is None or self._known[:2] != (salt, iterations):
-            self._known = (salt, iterations, salted_password(self._mechanism, self._password, salt, iterations))
-        return self._known[2]
+        if self._cached is None or self._cached[:2] != (salt, iterations):
+            self._cached = (salt, iterations, salted_password(self._mechanism, self._password, salt, iterations))
+        return self._cached[2]
 
 
 @dataclass(slots=True)
@@ -99,7 +99,7 @@ class ScramExchange:
     _signature: bytes | None = field(init=False, repr=False, default=None)
 
     def __post_init__(self) -> None:
-        self.first = b"n,," + self._first_bare()
+        self.first = b"n,," + self._client_first_bare()
 
     def reply(self, challenge: bytes) -> bytes | None:
         if self._signature is not None:
@@ -108,36 +108,36 @@ class ScramExchange:
         values = _attributes(challenge, "rsi")
         nonce, salt, iterations = values["r"], _base64(values["s"], "salt"), values["i"]
         if not nonce.startswith(self.nonce) or nonce == self.nonce:
-            raise ExchangeFailed("its nonce does not match ours")
+            raise ExchangeFailed("the broker's nonce does not match the client's")
         if not salt or not _NUMBER.fullmatch(iterations):
-            raise ExchangeFailed("its salt or iteration count is invalid")
+            raise ExchangeFailed("the broker's salt or iteration count is invalid")
         if not ITERATIONS_MIN <= int(iterations) <= ITERATIONS_ASKED_MAX:
             raise ExchangeFailed(
-                f"it wants the password hashed {iterations} times; between {ITERATIONS_MIN} and {ITERATIONS_ASKED_MAX} "
-                "times is safe and possible"
+                f"the broker requested {iterations} iterations; the allowed range is "
+                f"{ITERATIONS_MIN} to {ITERATIONS_ASKED_MAX}"
             )
-        return self._prove(challenge, nonce, self.passwords.salted(salt, int(iterations)))
+        return self._client_final_message(challenge, nonce, self.passwords.salted(salt, int(iterations)))
 
-    def _prove(self, challenge: bytes, nonce: str, salted: bytes) -> bytes:
+    def _client_final_message(self, challenge: bytes, nonce: str, salted: bytes) -> bytes:
         # "biws" is the base64 of the GS2 header "n,,", repeated so that the broker can detect tampering.
         final = f"c=biws,r={nonce}".encode()
-        auth_message = b",".join((self._first_bare(), challenge, final))
+        auth_message = b",".join((self._client_first_bare(), challenge, final))
         client_key = keyed(self.mechanism, salted, b"Client Key")
         stored_key = hashlib.new(self.mechanism.hash_name, client_key).digest()
         signature = keyed(self.mechanism, stored_key, auth_message)
-        proof = bytes(one ^ other for one, other in zip(client_key, signature, strict=True))
+        proof = bytes(key_byte ^ signature_byte for key_byte, signature_byte in zip(client_key, signature, strict=True))
         self._signature = keyed(self.mechanism, keyed(self.mechanism, salted, b"Server Key"), auth_message)
         return final + b",p=" + base64.b64encode(proof)
 
     def _check_signature(self, challenge: bytes) -> None:
         if challenge.startswith(b"e="):
-            raise ExchangeFailed(f"it says {challenge[2:].decode('utf-8', 'replace')}")
+            raise ExchangeFailed(f"the broker reported {challenge[2:].decode('utf-8', 'replace')}")
         received = _base64(_attributes(challenge, "v")["v"], "signature")
         assert self._signature is not None
         if not hmac.compare_digest(received, self._signature):
-            raise ExchangeFailed("it could not prove that it knows the password: it may be an impostor")
+            raise ExchangeFailed("the broker could not prove that it knows the password and may be an impostor")
 
-    def _first_bare(self) -> bytes:
+    def _client_first_bare(self) -> bytes:
         name = self.username.replace("=", "=3D").replace(",", "=2C")
         extension = ",tokenauth=true" if self.is_token else ""
         return f"n={name},r={self.nonce}{extension}".encode()
@@ -150,12 +150,12 @@ def _attributes(message: bytes, names: str) -> dict[str, str]:
     except UnicodeDecodeError:
         pairs = []
     if "".join(name for name, _, _ in pairs[: len(names)]) != names:
-        raise ExchangeFailed("its message is not valid SCRAM")
+        raise ExchangeFailed("the broker's message is not valid SCRAM")
     return {name: value for name, _, value in pairs[: len(names)]}
 
 
-def _base64(text: str, what: str) -> bytes:
+def _base64(text: str, field_name: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except (ValueError, binascii.Error):
-        raise ExchangeFailed(f"its {what} cannot be read") from None
+        raise ExchangeFailed(f"the broker's {field_name} is not valid base64") from None

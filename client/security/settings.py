@@ -51,7 +51,7 @@ SECURITY_KEYS: Final = {
              _SECRET),
         _key("ssl.keystore.type", "Ignored: the type is detected from the file.", choices=_STORE_TYPES,
              inert=True),
-        _key("ssl.key.location", "A file with the private key alone."),
+        _key("ssl.key.location", "A file with only the private key."),
         _key("ssl.certificate.location", "A file with the client certificate."),
         _key("ssl.key.password", "The password of an encrypted private key.", _SECRET),
         _key("ssl.endpoint.identification.algorithm", "https: the broker's certificate must match the host "
@@ -60,7 +60,7 @@ SECURITY_KEYS: Final = {
         _key("sasl.mechanism", "The SASL mechanism.", choices=MECHANISMS),
         _key("sasl.username", "The user name."),
         _key("sasl.password", "The password.", _SECRET),
-        _key("sasl.jaas.config", "JAAS form of both: CLASS required username=\"...\" password=\"...\";",
+        _key("sasl.jaas.config", "Credentials in JAAS form: CLASS required username=\"...\" password=\"...\";",
              _SECRET),
         _key("sasl.oauthbearer.token", "A token, or a function that returns one whenever it is needed.", _SECRET),
         _key("sasl.oauthbearer.token.endpoint.url", "The URL of the OAuth token endpoint; or file:///"

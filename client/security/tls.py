@@ -21,10 +21,10 @@ _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion
 #: OpenSSL's X509_V_ERR_* codes.
 _NOT_YET_VALID: Final = 9
 _EXPIRED: Final = 10
-_WRONG_NAMES: Final = (62, 64)
+_HOST_MISMATCH: Final = (62, 64)
 
-_OWN_CERTIFICATE: Final = (
-    "configure one that it trusts: ssl.keystore.location, or ssl.certificate.location and ssl.key.location"
+_CLIENT_CERTIFICATE_ADVICE: Final = (
+    "configure a trusted certificate: ssl.keystore.location, or ssl.certificate.location and ssl.key.location"
 )
 
 
@@ -33,16 +33,16 @@ class ClientTls:
 
     def __init__(self, config: SecurityConfig) -> None:
         self._config = config
-        self._seen = self._state()
+        self._loaded_state = self._file_state()
         self._context = make_context(config)
 
     def context(self) -> ssl.SSLContext:
         """Return the context for a new connection. If changed files fail to load, keep the previous context."""
-        state = self._state()
-        if state != self._seen:
+        state = self._file_state()
+        if state != self._loaded_state:
             try:
                 self._context = make_context(self._config)
-                self._seen = state
+                self._loaded_state = state
             except ConfigError:
                 # A file may be only partly written.
                 pass
@@ -52,7 +52,7 @@ class ClientTls:
         """See `explain`."""
         return explain(self._config, error, endpoint)
 
-    def _state(self) -> list[tuple[int, int, int] | None]:
+    def _file_state(self) -> list[tuple[int, int, int] | None]:
         """Return a fingerprint that changes whenever one of the files changes."""
         config = self._config
         return file_states(
@@ -70,7 +70,7 @@ def make_context(config: SecurityConfig) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     versions = sorted(_VERSIONS[name] for name in config.ssl_enabled_protocols)
     if not versions:
-        raise ConfigError("ssl.enabled.protocols is empty: it takes TLSv1.2, TLSv1.3")
+        raise ConfigError("ssl.enabled.protocols is empty: expected TLSv1.2, TLSv1.3")
     context.minimum_version, context.maximum_version = versions[0], versions[-1]
     context.check_hostname = config.ssl_endpoint_identification_algorithm == "https"
     _load_trust_store(context, config)
@@ -83,7 +83,7 @@ def make_context(config: SecurityConfig) -> ssl.SSLContext:
 def _load_trust_store(context: ssl.SSLContext, config: SecurityConfig) -> None:
     location, text = config.ssl_truststore_location, config.ssl_truststore_certificates
     if location and text:
-        raise ConfigError("ssl.truststore.location and ssl.truststore.certificates are two trust stores; give one")
+        raise ConfigError("ssl.truststore.location and ssl.truststore.certificates cannot be combined")
     if text:
         trust(context, text.encode(), "ssl.truststore.certificates")
     elif os.path.isdir(location):
@@ -105,24 +105,27 @@ def _load_key_pair(config: SecurityConfig) -> KeyPair | None:
         "ssl.keystore.key": config.ssl_keystore_key,
         "ssl.key.location": config.ssl_key_location,
     }
-    given = [name for name, value in parts.items() if value]
+    key_sources = [name for name, value in parts.items() if value]
     chain_path = config.ssl_certificate_location
-    if not given:
+    if not key_sources:
         if chain_path or config.ssl_keystore_certificate_chain:
             raise ConfigError("a certificate is given without its private key: ssl.key.location, or ssl.keystore.key")
         return None
-    if len(given) > 1:
-        raise ConfigError(f"{' and '.join(given)} are two private keys; give one")
+    if len(key_sources) > 1:
+        raise ConfigError(f"{' and '.join(key_sources)} cannot be combined")
     if store:
-        key = chain = read_file(store, given[0])
-        source = f"{given[0]}={store}"
+        key = chain = read_file(store, key_sources[0])
+        source = f"{key_sources[0]}={store}"
     else:
         if config.ssl_keystore_key:
-            key, source = config.ssl_keystore_key.encode(), given[0]
+            key, source = config.ssl_keystore_key.encode(), key_sources[0]
             if not is_pem(key):
                 raise ConfigError(f"{source} is not PEM, which begins with -----BEGIN")
         else:
-            key, source = read_file(config.ssl_key_location, given[0]), f"{given[0]}={config.ssl_key_location}"
+            key, source = (
+                read_file(config.ssl_key_location, key_sources[0]),
+                f"{key_sources[0]}={config.ssl_key_location}",
+            )
         # The certificate may be in the same file as the key.
         chain = config.ssl_keystore_certificate_chain.encode() or (
             read_file(chain_path, "ssl.certificate.location") if chain_path else key
@@ -149,11 +152,13 @@ def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpo
     if alert.startswith(("certificate", "bad certificate", "unsupported certificate", "unknown ca")):
         has_certificate = config.ssl_keystore_location or config.ssl_keystore_key or config.ssl_key_location
         message = (
-            "it does not trust this client's certificate" if has_certificate else "it requires a client certificate"
+            "the broker does not trust this client's certificate"
+            if has_certificate
+            else "the broker requires a client certificate"
         )
-        return _tls_error(endpoint, f"{message} (TLS alert: {alert})", _OWN_CERTIFICATE)
+        return _tls_error(endpoint, f"{message} (TLS alert: {alert})", _CLIENT_CERTIFICATE_ADVICE)
     if alert in ("protocol version", "handshake failure", "insufficient security"):
-        message = f"the two sides have no version of TLS or no cipher in common (TLS alert: {alert})"
+        message = f"client and broker have no TLS version or cipher in common (TLS alert: {alert})"
         return _tls_error(endpoint, message, "see ssl.enabled.protocols on both sides")
     return None
 
@@ -161,7 +166,7 @@ def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpo
 def speaks_plainly(endpoint: Endpoint) -> AuthenticationError:
     return _tls_error(
         endpoint,
-        "it does not speak TLS on this port, and this client does",
+        "this client uses TLS, but the port does not",
         "set security.protocol=PLAINTEXT or SASL_PLAINTEXT, or use a TLS port",
     )
 
@@ -169,24 +174,24 @@ def speaks_plainly(endpoint: Endpoint) -> AuthenticationError:
 def wants_tls(endpoint: Endpoint) -> AuthenticationError:
     return _tls_error(
         endpoint,
-        "it speaks TLS on this port, and this client does not",
+        "the port uses TLS, but this client does not",
         "set security.protocol=SSL, or SASL_SSL to log in as well",
     )
 
 
 def _explain_verification(error: ssl.SSLCertVerificationError, endpoint: Endpoint) -> tuple[str, str]:
-    if error.verify_code in _WRONG_NAMES:
+    if error.verify_code in _HOST_MISMATCH:
         return (
-            f"its certificate is not for {endpoint.host}",
+            f"the broker's certificate is not for {endpoint.host}",
             "use a name that is in the certificate, in bootstrap.servers and in advertised.listeners of the "
             "brokers; ssl.endpoint.identification.algorithm=none skips the check, but allows impersonation",
         )
     if error.verify_code == _EXPIRED:
-        return "its certificate has expired", "have it renewed, and check the clock of this machine"
+        return "the broker's certificate has expired", "have it renewed, and check the clock of this machine"
     if error.verify_code == _NOT_YET_VALID:
-        return "its certificate is not valid yet", "check the clock of this machine"
+        return "the broker's certificate is not valid yet", "check the clock of this machine"
     return (
-        f"this client does not trust its certificate ({error.verify_message})",
+        f"this client does not trust the broker's certificate ({error.verify_message})",
         "configure the CA that signed it: ssl.truststore.location (or ssl.ca.location)",
     )
 

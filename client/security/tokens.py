@@ -47,23 +47,23 @@ class GivenToken:
     """A fixed token, or a callback that returns one."""
 
     def __init__(self, given: str | TokenProvider) -> None:
-        self._given = given
+        self._source = given
 
     async def token(self) -> str:
-        given = self._given
+        given = self._source
         if isinstance(given, str):
             return given.strip()
         try:
-            found = await _call_provider(given)
+            result = await _call_provider(given)
         except ClientError:
             raise
         except Exception as error:
             message = f"sasl.oauthbearer.token failed: {type(error).__name__}: {error}"
             # An OSError, such as an unreachable server, may be temporary and is retried.
             raise _unreachable(message) if isinstance(error, OSError) else _auth_error(message, "") from error
-        if not isinstance(found, str):
-            raise _auth_error(f"sasl.oauthbearer.token returned {type(found).__name__} instead of a string", "")
-        return found.strip()
+        if not isinstance(result, str):
+            raise _auth_error(f"sasl.oauthbearer.token returned {type(result).__name__} instead of a string", "")
+        return result.strip()
 
 
 class TokenFile:
@@ -96,17 +96,17 @@ class TokenEndpoint:
         self._timeout_s = timeout_ms / 1000
         self._clock = clock
         self._token = ""
-        self._until_ms = 0
+        self._refresh_at_ms = 0
         #: Lets connections that open concurrently share one token request.
         self._lock = asyncio.Lock()
 
     async def token(self) -> str:
         async with self._lock:
-            if not self._token or self._clock.now_ms() >= self._until_ms:
+            if not self._token or self._clock.now_ms() >= self._refresh_at_ms:
                 requested_ms = self._clock.now_ms()
                 response = await _in_thread(self._request_token)
-                self._token, life_s = token_in(response, self._url, self._clock.wall_ms() / 1000)
-                self._until_ms = requested_ms + round(life_s * 1000 * _REFRESH_FRACTION)
+                self._token, lifetime_s = token_in(response, self._url, self._clock.wall_ms() / 1000)
+                self._refresh_at_ms = requested_ms + round(lifetime_s * 1000 * _REFRESH_FRACTION)
             return self._token
 
     def _request_token(self) -> bytes:
@@ -117,7 +117,7 @@ class TokenEndpoint:
                 return _read_limited(response)
         except urllib.error.HTTPError as error:
             with error:
-                message = f"{self._url} answered {error.code} {error.reason}{_reason_in(error)}"
+                message = f"{self._url} responded with {error.code} {error.reason}{_error_details(error)}"
             if error.code in (408, 429) or error.code >= 500:
                 raise _unreachable(message) from None
             raise _auth_error(message, "check the client id, the secret and the scope") from None
@@ -149,12 +149,12 @@ def token_in(answer: bytes, url: str, now_s: float) -> tuple[str, float]:
     except (ValueError, KeyError, TypeError, RecursionError):
         token = None
     if not isinstance(token, str) or not token:
-        raise _auth_error(f"{url} answered without an access_token", f"check {_URL_KEY}")
-    life_s = _number(content.get("expires_in"))
-    if life_s is None:
+        raise _auth_error(f"{url} responded without an access_token", f"check {_URL_KEY}")
+    lifetime_s = _number(content.get("expires_in"))
+    if lifetime_s is None:
         expires_s = _number(_claims(token).get("exp"))
-        life_s = _DEFAULT_LIFETIME_S if expires_s is None else expires_s - now_s
-    return token, max(0.0, life_s)
+        lifetime_s = _DEFAULT_LIFETIME_S if expires_s is None else expires_s - now_s
+    return token, max(0.0, lifetime_s)
 
 
 def _claims(token: str) -> dict[str, Any]:
@@ -176,21 +176,21 @@ def _number(value: object) -> float | None:
     return number if math.isfinite(number) else None
 
 
-def _reason_in(error: urllib.error.HTTPError) -> str:
+def _error_details(error: urllib.error.HTTPError) -> str:
     """Return the server's error details as a message suffix, such as `: invalid_client, bad secret`, or ""."""
     try:
         content = json.loads(_read_limited(error))
-        words = [content.get(name) for name in ("error", "error_description")]
+        details = [content.get(name) for name in ("error", "error_description")]
     except (OSError, HTTPException, ValueError, AttributeError, RecursionError):
         return ""
-    message = ", ".join(word for word in words if isinstance(word, str))
+    message = ", ".join(word for word in details if isinstance(word, str))
     return f": {message}" if message else ""
 
 
 def _read_limited(response: IO[bytes]) -> bytes:
     content = response.read(_RESPONSE_SIZE_MAX + 1)
     if len(content) > _RESPONSE_SIZE_MAX:
-        raise ValueError(f"its response has more than {_RESPONSE_SIZE_MAX} bytes")
+        raise ValueError(f"the response has more than {_RESPONSE_SIZE_MAX} bytes")
     return content
 
 
@@ -198,10 +198,10 @@ async def _call_provider(provider: TokenProvider) -> object:
     """Call a token provider. A non-async function runs in a thread, because it may block."""
     call = getattr(provider, "__call__", provider)  # noqa: B004
     if inspect.iscoroutinefunction(provider) or inspect.iscoroutinefunction(call):
-        found = provider()
+        result = provider()
     else:
-        found = await _in_thread(provider)
-    return await found if inspect.isawaitable(found) else found
+        result = await _in_thread(provider)
+    return await result if inspect.isawaitable(result) else result
 
 
 async def _in_thread(work: Callable[[], T]) -> T:
@@ -231,4 +231,6 @@ def _auth_error(reason: str, advice: str) -> AuthenticationError:
 
 
 def _unreachable(reason: str) -> ClientError:
-    return ClientError(ErrorCode.NETWORK_EXCEPTION, reason, advice="check that it runs and can be reached from here")
+    return ClientError(
+        ErrorCode.NETWORK_EXCEPTION, reason, advice="check that the token server is running and reachable"
+    )

@@ -11,7 +11,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 _RESOURCES: Final = (
     click.option("--topic", "topics", multiple=True, metavar="NAME", help="A topic; '*' for all. May be repeated."),
-    click.option("--group", "groups", multiple=True, metavar="NAME", help="A group of consumers; '*' for all."),
+    click.option("--group", "groups", multiple=True, metavar="NAME", help="A consumer group; '*' for all."),
     click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="A transactional id."),
     click.option("--cluster", is_flag=True, help="The cluster itself."),
     click.option("--delegation-token", "tokens", multiple=True, metavar="ID", help="A delegation token."),
@@ -152,5 +152,5 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
     except RuleError as error:
         raise click.UsageError(str(error)) from None
     if filters == [AclFilter()]:
-        raise click.UsageError("say which: --principal alice, or --topic orders")
+        raise click.UsageError("specify the entries to remove: --principal alice, or --topic orders")
     failures.run(run.remove(target, filters, style, dry_run=dry_run))

@@ -62,19 +62,19 @@ class Rules:
 def new_entries(rules: Rules) -> list[Acl]:
     """Return the ACL entries to create. Raises RuleError."""
     if not rules.allowed and not rules.denied:
-        raise RuleError("say for whom: --allow-principal alice")
+        raise RuleError("specify a principal, such as --allow-principal alice")
     if not any(rules.resources.values()):
-        raise RuleError("say what it is about: --topic, --group, --transactional-id or --cluster")
+        raise RuleError("specify a resource: --topic, --group, --transactional-id or --cluster")
     if rules.denied and (rules.for_producer or rules.for_consumer):
-        raise RuleError("--producer and --consumer allow; with --deny-principal say --operation")
+        raise RuleError("--producer and --consumer only allow access; with --deny-principal use --operation")
     if rules.denied_hosts and not rules.denied:
-        raise RuleError("--deny-host needs a --deny-principal: '*' for everybody")
+        raise RuleError("--deny-host needs a --deny-principal: '*' for all users")
     if rules.allowed_hosts and not rules.allowed:
-        raise RuleError("--allow-host needs an --allow-principal: '*' for everybody")
+        raise RuleError("--allow-host needs an --allow-principal: '*' for all users")
     for host in (*rules.allowed_hosts, *rules.denied_hosts):
         if problem := problem_of_host(host):
             raise RuleError(problem)
-    found = [
+    result = [
         Acl(
             resource_type=resource_type,
             resource_name=name,
@@ -94,7 +94,7 @@ def new_entries(rules: Rules) -> list[Acl]:
         for name in names
         for operation in _operations(rules, resource_type)
     ]
-    return list(dict.fromkeys(found))
+    return list(dict.fromkeys(result))
 
 
 def wanted_filters(rules: Rules) -> list[AclFilter]:
@@ -108,7 +108,7 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
         (resource_type, name) for resource_type, names in rules.resources.items() for name in names
     ] or [(AclResourceType.ANY, None)]
     hosts = {Permission.ALLOW: rules.allowed_hosts, Permission.DENY: rules.denied_hosts}
-    found = [
+    result = [
         AclFilter(
             resource_type=resource_type,
             resource_name=name,
@@ -123,7 +123,7 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
         for resource_type, name in resources
         for operation in _operations(rules, resource_type, AclOperation.ANY)
     ]
-    return list(dict.fromkeys(found))
+    return list(dict.fromkeys(result))
 
 
 def principal_of(text: str) -> str:
@@ -150,7 +150,7 @@ def _operations(
     rules: Rules, resource_type: AclResourceType, default: AclOperation = AclOperation.ALL
 ) -> list[AclOperation]:
     """Return the operations selected for a resource type. Raises RuleError if one does not apply to it."""
-    found: list[AclOperation] = []
+    result: list[AclOperation] = []
     for is_given, option, table in (
         (rules.for_producer, "--producer", _PRODUCER),
         (rules.for_consumer, "--consumer", _CONSUMER),
@@ -158,19 +158,19 @@ def _operations(
         if is_given and not rules.resources.get(_TOPIC):
             raise RuleError(f"{option} needs a --topic")
         if is_given:
-            found += table.get(resource_type, ())
+            result += table.get(resource_type, ())
     if rules.for_consumer and not rules.resources.get(_GROUP):
         raise RuleError("--consumer needs a --group, or --group '*' for any")
-    if (rules.for_producer or rules.for_consumer) and not found:
+    if (rules.for_producer or rules.for_consumer) and not result:
         raise RuleError(f"--producer and --consumer do not apply to a {_noun(resource_type)}")
-    possible = OPERATIONS.get(resource_type)
+    supported = OPERATIONS.get(resource_type)
     for operation in rules.operations:
-        if possible is not None and operation is not AclOperation.ALL and operation not in possible:
-            names = ", ".join(sorted(map(operation_name, possible)))
+        if supported is not None and operation is not AclOperation.ALL and operation not in supported:
+            names = ", ".join(sorted(map(operation_name, supported)))
             raise RuleError(
                 f"{operation_name(operation)} does not apply to a {_noun(resource_type)}: the operations are {names}"
             )
-    return list(dict.fromkeys([*found, *rules.operations])) or [default]
+    return list(dict.fromkeys([*result, *rules.operations])) or [default]
 
 
 def _noun(resource_type: AclResourceType) -> str:
@@ -191,10 +191,10 @@ def resources_of(
         if WILDCARD in name and name != WILDCARD:
             prefix = name.partition(WILDCARD)[0]
             raise RuleError(
-                f"no topic has the name {name!r}; for all that begin like this: "
+                f"{name!r} is not a valid topic name; to match a prefix use: "
                 f"--topic {prefix} --resource-pattern-type prefixed"
             )
-    found = {
+    result = {
         _TOPIC: tuple(topics),
         _GROUP: tuple(groups),
         _TRANSACTION: tuple(transactional_ids),
@@ -202,4 +202,4 @@ def resources_of(
         AclResourceType.USER: tuple(map(principal_of, users)),
         _CLUSTER: (CLUSTER_NAME,) if cluster else (),
     }
-    return {resource_type: names for resource_type, names in found.items() if names}
+    return {resource_type: names for resource_type, names in result.items() if names}

@@ -60,40 +60,40 @@ async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
 async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = {acl for each in filters for acl in await admin.describe_acls(each)}
-    _print(sorted(found), style)
-    if not found and style == "table":
-        say("no such entries -> make one: blumfeld acl add --help", err=True)
+        matches = {acl for each in filters for acl in await admin.describe_acls(each)}
+    _print(sorted(matches), style)
+    if not matches and style == "table":
+        say("no such entries -> create one: blumfeld acl add --help", err=True)
 
 
 async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dry_run: bool) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found: set[Acl] = set()
+        matches: set[Acl] = set()
         errors = []
         if dry_run:
-            found = {acl for each in filters for acl in await admin.describe_acls(each)}
+            matches = {acl for each in filters for acl in await admin.describe_acls(each)}
         else:
             for result in (await admin.delete_acls(filters)).values():
                 if isinstance(result, KafkaError):
                     errors.append(result)
                 else:
-                    found.update(result)
-    _print(sorted(found), style, "would be removed" if dry_run else "removed")
+                    matches.update(result)
+    _print(sorted(matches), style, "would be removed" if dry_run else "removed")
     end_with(_distinct(errors))
-    if not found:
+    if not matches:
         raise CommandFailed("there are no such entries -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
 
 
-def _print(entries: Sequence[Acl], style: str, done: str = "") -> None:
+def _print(entries: Sequence[Acl], style: str, action: str = "") -> None:
     if style == "json":
-        say(as_json([_content(acl) for acl in entries]))
+        say(as_json([_to_json(acl) for acl in entries]))
     elif style == "kafka":
         say(_kafka_format(entries), nl=bool(entries))
     elif entries:
         say(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
-        if done:
-            say(f"{count(len(entries), 'entry', 'entries')} {done}")
+        if action:
+            say(f"{count(len(entries), 'entry', 'entries')} {action}")
 
 
 def _row(acl: Acl) -> tuple[str, ...]:
@@ -108,7 +108,7 @@ def _row(acl: Acl) -> tuple[str, ...]:
     )
 
 
-def _content(acl: Acl) -> dict[str, str]:
+def _to_json(acl: Acl) -> dict[str, str]:
     return {
         "principal": acl.principal,
         "permission": acl.permission.name,
@@ -124,8 +124,8 @@ def _kafka_format(entries: Sequence[Acl]) -> str:
     """Format the entries like kafka-acls.sh."""
     lines = []
     for (resource_type, name, pattern), acls in groupby(sorted(entries), key=pattern_of):
-        what = f"resourceType={resource_type.name}, name={one_line(name)}, patternType={pattern.name}"
-        lines.append(f"Current ACLs for resource `ResourcePattern({what})`:")
+        resource = f"resourceType={resource_type.name}, name={one_line(name)}, patternType={pattern.name}"
+        lines.append(f"Current ACLs for resource `ResourcePattern({resource})`:")
         lines += [
             f"\t(principal={one_line(acl.principal)}, host={one_line(acl.host)}, operation={acl.operation.name}, "
             f"permissionType={acl.permission.name})"

@@ -64,7 +64,7 @@ def config(
     everything: bool,
     target: Target,
 ) -> None:
-    """Show the settings of brokers that have all WORDs in their names, or change them while the brokers run.
+    """Show the broker settings whose keys contain all WORDs, or change settings while the brokers run.
 
     \b
       blumfeld cluster config
@@ -76,7 +76,7 @@ def config(
 
     if changes or removals:
         if words or everything:
-            raise click.UsageError("--set and --unset change keys, WORD and --all show them; do one of the two")
+            raise click.UsageError("--set and --unset cannot be combined with WORD or --all")
         failures.run(run.alter(target, broker, dict(changes), removals))
     else:
         failures.run(run.show(target, broker, words, everything=everything))

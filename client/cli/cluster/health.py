@@ -95,17 +95,17 @@ class Health:
     def unchecked(self) -> list[str]:
         """Return the checks that could not be made, each with the reason."""
         responses: dict[str, list[object]] = {"controllers": [self.quorum], "disks": list(self.log_dirs.values())}
-        found = [
+        skipped = [
             f"{subject}: {reason}"
             for subject, results in responses.items()
             for code, reason in _UNCHECKED_REASONS.items()
             if any(isinstance(result, KafkaError) and result.code is code for result in results)
         ]
         if any(state is ControllerState.UNKNOWN for _, state in self.controllers()):
-            found.append("standby controllers: the brokers do not report them")
+            skipped.append("standby controllers: the brokers do not report them")
         if isinstance(self.quorum, KafkaError) and self.quorum.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            found.append("topics that this user may not describe")
-        return found
+            skipped.append("topics that this user may not describe")
+        return skipped
 
     def _outage(self) -> Iterator[str]:
         consequence = "no failover and no change is possible, and what is shown here may be out of date"
@@ -113,12 +113,12 @@ class Health:
         if isinstance(self.quorum, KafkaError) and is_outage(self.quorum):
             yield f"no active controller can be reached: {consequence} ({self.quorum.message})"
         elif controllers:
-            lost = sum(state in (ControllerState.DOWN, ControllerState.CATCHING_UP) for _, state in controllers)
-            if len(controllers) - lost < majority(len(controllers)):
-                yield f"{len(controllers) - lost} of {len(controllers)} controllers are no majority: {consequence}"
+            down = sum(state in (ControllerState.DOWN, ControllerState.CATCHING_UP) for _, state in controllers)
+            if len(controllers) - down < majority(len(controllers)):
+                yield f"{len(controllers) - down} of {len(controllers)} controllers are no majority: {consequence}"
 
     def _partition_problems(self) -> Iterator[str]:
-        leaderless = under_min = behind = 0
+        leaderless = under_min = under_replicated = 0
         for topic in self.topics:
             for partition in topic.partitions.values():
                 if partition.leader_id < 0:
@@ -126,13 +126,13 @@ class Health:
                 elif len(partition.isr) < min(self.min_insync.get(topic.name, 1), len(partition.replicas)):
                     under_min += 1
                 elif len(partition.isr) < len(partition.replicas):
-                    behind += 1
+                    under_replicated += 1
         if leaderless:
             yield f"{count(leaderless, 'partition')} without a leader: neither read nor written"
         if under_min:
             yield f"{count(under_min, 'partition')} under min.insync.replicas: acks=all is refused"
-        if behind:
-            yield f"{count(behind, 'partition')} under-replicated"
+        if under_replicated:
+            yield f"{count(under_replicated, 'partition')} under-replicated"
 
     def _node_problems(self) -> Iterator[str]:
         for node_id in self.missing:
@@ -150,8 +150,8 @@ class Health:
                 continue
             strays = sum(len(each.strays) for each in dirs)
             if strays:
-                kept = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
-                yield f"{kept}: see blumfeld salvage --help"
+                message = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
+                yield f"{message}: see blumfeld salvage --help"
             yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
             yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
 

@@ -25,7 +25,7 @@ from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 
 #: Pause between two checks of `status --wait`.
-_PAUSE_MS: Final = 500
+_CHECK_INTERVAL_MS: Final = 500
 #: A broker gets a third of a check's timeout to describe its disks, and at least this long.
 _BROKER_TIMEOUT_MS_MIN: Final = 3000
 #: Minimum timeout of the last check of `status --wait`, so that it reports a real problem instead of timing out.
@@ -46,7 +46,7 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
                 problems = health.problems()
                 if not problems or not wait or not deadline.remaining_ms():
                     break
-            await asyncio.sleep(deadline.cap(_PAUSE_MS) / 1000)
+            await asyncio.sleep(deadline.cap(_CHECK_INTERVAL_MS) / 1000)
             timeout_ms = max(deadline.remaining_ms(), _CHECK_TIMEOUT_MS_MIN)
     say(as_json(health_json(health)) if style == "json" else health_text(health))
     if problems:
@@ -92,15 +92,15 @@ async def unregister(target: Target, node_id: int, *, force: bool) -> None:
         await admin.open(target.timeout_ms)
         if any(broker.node_id == node_id for broker in (await admin.describe_cluster()).brokers):
             raise CommandFailed(f"broker {node_id} is running and would register again -> stop it first")
-        holding = [
+        assigned_topics = [
             topic.name
             for topic in await admin.list_topics(internal=True)
             if any(node_id in partition.replicas for partition in topic.partitions.values())
         ]
-        if holding and not force:
+        if assigned_topics and not force:
             raise CommandFailed(
-                f"broker {node_id} holds replicas of {count(len(holding), 'topic')} -> move them first, as in: "
-                f"blumfeld topic reassign {holding[0]} --to ID,ID,...; or leave them assigned to it: --force"
+                f"broker {node_id} holds replicas of {count(len(assigned_topics), 'topic')} -> move them first, as in: "
+                f"blumfeld topic reassign {assigned_topics[0]} --to ID,ID,...; or leave them assigned to it: --force"
             )
         await admin.unregister_broker(node_id)
     say(f"unregistered broker {node_id}")
@@ -110,11 +110,13 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         ids = [each.node_id for each in (await admin.describe_cluster()).brokers] if broker is None else [broker]
-        found = dict(zip(ids, await asyncio.gather(*(_settings_of(admin, node_id) for node_id in ids)), strict=True))
+        configs_by_broker = dict(
+            zip(ids, await asyncio.gather(*(_broker_configs(admin, node_id) for node_id in ids)), strict=True)
+        )
     #: (key, value, source) -> the brokers that have it.
     values: dict[tuple[str, str, str], list[int]] = {}
-    errors = [entries for entries in found.values() if isinstance(entries, KafkaError)]
-    for node_id, entries in found.items():
+    errors = [entries for entries in configs_by_broker.values() if isinstance(entries, KafkaError)]
+    for node_id, entries in configs_by_broker.items():
         if isinstance(entries, KafkaError):
             continue
         for entry in entries:
@@ -132,7 +134,7 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
     end_with(errors)
 
 
-async def _settings_of(admin: Admin, node_id: int) -> tuple[ConfigEntry, ...] | KafkaError:
+async def _broker_configs(admin: Admin, node_id: int) -> tuple[ConfigEntry, ...] | KafkaError:
     resource = ConfigResource(ResourceType.BROKER, str(node_id))
     try:
         return (await admin.describe_configs([resource])).get(resource, ())

@@ -11,11 +11,11 @@ from client.cli.terminal import say
 async def list_features(target: Target, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.describe_features()
+        features = await admin.describe_features()
     if style == "json":
-        say(as_json([asdict(each) for each in found]))
+        say(as_json([asdict(each) for each in features]))
     else:
-        rows = [(each.name, str(each.level), _range(each.lowest, each.highest)) for each in found]
+        rows = [(each.name, str(each.level), _range(each.lowest, each.highest)) for each in features]
         say(table(("FEATURE", "LEVEL", "SUPPORTED"), rows))
 
 

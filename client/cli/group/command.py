@@ -29,7 +29,7 @@ def group() -> None:
 @format_option("table", "json", "kafka")
 @target_options
 def list_groups(states: tuple[str, ...], style: str, target: Target) -> None:
-    """List groups. `--format kafka` prints names alone.
+    """List groups. `--format kafka` prints only the names.
 
     \b
       blumfeld group list
@@ -111,8 +111,8 @@ def seek(name: str, where: str, topics: tuple[str, ...], dry_run: bool, target: 
         position = parse_position(where, SystemClock().wall_ms())
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="--to") from None
-    chosen = [_topic_and_partitions(text) for text in topics]
-    failures.run(run.seek(target, name, position, chosen, dry_run=dry_run))
+    selection = [_topic_and_partitions(text) for text in topics]
+    failures.run(run.seek(target, name, position, selection, dry_run=dry_run))
 
 
 @group.command()

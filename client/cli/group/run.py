@@ -20,7 +20,7 @@ from cluster.ids import TopicPartition
 from cluster.printable import one_line
 
 #: Timeout for fetching the oldest unread records to determine their age.
-_AGE_MS: int = 2000
+_AGE_LOOKUP_TIMEOUT_MS: int = 2000
 
 
 async def list_groups(target: Target, states: Collection[str], style: str) -> None:
@@ -35,22 +35,25 @@ async def list_groups(target: Target, states: Collection[str], style: str) -> No
     elif groups:
         say(group_view.listed(groups))
     else:
-        say("no groups yet -> make one: blumfeld consume orders --group billing", err=True)
+        say("no groups yet -> create one: blumfeld consume orders --group billing", err=True)
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _describe_all(admin, names)
-        lags = {each.group_id: await admin.group_lag(each.group_id) for each in found}
+        descriptions, errors = await _describe_all(admin, names)
+        lags = {each.group_id: await admin.group_lag(each.group_id) for each in descriptions}
     if style == "json":
-        say(as_json([group_view.group_json(each, lags[each.group_id]) for each in found]))
+        say(as_json([group_view.group_json(each, lags[each.group_id]) for each in descriptions]))
     elif style == "kafka":
-        say("\n\n".join(group_view.kafka_described(each, lags[each.group_id]) for each in found), nl=bool(found))
+        say(
+            "\n\n".join(group_view.kafka_described(each, lags[each.group_id]) for each in descriptions),
+            nl=bool(descriptions),
+        )
     else:
         wall_ms = SystemClock().wall_ms()
-        texts = [group_view.described(each, lags[each.group_id], wall_ms) for each in found]
-        say("\n\n".join(texts), nl=bool(found))
+        texts = [group_view.described(each, lags[each.group_id], wall_ms) for each in descriptions]
+        say("\n\n".join(texts), nl=bool(descriptions))
     end_with(errors)
 
 
@@ -58,10 +61,10 @@ async def lag(target: Target, names: Sequence[str], style: str) -> None:
     views = []
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _describe_all(admin, names)
-        for each in found:
+        descriptions, errors = await _describe_all(admin, names)
+        for each in descriptions:
             lags = await admin.group_lag(each.group_id)
-            ages = await _ages(target, lags)
+            ages = await _oldest_unread_ages(target, lags)
             views.append(group_view.LagView(each, tuple(lags), ages))
     if style == "json":
         say(as_json([group_view.lag_json(view) for view in views]))
@@ -84,7 +87,7 @@ async def seek(
         partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
         if not partitions:
             raise CommandFailed(
-                f"{name} has committed nothing -> say which topics: blumfeld group seek {name} --to ... -t orders",
+                f"{name} has no committed offsets -> specify the topics: blumfeld group seek {name} --to ... -t orders",
                 exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
             )
         ends = await consumer.end_offsets(partitions)
@@ -96,7 +99,7 @@ async def seek(
                 raise failure(
                     ErrorCode.NON_EMPTY_GROUP,
                     name,
-                    f"it has {count(len(described.members), 'member')}, which would keep the old position",
+                    f"the group has {count(len(described.members), 'member')}, which would keep the old position",
                 )
             offsets = {partition: OffsetAndMetadata(offset) for partition, offset in new_offsets.items()}
             errors = await admin.alter_group_offsets(name, offsets)
@@ -117,37 +120,37 @@ async def delete(target: Target, names: Sequence[str]) -> None:
 
 
 async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:
-    found, errors = [], []
+    descriptions, errors = [], []
     for result in (await admin.describe_groups(names)).values():
         if isinstance(result, KafkaError):
             errors.append(result)
         else:
-            found.append(result)
-    return found, errors
+            descriptions.append(result)
+    return descriptions, errors
 
 
 async def _selected_partitions(
     consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]
 ) -> list[TopicPartition]:
     """Expand the selection into partitions. Raises KafkaError for an unknown topic or partition."""
-    chosen = []
+    selected = []
     for topic, numbers in topics:
         existing = (await consumer.partitions_for(topic)).partitions
         for number in numbers:
             if number not in existing:
                 raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
-        chosen += [TopicPartition(topic, number) for number in numbers or existing]
-    return chosen
+        selected += [TopicPartition(topic, number) for number in numbers or existing]
+    return selected
 
 
-async def _ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
+async def _oldest_unread_ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
     """Return the age in ms of each partition's oldest unread record. Partitions that time out are omitted."""
     starts = {each.partition: each.committed.offset for each in lags if each.lag and each.committed is not None}
     ages: dict[TopicPartition, int] = {}
     if not starts:
         return ages
     clock = SystemClock()
-    deadline_ms = clock.now_ms() + _AGE_MS
+    deadline_ms = clock.now_ms() + _AGE_LOOKUP_TIMEOUT_MS
     config = target.config(auto_offset_reset="earliest", max_partition_fetch_bytes=1, fetch_max_wait_ms=100)
     async with Consumer(config) as consumer:
         consumer.assign(starts)

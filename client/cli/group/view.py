@@ -49,11 +49,11 @@ def list_json(groups: Sequence[GroupListing]) -> str:
 
 
 def described(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: int) -> str:
-    head = (
+    header = (
         f"GROUP {group.group_id}  state {group.state}  type {group.type}  assignor {group.assignor or '-'}  "
         f"coordinator n{group.coordinator}  members {len(group.members)}  {_total(lags)}"
     )
-    parts = [one_line(head), *(f"  {sentence}" for sentence in in_words(group, lags))]
+    parts = [one_line(header), *(f"  {sentence}" for sentence in in_words(group, lags))]
     if group.members:
         rows = [
             (
@@ -86,9 +86,9 @@ def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]
         revoking = member.assignment - member.target
         if group.type == "consumer" and revoking:
             sentences.append(f"{_name(member)} has still to give up {_partitions(revoking)}")
-        arriving = member.target - member.assignment
-        if group.type == "consumer" and arriving:
-            sentences.append(f"{_name(member)} is about to get {_partitions(arriving)}")
+        incoming = member.target - member.assignment
+        if group.type == "consumer" and incoming:
+            sentences.append(f"{_name(member)} is about to get {_partitions(incoming)}")
     idle = [member for member in group.members if not member.assignment and not member.target]
     if idle and group.state == "Stable":
         have = "has" if len(idle) == 1 else "have"
@@ -99,9 +99,9 @@ def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]
     uncommitted = [each.partition for each in lags if each.committed is None]
     if uncommitted and group.members:
         sentences.append(f"nothing is committed of {_partitions(uncommitted)}")
-    gone = [each.partition for each in lags if each.end is None]
-    if gone:
-        sentences.append(f"{_partitions(gone)} did not tell where it ends: deleted, or without a leader")
+    unknown_end = [each.partition for each in lags if each.end is None]
+    if unknown_end:
+        sentences.append(f"{_partitions(unknown_end)} did not tell where it ends: deleted, or without a leader")
     return sentences
 
 
@@ -129,7 +129,7 @@ def kafka_described(group: GroupDescription, lags: Sequence[PartitionLag]) -> st
 def lagging(view: LagView, *, wide: bool) -> str:
     group = view.group
     oldest = f"  oldest-unread {age(max(view.ages.values()))}" if view.ages else ""
-    head = (
+    header = (
         f"GROUP {group.group_id}  state {group.state}  coordinator n{group.coordinator}  "
         f"members {len(group.members)}  {_total(view.lags)}{oldest}"
     )
@@ -147,7 +147,7 @@ def lagging(view: LagView, *, wide: bool) -> str:
             "MEMBER",
         ]
     rows = [_lag_row(each, view.ages, wide=wide) for each in view.lags]
-    return "\n".join([one_line(head), table(columns, rows)])
+    return "\n".join([one_line(header), table(columns, rows)])
 
 
 def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[str, Any]:

@@ -33,19 +33,19 @@ def _entity(
     ip_defaults: bool,
 ) -> dict[str, str | None]:
     """Return the entity in the form that `Admin` takes, where a name of None selects the default quota."""
-    found: dict[str, str | None] = {}
+    entity: dict[str, str | None] = {}
     for kind, name, is_default in (
         ("user", user, user_defaults),
         ("client-id", client_id, client_defaults),
         ("ip", ip, ip_defaults),
     ):
         if name is not None and is_default:
-            raise click.UsageError(f"{name} and the default are two different quotas; set one after the other")
+            raise click.UsageError(f"{name} and the default are different quotas; set them separately")
         if name is not None or is_default:
-            found[kind] = name
-    if "ip" in found and len(found) > 1:
+            entity[kind] = name
+    if "ip" in entity and len(entity) > 1:
         raise click.UsageError("an address quota cannot be combined with a user or client id")
-    return found
+    return entity
 
 
 @click.group(context_settings=HELP_OPTIONS)
@@ -53,11 +53,11 @@ def quota() -> None:
     """Limit the resources that users, clients and addresses may use.
 
     \b
-      producer_byte_rate         bytes a second that are written to each broker
-      consumer_byte_rate         bytes a second that are read from each broker
+      producer_byte_rate         bytes per second written to each broker
+      consumer_byte_rate         bytes per second read from each broker
       request_percentage         percent of one CPU's time
-      controller_mutation_rate   partitions created and deleted a second
-      connection_creation_rate   connections a second from one address
+      controller_mutation_rate   partitions created and deleted per second
+      connection_creation_rate   connections per second from one address
     """
 
 
@@ -80,7 +80,7 @@ def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool,
 
     selected = _entity(**entity)
     if not selected:
-        raise click.UsageError("say for whom: --user alice, --client-id app, --ip 10.0.0.1 or one of the defaults")
+        raise click.UsageError("specify an entity: --user alice, --client-id app, --ip 10.0.0.1 or one of the defaults")
     changes = run.parse_limits(limits, removals)
     if not changes:
         raise click.UsageError("nothing to change: give NAME=VALUE or --unset NAME")

@@ -49,15 +49,15 @@ def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, fl
 def _quota_name(text: str) -> str:
     name = text.strip().lower().replace("-", "_").replace(".", "_")
     if name not in _NAMES:
-        raise click.UsageError(f"there is no quota {text}{did_you_mean(name, _NAMES)}: there are {', '.join(_NAMES)}")
+        raise click.UsageError(f"there is no quota {text}{did_you_mean(name, _NAMES)}: choose from {', '.join(_NAMES)}")
     return name
 
 
 def _number(name: str, text: str) -> float:
     match = _VALUE.fullmatch(text.strip())
     if match is None or (match[2] and "byte" not in name):
-        takes = "bytes a second, as 500000, 500k or 2Mi" if "byte" in name else "a number"
-        raise click.UsageError(f"{name}={text!r} is not valid: it takes {takes}")
+        expected = "bytes per second, such as 500000, 500k or 2Mi" if "byte" in name else "a number"
+        raise click.UsageError(f"{name}={text!r} is not valid: expected {expected}")
     unit = (1024 if match[3] else 1000) ** _UNITS[match[2].lower()] if match[2] else 1
     return float(match[1]) * unit
 
@@ -75,12 +75,12 @@ async def set_quota(
 async def list_quotas(target: Target, entity: Mapping[str, str | None], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.describe_client_quotas(entity)
+        quotas = await admin.describe_client_quotas(entity)
     if style == "json":
-        say(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in found]))
-    elif found:
+        say(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in quotas]))
+    elif quotas:
         rows = [
-            (_entity_text(each.entity), name, f"{value:.15g}") for each in found for name, value in each.limits.items()
+            (_entity_text(each.entity), name, f"{value:.15g}") for each in quotas for name, value in each.limits.items()
         ]
         say(table(("FOR", "QUOTA", "VALUE"), rows))
     else:

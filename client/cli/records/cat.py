@@ -19,17 +19,19 @@ def _headers(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]
     return tuple((name, value if equals else None) for name, equals, value in (each.partition("=") for each in values))
 
 
-def _accepted(*names: str) -> click.Option:
+def _ignored_flag(*names: str) -> click.Option:
     """Return a hidden option that is accepted for kcat compatibility and has no effect."""
     return click.Option(names, is_flag=True, hidden=True, expose_value=False)
 
 
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("names", nargs=-1, metavar="[FILE|TOPIC]...")
-@click.option("-P", "produces", is_flag=True, help="Produce: lines of the standard input, or each FILE as one record.")
-@click.option("-C", "consumes", is_flag=True, help="Consume.  [default: -P when something is piped in, else -C]")
-@click.option("-L", "lists", is_flag=True, help="List brokers, topics and partitions.")
-@click.option("-Q", "queries", is_flag=True, help="Look up offsets by time: -t TOPIC:PARTITION:MILLISECONDS.")
+@click.option(
+    "-P", "produce_mode", is_flag=True, help="Produce: lines of the standard input, or each FILE as one record."
+)
+@click.option("-C", "consume_mode", is_flag=True, help="Consume.  [default: -P when something is piped in, else -C]")
+@click.option("-L", "list_mode", is_flag=True, help="List brokers, topics and partitions.")
+@click.option("-Q", "query_mode", is_flag=True, help="Look up offsets by time: -t TOPIC:PARTITION:MILLISECONDS.")
 @click.option("-t", "topics", multiple=True, metavar="TOPIC", help="Topic to produce to, consume from or list.")
 @click.option("-G", "group", metavar="GROUP", help="Consume as a member of this group: -G group topic...")
 @click.option("-p", "partition", type=int, metavar="N", help="Partition; -1 for any.")
@@ -49,18 +51,18 @@ def _accepted(*names: str) -> click.Option:
 @click.option("-k", "key", metavar="KEY", help="The key of every record that has none of its own.")
 @click.option("-H", "headers", multiple=True, callback=_headers, metavar="NAME=VALUE", help="A header.")
 @click.option("-Z", "nulls", is_flag=True, help="Send empty keys and values as null; print null as NULL.")
-@click.option("-T", "tees", is_flag=True, help="Also print the values that are sent.")
+@click.option("-T", "tee_output", is_flag=True, help="Also print the values that are sent.")
 @click.option("-z", "compression", default="none", metavar="CODEC", help="gzip, snappy, lz4, zstd.")
 @click.option("-l", "by_line", is_flag=True, help="Send each line of FILE as its own record.")
-@click.option("-m", "patience_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
+@click.option("-m", "timeout_s", type=click.IntRange(min=1), metavar="SECONDS", help="The same as --timeout.")
 @click.option("-q", "quiet", is_flag=True, help="Print only records.")
 @target_options
 def cat(
     names: tuple[str, ...],
-    produces: bool,
-    consumes: bool,
-    lists: bool,
-    queries: bool,
+    produce_mode: bool,
+    consume_mode: bool,
+    list_mode: bool,
+    query_mode: bool,
     topics: tuple[str, ...],
     group: str | None,
     partition: int | None,
@@ -74,10 +76,10 @@ def cat(
     key: str | None,
     headers: tuple[tuple[str, str | None], ...],
     nulls: bool,
-    tees: bool,
+    tee_output: bool,
     compression: str,
     by_line: bool,
-    patience_s: int | None,
+    timeout_s: int | None,
     quiet: bool,
     target: Target,
 ) -> None:
@@ -90,30 +92,30 @@ def cat(
       blumfeld cat -C -t orders -o beginning -e -f '%p/%o %k=%s\\n'
       blumfeld cat -G billing orders refunds
     """
-    if produces + consumes + lists + queries + (group is not None) > 1:
+    if produce_mode + consume_mode + list_mode + query_mode + (group is not None) > 1:
         raise click.UsageError("-P, -C, -L, -Q and -G are different modes; choose one of them")
-    if patience_s is not None:
-        target = replace(target, timeout_ms=patience_s * 1000)
-    if lists:
+    if timeout_s is not None:
+        target = replace(target, timeout_ms=timeout_s * 1000)
+    if list_mode:
         _list(target, topics[-1] if topics else None, as_json=as_json)
         return
-    if queries:
+    if query_mode:
         _query(target, topics)
         return
     source: IO[bytes] = sys.stdin.buffer
-    sends = produces or not (consumes or group is not None or _is_terminal(source))
+    is_producing = produce_mode or not (consume_mode or group is not None or _is_terminal(source))
     files: tuple[str, ...] = ()
-    if sends and topics:
+    if is_producing and topics:
         files, names = names, ()
-    elif sends:
+    elif is_producing:
         if by_line and len(names) == 2 and Path(names[0]).is_file() and not Path(names[1]).is_file():
             names = names[::-1]
         files, names = names[1:], names[:1]
     topic_names = names if group is not None and names else (topics[-1:] or names)
     if not topic_names or (len(topic_names) > 1 and group is None):
-        raise click.UsageError("say which topic: -t TOPIC")
-    chosen = () if partition is None or partition < 0 else (partition,)
-    if sends:
+        raise click.UsageError("specify a topic: -t TOPIC")
+    partitions = () if partition is None or partition < 0 else (partition,)
+    if is_producing:
         from client.cli import failures
         from client.cli.records import run_produce
         from client.cli.records.record_format import FormatError, unescape
@@ -131,22 +133,22 @@ def cat(
                 separator=unescape(key_delimiter) if key_delimiter else None,
                 key=None if key is None else key.encode("utf-8", "surrogateescape"),
                 headers=tuple((name, None if value is None else value.encode()) for name, value in headers),
-                partition=chosen[0] if chosen else None,
+                partition=partitions[0] if partitions else None,
                 tombstones=nulls,
                 like_kcat=True,
             )
-            given_input = run_produce.Input(
+            record_input = run_produce.Input(
                 source=source,
                 delimiter=unescape(delimiter or "\\n"),
                 exact=True,
                 files=files,
                 records_max=count,
-                tee=sys.stdout.buffer if tees else None,
+                tee=sys.stdout.buffer if tee_output else None,
             )
         except FormatError as error:
             raise click.BadParameter(str(error), param_hint="-D or -K") from None
         settings = {"compression.type": compression}
-        failures.run(run_produce.produce(target, line_format, given_input, settings, create_topic=True, quiet=quiet))
+        failures.run(run_produce.produce(target, line_format, record_input, settings, create_topic=True, quiet=quiet))
         return
     from client.cli.records.consume import start
 
@@ -166,7 +168,7 @@ def cat(
         *topic_names,
         begin=begin,
         until=until,
-        partitions=chosen,
+        partitions=partitions,
         group=group,
         limit=count,
         exit_at_end=exit_at_end or until is not None,
@@ -180,7 +182,7 @@ def cat(
 
 
 # -O prints nothing in kcat 1.7.1 either.
-cat.params += [_accepted("-u"), _accepted("-E"), _accepted("-v"), _accepted("-O")]
+cat.params += [_ignored_flag("-u"), _ignored_flag("-E"), _ignored_flag("-v"), _ignored_flag("-O")]
 
 
 def _is_terminal(source: IO[bytes]) -> bool:
@@ -202,17 +204,17 @@ def _list(target: Target, topic: str | None, *, as_json: bool) -> None:
     failures.run(run_cat.list_metadata(target, topic, as_json=as_json))
 
 
-def _query(target: Target, queries: tuple[str, ...]) -> None:
+def _query(target: Target, specs: tuple[str, ...]) -> None:
     from client.cli import failures
     from client.cli.records import run_cat
 
     lookups = []
-    for text in queries:
+    for text in specs:
         topic, _, rest = text.partition(":")
         number, _, time = rest.partition(":")
         if not number.isdigit() or not time.removeprefix("-").isdigit():
             raise click.BadParameter(f"{text!r} is not TOPIC:PARTITION:MILLISECONDS", param_hint="-t")
         lookups.append((topic, int(number), int(time)))
     if not lookups:
-        raise click.UsageError("say which offsets: -t TOPIC:PARTITION:MILLISECONDS")
+        raise click.UsageError("specify the offsets: -t TOPIC:PARTITION:MILLISECONDS")
     failures.run(run_cat.query_offsets(target, lookups))

@@ -43,7 +43,7 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
     r"[default: %s\n]",
 )
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
-@click.option("--committed", is_flag=True, help="Leave out records of open and aborted transactions.")
+@click.option("--committed", is_flag=True, help="Skip records of open and aborted transactions.")
 @click.option("-q", "--quiet", is_flag=True, help="Print only records.")
 @target_options
 def consume(
@@ -74,7 +74,7 @@ def consume(
       blumfeld consume orders --from beginning -e --json | jq .value
     """
     if begin is not None and tail is not None:
-        raise click.UsageError("--from and --tail say where to begin; choose one of them")
+        raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
         raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
     start(
@@ -119,11 +119,13 @@ def start(
     from cluster.host.clock import SystemClock
 
     if as_json and template is not None:
-        raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f are two ways to print; choose one of them")
+        raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f cannot be combined")
     if group is not None and partitions:
         raise click.UsageError("--group shares all partitions among its members: it does not take -p")
     if group is not None and begin not in ("beginning", "earliest", "end", "latest"):
-        raise click.UsageError(f"a group begins where it stopped -> move it: blumfeld group seek {group} --to {begin}")
+        raise click.UsageError(
+            f"a group resumes at its committed offsets -> change them: blumfeld group seek {group} --to {begin}"
+        )
     try:
         render: Render
         if as_json:

@@ -16,13 +16,13 @@ class Absence:
     def __init__(self, cluster: Cluster, topics: Sequence[str]) -> None:
         self._cluster = cluster
         self._topics = topics
-        self._seen_ms = cluster.clock.now_ms()
+        self._last_seen_ms = cluster.clock.now_ms()
 
     def check(self) -> None:
         """Raise CommandFailed if all the topics have been missing for `GONE_MS`."""
         errors = self._cluster.metadata.errors
         now_ms = self._cluster.clock.now_ms()
         if any(errors.get(topic) != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for topic in self._topics):
-            self._seen_ms = now_ms
-        elif now_ms - self._seen_ms >= GONE_MS:
-            raise CommandFailed(f"{', '.join(self._topics)} was deleted meanwhile", EXIT_NOT_FOUND)
+            self._last_seen_ms = now_ms
+        elif now_ms - self._last_seen_ms >= GONE_MS:
+            raise CommandFailed(f"{', '.join(self._topics)} was deleted while in use", EXIT_NOT_FOUND)

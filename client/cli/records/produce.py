@@ -9,7 +9,7 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
 
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("topic")
-@click.option("-k", "--key-separator", metavar="TEXT", help="A line is key, TEXT, value; without it there are no keys.")
+@click.option("-k", "--key-separator", metavar="TEXT", help="Split each line into key and value at TEXT.")
 @click.option("--key", metavar="TEXT", help="The key of every record.")
 @click.option(
     "-H",
@@ -82,9 +82,9 @@ def produce(
     from client.cli.records import run_produce
 
     if key is not None and key_separator is not None:
-        raise click.UsageError("--key and -k give a key each; choose one of them")
+        raise click.UsageError("--key and -k cannot be combined")
     if key_separator == "":
-        raise click.UsageError("-k needs a text that separates key and value")
+        raise click.UsageError("-k needs a non-empty separator")
     if transactional_id == "":
         raise click.UsageError("--transactional-id needs a name")
     if commit_every is not None and transactional_id is None:
@@ -100,12 +100,12 @@ def produce(
     settings = {"acks": acks, "compression.type": compression}
     if transactional_id is not None:
         settings["transactional.id"] = transactional_id
-    given_input = run_produce.Input(source=source)
+    record_input = run_produce.Input(source=source)
     failures.run(
         run_produce.produce(
             target,
             line_format,
-            given_input,
+            record_input,
             settings,
             create_topic=create_topic,
             quiet=quiet,

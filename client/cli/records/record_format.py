@@ -22,7 +22,7 @@ Render = Callable[[ConsumerRecord], bytes]
 
 _ESCAPES: Final = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
 _BYTE: Final = re.compile(r"\\x([0-9A-Fa-f]{2})")
-_LENGTH_OF_NULL: Final = -1
+_NULL_LENGTH: Final = -1
 _EXTRA_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
 
@@ -35,7 +35,7 @@ def _headers(record: ConsumerRecord) -> bytes:
 
 
 def _size(data: bytes | None) -> bytes:
-    return b"%d" % (_LENGTH_OF_NULL if data is None else len(data))
+    return b"%d" % (_NULL_LENGTH if data is None else len(data))
 
 
 _TOKENS: Final[dict[str, Render]] = {
@@ -66,12 +66,12 @@ def _unescaped(text: str, position: int, end: int) -> bytes:
             out.append(int(byte[1], 16))
             position = byte.end()
         elif text[position] == "\\":
-            follows = text[position + 1 : position + 2]
-            if follows not in _ESCAPES:
+            next_char = text[position + 1 : position + 2]
+            if next_char not in _ESCAPES:
                 allowed = " ".join("\\" + each for each in (*_ESCAPES, "x7c"))
-                found = text[position : position + 2]
-                raise FormatError(f"{found!r} at position {position} means nothing; there are {allowed}")
-            out += _ESCAPES[follows]
+                escape = text[position : position + 2]
+                raise FormatError(f"{escape!r} at position {position} is not a valid escape; choose from {allowed}")
+            out += _ESCAPES[next_char]
             position += 2
         else:
             out += text[position].encode("utf-8", "surrogateescape")
@@ -90,16 +90,18 @@ def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") 
     pieces: list[bytes | Render] = []
     position = 0
     while position < len(text):
-        mark = text.find("%", position)
-        mark = len(text) if mark < 0 else mark
-        pieces.append(_unescaped(text, position, mark))
-        if mark < len(text):
-            follows = text[mark + 1 : mark + 2]
-            if follows not in tokens:
+        percent_at = text.find("%", position)
+        percent_at = len(text) if percent_at < 0 else percent_at
+        pieces.append(_unescaped(text, position, percent_at))
+        if percent_at < len(text):
+            next_char = text[percent_at + 1 : percent_at + 2]
+            if next_char not in tokens:
                 allowed = " ".join("%" + each for each in tokens)
-                raise FormatError(f"{'%' + follows!r} at position {mark} means nothing; there are {allowed}")
-            pieces.append(tokens[follows])
-        position = mark + 2
+                raise FormatError(
+                    f"{'%' + next_char!r} at position {percent_at} is not a valid placeholder; choose from {allowed}"
+                )
+            pieces.append(tokens[next_char])
+        position = percent_at + 2
     if for_terminal:
         pieces = [piece if isinstance(piece, bytes) else _escaped_for_terminal(piece) for piece in pieces]
     merged = _merged(pieces)
@@ -128,15 +130,15 @@ def render_json(record: ConsumerRecord) -> bytes:
         "partition": record.partition,
         "offset": record.offset,
         "timestamp": record.timestamp,
-        **_text("key", record.key),
-        **_text("value", record.value),
+        **_text_field("key", record.key),
+        **_text_field("value", record.value),
     }
     if record.headers:
-        content["headers"] = [{"name": name, **_text("value", value)} for name, value in record.headers]
-    return _line(content)
+        content["headers"] = [{"name": name, **_text_field("value", value)} for name, value in record.headers]
+    return _json_line(content)
 
 
-def _line(content: dict[str, Any], separators: tuple[str, str] = (", ", ": ")) -> bytes:
+def _json_line(content: dict[str, Any], separators: tuple[str, str] = (", ", ": ")) -> bytes:
     line = json.dumps(content, ensure_ascii=False, separators=separators)
     # `json.dumps` escapes only the C0 controls. Also escape DEL, the C1 controls and the bidi controls.
     return _EXTRA_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", line).encode() + b"\n"
@@ -159,10 +161,10 @@ def render_kcat_json(record: ConsumerRecord) -> bytes:
             for each in (name, None if data is None else data.decode("utf-8", "replace"))
         ]
     content |= {"key": key, "payload": value, "timestamp": record.timestamp, "value": value}
-    return _line(content, (",", ":"))
+    return _json_line(content, (",", ":"))
 
 
-def _text(name: str, data: bytes | None) -> dict[str, str | None]:
+def _text_field(name: str, data: bytes | None) -> dict[str, str | None]:
     if data is None:
         return {name: None}
     try:

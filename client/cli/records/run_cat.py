@@ -21,15 +21,15 @@ async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> 
         if topic is None:
             topics = await admin.list_topics(internal=True)
         else:
-            found = (await admin.describe_topics([topic]))[topic]
-            if isinstance(found, KafkaError):
-                raise found
-            topics = [found]
+            response = (await admin.describe_topics([topic]))[topic]
+            if isinstance(response, KafkaError):
+                raise response
+            topics = [response]
     if as_json:
-        say(json.dumps(_content(target, topic, cluster, topics), separators=(",", ":")))
+        say(json.dumps(_metadata_json(target, topic, cluster, topics), separators=(",", ":")))
         return
-    about = "all topics" if topic is None else topic
-    say("\n".join([f"Metadata for {about} (from {target.bootstrap_servers}):", *_lines(cluster, topics)]))
+    subject = "all topics" if topic is None else topic
+    say("\n".join([f"Metadata for {subject} (from {target.bootstrap_servers}):", *_metadata_lines(cluster, topics)]))
 
 
 async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
@@ -37,14 +37,14 @@ async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]
     timestamps = {TopicPartition(topic, number): time for topic, number, time in questions}
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.list_offsets(timestamps)
-    for partition, result in found.items():
+        response = await admin.list_offsets(timestamps)
+    for partition, result in response.items():
         if isinstance(result, KafkaError):
             raise result
         say(f"{partition.topic} [{partition.partition}] offset {result.offset}")
 
 
-def _content(
+def _metadata_json(
     target: Target, topic: str | None, cluster: ClusterDescription, topics: list[TopicMetadata]
 ) -> dict[str, Any]:
     server = target.bootstrap_servers.split(",")[0]
@@ -72,7 +72,7 @@ def _content(
     }
 
 
-def _lines(cluster: ClusterDescription, topics: list[TopicMetadata]) -> Iterable[str]:
+def _metadata_lines(cluster: ClusterDescription, topics: list[TopicMetadata]) -> Iterable[str]:
     yield f" {len(cluster.brokers)} brokers:"
     for broker in cluster.brokers:
         is_controller = " (controller)" if broker.node_id == cluster.controller_id else ""

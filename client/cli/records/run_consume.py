@@ -79,7 +79,7 @@ async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool
         try:
             while not await _is_done(consumer, printed, wanted, ends):
                 remaining = None if wanted.limit is None else wanted.limit - printed
-                printed += await _print_some(consumer, remaining, wanted, ends, render)
+                printed += await _poll_and_print(consumer, remaining, wanted, ends, render)
                 deletion_check.check()
         except asyncio.CancelledError:
             if not quiet:
@@ -100,7 +100,7 @@ async def _connect(target: Target, config: dict[str, str | int | bool]) -> Clust
 
 async def _partitions(consumer: Consumer, options: Wanted) -> list[TopicPartition]:
     """Return the partitions to read. Raises KafkaError for an unknown topic or partition."""
-    found: list[TopicPartition] = []
+    partitions: list[TopicPartition] = []
     for topic in options.topics:
         existing = (await consumer.partitions_for(topic)).partitions
         for number in options.partitions:
@@ -110,8 +110,8 @@ async def _partitions(consumer: Consumer, options: Wanted) -> list[TopicPartitio
                     f"{topic}/{number}",
                     f"the topic has {count(len(existing), 'partition')}, numbered from 0",
                 )
-        found += [TopicPartition(topic, number) for number in options.partitions or existing]
-    return found
+        partitions += [TopicPartition(topic, number) for number in options.partitions or existing]
+    return partitions
 
 
 async def _is_done(consumer: Consumer, printed: int, options: Wanted, ends: Mapping[TopicPartition, int]) -> bool:
@@ -126,7 +126,7 @@ async def _is_done(consumer: Consumer, printed: int, options: Wanted, ends: Mapp
     return True
 
 
-async def _print_some(
+async def _poll_and_print(
     consumer: Consumer, remaining: int | None, options: Wanted, ends: Mapping[TopicPartition, int], render: Render
 ) -> int:
     """Poll once, print up to `remaining` records and return how many were printed.
@@ -136,8 +136,8 @@ async def _print_some(
     """
     records = await consumer.poll(_POLL_MS, max_records=None if remaining is None else min(remaining, _RECORDS_MAX))
     if options.exit_at_end:
-        beyond = [record for record in records if record.offset >= ends.get(TopicPartition(*record[:2]), 0)]
-        for record in reversed(beyond):
+        past_end = [record for record in records if record.offset >= ends.get(TopicPartition(*record[:2]), 0)]
+        for record in reversed(past_end):
             consumer.seek(TopicPartition(record.topic, record.partition), record.offset)
         records = [record for record in records if record.offset < ends.get(TopicPartition(*record[:2]), 0)]
     if records:

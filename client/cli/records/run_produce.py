@@ -21,15 +21,15 @@ from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 
-_PROGRESS_MS: Final = 500
+_PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5
 #: How long records must be delayed before the reason is printed.
 _WARN_AFTER_MS: Final = 2000
 #: With fewer records no rate is printed, as it would only measure typing speed.
 _RATE_RECORDS_MIN: Final = 1000
 #: How long an interrupted command waits for outstanding acknowledgements.
-_LAST_FLUSH_MS: Final = 2000
-_ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "nobody (acks=0)"}
+_FINAL_FLUSH_TIMEOUT_MS: Final = 2000
+_ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "no broker (acks=0)"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,8 +56,8 @@ class Shape:
         """Split a line into (key, value). Raises CommandFailed if a required separator is missing."""
         key, value = self.key, line
         if self.separator is not None:
-            before, found, after = line.partition(self.separator)
-            if found:
+            before, separator, after = line.partition(self.separator)
+            if separator:
                 key, value = before, after
             elif not self.like_kcat:
                 raise CommandFailed(f"line {number} has no {self.separator.decode()!r} between key and value")
@@ -83,13 +83,13 @@ class Input:
     async def batches(self, size_bytes_max: int) -> AsyncIterator[list[bytes]]:
         """Yield lists of raw records. Raises ValueError for an oversized record, and OSError."""
         if not self.files:
-            async for pieces in read_lines(self.source, size_bytes_max, self.delimiter, exact=self.exact):
-                yield pieces
+            async for lines in read_lines(self.source, size_bytes_max, self.delimiter, exact=self.exact):
+                yield lines
         for name in self.files:
-            yield [_content(name, size_bytes_max)]
+            yield [_read_file(name, size_bytes_max)]
 
 
-def _content(name: str, size_bytes_max: int) -> bytes:
+def _read_file(name: str, size_bytes_max: int) -> bytes:
     with open(name, "rb") as file:
         content = file.read(size_bytes_max + 1)
     if len(content) > size_bytes_max:
@@ -107,14 +107,14 @@ class _Progress:
         self._quiet = quiet
         self._is_terminal = sys.stderr.isatty() and not quiet
         self._clock = SystemClock()
-        self._began_ms = self._reported_ms = self._clock.now_ms()
+        self._started_ms = self._reported_ms = self._clock.now_ms()
         self.sent = 0
         #: The number of records in committed transactions, or None without transactions.
         self.committed = 0 if transactional else None
 
     def report(self) -> None:
         now_ms = self._clock.now_ms()
-        if self._is_terminal and now_ms - self._reported_ms >= _PROGRESS_MS:
+        if self._is_terminal and now_ms - self._reported_ms >= _PROGRESS_INTERVAL_MS:
             self._reported_ms = now_ms
             line = f"{self.sent:,} sent, {self._counters.acknowledged:,} acknowledged{self._rate(now_ms)}"
             click.echo(f"\r{line:<70}", nl=False, err=True)
@@ -123,28 +123,28 @@ class _Progress:
         if not self._quiet:
             say(text, err=True)
 
-    def conclude(self, ending: str = "") -> None:
-        if self._is_terminal and self._reported_ms != self._began_ms:
+    def print_summary(self, prefix: str = "") -> None:
+        if self._is_terminal and self._reported_ms != self._started_ms:
             click.echo("\r" + " " * 70 + "\r", nl=False, err=True)
-        if self._quiet and not ending:
+        if self._quiet and not prefix:
             return
         written = self._counters.acknowledged if self.committed is None else self.committed
-        how = f"acknowledged by {_ACKNOWLEDGED_BY[self._acks]}" if self.committed is None else "committed"
+        outcome = f"acknowledged by {_ACKNOWLEDGED_BY[self._acks]}" if self.committed is None else "committed"
         missing = f", {self.sent - written:,} not" if written < self.sent else ""
         click.echo(
-            f"{ending}{count(self.sent, 'record')} to {self.topic}: {written:,} {how}{missing}"
+            f"{prefix}{count(self.sent, 'record')} to {self.topic}: {written:,} {outcome}{missing}"
             f"{self._rate(self._clock.now_ms())}",
             err=True,
         )
 
     def _rate(self, now_ms: int) -> str:
-        passed_ms = now_ms - self._began_ms
-        if passed_ms < _PROGRESS_MS or self._counters.acknowledged < _RATE_RECORDS_MIN:
+        elapsed_ms = now_ms - self._started_ms
+        if elapsed_ms < _PROGRESS_INTERVAL_MS or self._counters.acknowledged < _RATE_RECORDS_MIN:
             return ""
-        return f", {self._counters.acknowledged * 1000 // passed_ms:,} a second"
+        return f", {self._counters.acknowledged * 1000 // elapsed_ms:,} a second"
 
 
-class _Commits:
+class _Committer:
     """Groups the records into transactions if there is a transactional id. Otherwise it only flushes at the end."""
 
     def __init__(self, producer: Producer, progress: _Progress, every: int | None) -> None:
@@ -191,21 +191,21 @@ async def produce(
     delivery_timeout = (
         str(target.timeout_ms) if target.is_timeout_given else PRODUCER_KEYS["delivery.timeout.ms"].default or ""
     )
-    given = target.config(
+    client_settings = target.config(
         PRODUCER_KEYS, delivery_timeout_ms=delivery_timeout, max_block_ms=delivery_timeout, **settings
     )
-    config = producer_config(given)
+    config = producer_config(client_settings)
     cluster = Cluster(config, auto_create=create_topic)
-    producer = Producer(given, cluster=cluster)
+    producer = Producer(client_settings, cluster=cluster)
     progress = _Progress(producer, shape.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id))
-    commits = _Commits(producer, progress, commit_every)
+    committer = _Committer(producer, progress, commit_every)
     try:
         await cluster.open(target.timeout_ms)
         await _find_topic(cluster, shape.topic, target.timeout_ms, create_topic=create_topic)
         if sys.stdin.isatty() and not given_input.files and given_input.source.fileno() == 0 and not quiet:
-            click.echo("a record a line; end with Ctrl-D", err=True)
+            click.echo("enter one record per line; end with Ctrl-D", err=True)
         await _supervise(
-            _send_all(producer, shape, given_input, progress, commits, config.max_request_size),
+            _send_all(producer, shape, given_input, progress, committer, config.max_request_size),
             producer,
             cluster,
             progress,
@@ -214,13 +214,13 @@ async def produce(
         await _on_interrupt(producer, progress)
         raise
     except BaseException:
-        await producer.close(timeout_ms=_LAST_FLUSH_MS)
+        await producer.close(timeout_ms=_FINAL_FLUSH_TIMEOUT_MS)
         if progress.sent:
-            progress.conclude("failed: ")
+            progress.print_summary("failed: ")
         raise
     await producer.close()
     error = producer.counters.first_error
-    progress.conclude("failed: " if error is not None else "")
+    progress.print_summary("failed: " if error is not None else "")
     if error is not None:
         # After a timeout, show the underlying cause instead of only advising a longer timeout.
         raise CommandFailed(describe(error) if error.__cause__ is None else str(error), exit_code_of(error))
@@ -240,12 +240,12 @@ async def _supervise(
     try:
         while not (await asyncio.wait((work,), timeout=_CHECK_INTERVAL_S))[0]:
             now_ms = clock.now_ms()
-            trouble = producer.trouble
-            if trouble is None:
+            delay_error = producer.trouble
+            if delay_error is None:
                 since_ms, has_warned = now_ms, False
             elif not has_warned and now_ms - since_ms >= _WARN_AFTER_MS:
                 has_warned = True
-                progress.warn(f"still trying: {describe(trouble)}")
+                progress.warn(f"still trying: {describe(delay_error)}")
             deletion_check.check()
         await work
     finally:
@@ -265,7 +265,7 @@ async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_t
             raise
         reason = describe(failure(error.code, topic)).partition(" -> ")[0]
         raise CommandFailed(
-            f"{reason} -> make it: blumfeld topic create {topic}; or let the cluster make it: --create-topic",
+            f"{reason} -> create it: blumfeld topic create {topic}; or let the cluster create it: --create-topic",
             exit_code_of(error),
         ) from None
 
@@ -275,11 +275,11 @@ async def _send_all(
     line_format: Shape,
     given_input: Input,
     progress: _Progress,
-    commits: _Commits,
+    committer: _Committer,
     record_size_max: int,
 ) -> None:
     """Send records until the input ends or a record fails."""
-    await commits.begin()
+    await committer.begin()
     try:
         async for lines in given_input.batches(record_size_max):
             for line in lines:
@@ -290,23 +290,23 @@ async def _send_all(
                     line_format.topic, value, key=key, partition=line_format.partition, headers=line_format.headers
                 )
                 progress.sent += 1
-                await commits.on_sent()
+                await committer.on_sent()
                 if given_input.tee is not None:
                     given_input.tee.write(value or b"")
                 if progress.sent == given_input.records_max:
-                    await commits.end()
+                    await committer.end()
                     return
             progress.report()
             if producer.counters.first_error is not None:
                 return
-        await commits.end()
+        await committer.end()
     except ValueError as error:
         raise CommandFailed(f"line {progress.sent + 1}: {error}; records are limited by max.request.size") from None
     except OSError as error:
-        raise CommandFailed(f"the input cannot be read: {error.strerror}: {error.filename or 'it'}") from None
+        raise CommandFailed(f"the input cannot be read: {error.strerror}: {error.filename or 'input'}") from None
 
 
 async def _on_interrupt(producer: Producer, progress: _Progress) -> None:
     """After an interrupt, flush briefly and print the summary."""
-    await producer.close(timeout_ms=_LAST_FLUSH_MS)
-    progress.conclude("interrupted: ")
+    await producer.close(timeout_ms=_FINAL_FLUSH_TIMEOUT_MS)
+    progress.print_summary("interrupted: ")

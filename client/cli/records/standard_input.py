@@ -15,38 +15,38 @@ from typing import IO, Final
 
 from client.threads import start_on
 
-_PIECE_SIZE: Final = 256 * 1024
-_PIECES_AHEAD: Final = 4
+_CHUNK_SIZE: Final = 256 * 1024
+_CHUNKS_AHEAD: Final = 4
 
 
 async def read_pieces(source: IO[bytes]) -> AsyncIterator[bytes]:
     """Yield chunks from `source` as they arrive, until end of file. Raises OSError."""
     loop = asyncio.get_running_loop()
-    pieces: asyncio.Queue[bytes | OSError] = asyncio.Queue(_PIECES_AHEAD)
+    chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue(_CHUNKS_AHEAD)
     read = _reader(source)
 
     def pump() -> None:
         # The event loop may be closed while this thread is reading.
         with suppress(RuntimeError, CancelledError):
             while True:
-                piece: bytes | OSError
+                chunk: bytes | OSError
                 try:
-                    piece = read()
+                    chunk = read()
                 except OSError as error:
-                    piece = error
-                start_on(loop, pieces.put(piece)).result()
-                if not piece or isinstance(piece, OSError):
+                    chunk = error
+                start_on(loop, chunks.put(chunk)).result()
+                if not chunk or isinstance(chunk, OSError):
                     return
 
     # A daemon thread, because it may still be blocked in a read when the command ends.
     threading.Thread(target=pump, name="standard input", daemon=True).start()
     while True:
-        piece = await pieces.get()
-        if isinstance(piece, OSError):
-            raise piece
-        if not piece:
+        chunk = await chunks.get()
+        if isinstance(chunk, OSError):
+            raise chunk
+        if not chunk:
             return
-        yield piece
+        yield chunk
 
 
 async def read_lines(
@@ -57,41 +57,41 @@ async def read_lines(
     Unless `exact` is set, a byte-order mark and trailing carriage returns are removed and UTF-16 is converted to UTF-8.
     Raises ValueError for a line longer than `line_size_max` bytes, and OSError.
     """
-    end = b"" if exact else b"\r"
+    suffix = b"" if exact else b"\r"
     rest = b""
-    async for piece in read_pieces(source) if exact else _as_utf8(read_pieces(source)):
-        lines = (rest + piece).split(delimiter)
+    async for chunk in read_pieces(source) if exact else _as_utf8(read_pieces(source)):
+        lines = (rest + chunk).split(delimiter)
         rest = lines.pop()
         if lines:
-            yield [line.removesuffix(end) for line in lines]
+            yield [line.removesuffix(suffix) for line in lines]
         if len(rest) > line_size_max:
             raise ValueError(f"a line has more than {line_size_max} bytes")
     if rest:
-        yield [rest.removesuffix(end)]
+        yield [rest.removesuffix(suffix)]
 
 
-async def _as_utf8(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _as_utf8(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """Strip a byte-order mark, which Windows programs often write, and convert UTF-16 to UTF-8. Raises ValueError."""
-    begin = b""
+    head = b""
     decoder: codecs.IncrementalDecoder | None = None
-    is_begun = False
-    async for piece in pieces:
-        if not is_begun:
-            begin += piece
-            if len(begin) < len(codecs.BOM_UTF8) and codecs.BOM_UTF8.startswith(begin):
+    is_bom_checked = False
+    async for chunk in chunks:
+        if not is_bom_checked:
+            head += chunk
+            if len(head) < len(codecs.BOM_UTF8) and codecs.BOM_UTF8.startswith(head):
                 continue
-            is_begun, piece = True, begin.removeprefix(codecs.BOM_UTF8)
-            if begin.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            is_bom_checked, chunk = True, head.removeprefix(codecs.BOM_UTF8)
+            if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
                 decoder = codecs.getincrementaldecoder("utf-16")()
         try:
-            yield piece if decoder is None else decoder.decode(piece).encode()
+            yield chunk if decoder is None else decoder.decode(chunk).encode()
         except UnicodeError:
-            raise ValueError("it begins as UTF-16 but is not valid UTF-16") from None
-    if not is_begun and begin:
-        yield begin
+            raise ValueError("the input starts with a UTF-16 byte-order mark but is not valid UTF-16") from None
+    if not is_bom_checked and head:
+        yield head
 
 
-class _Reader:
+class _DescriptorReader:
     """Reads a file descriptor directly. A buffered read would still hold Python's buffer lock when the process
     exits.
     """
@@ -100,7 +100,7 @@ class _Reader:
         self._descriptor = descriptor
 
     def __call__(self) -> bytes:
-        return os.read(self._descriptor, _PIECE_SIZE)
+        return os.read(self._descriptor, _CHUNK_SIZE)
 
 
 class _BufferedReader:
@@ -110,11 +110,11 @@ class _BufferedReader:
         self._source = source
 
     def __call__(self) -> bytes:
-        return self._source.read(_PIECE_SIZE)
+        return self._source.read(_CHUNK_SIZE)
 
 
-def _reader(source: IO[bytes]) -> _Reader | _BufferedReader:
+def _reader(source: IO[bytes]) -> _DescriptorReader | _BufferedReader:
     try:
-        return _Reader(source.fileno())
+        return _DescriptorReader(source.fileno())
     except OSError:
         return _BufferedReader(source)

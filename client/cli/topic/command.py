@@ -36,7 +36,7 @@ def topic() -> None:
     "--replication-factor",
     type=click.IntRange(min=1),
     metavar="N",
-    help="Copies of every partition.  [default: 3, or the number of brokers if there are fewer]",
+    help="Replicas per partition.  [default: 3, or the number of brokers if there are fewer]",
 )
 @_CONFIG
 @click.option("--if-not-exists", is_flag=True, help="Succeed without changes if the topic already exists.")
@@ -73,7 +73,7 @@ def create(
 @format_option("table", "json", "kafka")
 @target_options
 def list_topics(internal: bool, style: str, target: Target) -> None:
-    """List topics. `--format kafka` prints names alone.
+    """List topics. `--format kafka` prints only the names.
 
     \b
       blumfeld topic list
@@ -105,7 +105,7 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 @topic.command()
 @click.argument("name")
 @_CONFIG
-@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Go back to the cluster's default.")
+@click.option("--unset", "removals", multiple=True, metavar="KEY", help="Revert to the cluster's default.")
 @target_options
 def alter(name: str, configs: tuple[tuple[str, str], ...], removals: tuple[str, ...], target: Target) -> None:
     """Change the configuration of a topic, key by key.
@@ -153,7 +153,7 @@ def add_partitions(name: str, total: int, target: Target) -> None:
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before deleting an internal topic.")
 @target_options
 def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
-    """Delete topics with everything in them.
+    """Delete topics and all their records.
 
     \b
       blumfeld topic delete orders payments
@@ -237,11 +237,11 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
 
     if name is None:
         if partitions or replicas or cancel:
-            raise click.UsageError("say which topic")
+            raise click.UsageError("specify a topic")
         failures.run(run.reassignments(target))
         return
     if (replicas is None) == (not cancel):
-        raise click.UsageError("say where to, as in --to 1,2,3, or --cancel")
+        raise click.UsageError("specify either --to, such as --to 1,2,3, or --cancel")
     ids = None if replicas is None else [part.strip() for part in replicas.split(",")]
     if ids is not None and not all(part.isascii() and part.isdigit() for part in ids):
         raise click.BadParameter(f"{replicas!r} is not a list of brokers: use 1,2,3", param_hint="--to")

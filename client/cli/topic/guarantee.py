@@ -53,31 +53,36 @@ class Durability:
         return "interval" if self.flush_messages < _NEVER or self.flush_ms < _NEVER else "os"
 
     def in_words(self) -> str:
-        sentences = (self._loss_of_brokers(), self._loss_of_controllers(), self._elections(), self._loss_of_power())
+        sentences = (
+            self._broker_loss_text(),
+            self._controller_loss_text(),
+            self._unclean_election_text(),
+            self._power_loss_text(),
+        )
         return " ".join(filter(None, sentences))
 
-    def _loss_of_brokers(self) -> str:
-        copies = self.replication_factor
+    def _broker_loss_text(self) -> str:
+        replicas = self.replication_factor
         # Brokers cap min.insync.replicas at the partition's replica count.
-        needed = min(self.min_insync_replicas, copies)
-        if copies == 1:
+        min_isr = min(self.min_insync_replicas, replicas)
+        if replicas == 1:
             return "one copy: records are unavailable while its broker is down, and lost with its disk."
-        if needed == 1:
+        if min_isr == 1:
             return (
                 "acks=all counts a record as soon as the in-sync replicas have it, and that may be the leader alone: "
                 "its disk may then take acknowledged records with it (min.insync.replicas=2 prevents)."
             )
-        survives = f"acks=all survives the loss of {count(needed - 1, 'disk')}"
-        kept = "" if self.unclean_elections else " and nothing acknowledged is lost"
-        spare, controllers = copies - needed, self.controllers
+        survives = f"acks=all survives the loss of {count(min_isr - 1, 'disk')}"
+        no_loss = "" if self.unclean_elections else " and nothing acknowledged is lost"
+        spare, controllers = replicas - min_isr, self.controllers
         if controllers is not None and controllers.spare < min(spare, controllers.combined):
-            goes_on = f"writes go on with {count(controllers.spare, 'broker')} down; " if controllers.spare else ""
+            available = f"writes go on with {count(controllers.spare, 'broker')} down; " if controllers.spare else ""
             down = count(controllers.spare + 1, "broker")
-            return f"{survives}; {goes_on}with {down} down writes may stop for lack of controllers{kept}."
-        goes_on = f"writes go on with {count(spare, 'broker')} down" if spare else "writes need every replica"
-        return f"{survives}; {goes_on}; with {spare + 1} down they stop{kept}."
+            return f"{survives}; {available}with {down} down writes may stop for lack of controllers{no_loss}."
+        available = f"writes go on with {count(spare, 'broker')} down" if spare else "writes need every replica"
+        return f"{survives}; {available}; with {spare + 1} down they stop{no_loss}."
 
-    def _loss_of_controllers(self) -> str:
+    def _controller_loss_text(self) -> str:
         controllers = self.controllers
         if self.replication_factor == 1:
             return ""
@@ -88,17 +93,17 @@ class Durability:
             return f"{sentence}; after the loss of {lost} the records have to be salvaged."
         return f"{sentence}."
 
-    def _elections(self) -> str:
+    def _unclean_election_text(self) -> str:
         if not self.unclean_elections or self.replication_factor == 1:
             return ""
         return "An unclean election may lose acknowledged records (unclean.leader.election.enable=false prevents)."
 
-    def _loss_of_power(self) -> str:
-        whose = "its broker" if self.replication_factor == 1 else "every in-sync broker at once"
+    def _power_loss_text(self) -> str:
+        affected = "its broker" if self.replication_factor == 1 else "every in-sync broker at once"
         match self.flush:
             case "ack":
                 return "Records are on disk before they count: power loss loses none."
             case "interval":
-                return f"Power loss of {whose} may lose what came after the last flush (flush.messages=1 prevents)."
+                return f"Power loss of {affected} may lose what came after the last flush (flush.messages=1 prevents)."
             case _:
-                return f"Power loss of {whose} may lose the last moments (flush.messages=1 prevents)."
+                return f"Power loss of {affected} may lose the last moments (flush.messages=1 prevents)."

@@ -52,25 +52,25 @@ async def create(
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         cluster = await admin.describe_cluster()
-        copies = replication_factor or _default_replication_factor(cluster)
+        replica_count = replication_factor or _default_replication_factor(cluster)
         note = ""
-        if copies >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
+        if replica_count >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
             # With Kafka's default of 1, an acknowledged record may exist only on the leader.
             configs = {**configs, _MIN_INSYNC_REPLICAS: "2"}
             note = " (from rf)"
-        topic = NewTopic(name=name, partitions=partitions, replication_factor=copies, configs=configs)
+        topic = NewTopic(name=name, partitions=partitions, replication_factor=replica_count, configs=configs)
         try:
             created = await admin.create_topic(topic)
         except KafkaError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS or not if_not_exists:
-                raise _explained(error, configs) from None
-            say(f"{name} exists already and was left as it is", err=style == "json")
+                raise _with_spelling_hints(error, configs) from None
+            say(f"{name} already exists and was left unchanged", err=style == "json")
             return
-        found = await admin.wait_for_topic(name)
+        metadata = await admin.wait_for_topic(name)
         entries = created.configs or tuple(
             ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items()
         )
-        view = _view(found, entries, cluster, await quorum_of(admin, _OPTIONAL_TIMEOUT_MS))
+        view = _view(metadata, entries, cluster, await quorum_of(admin, _OPTIONAL_TIMEOUT_MS))
         view = replace(view, is_config_complete=bool(created.configs))
         if style == "json":
             say(as_json(topic_view.topic_json(view)))
@@ -97,7 +97,7 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
     elif topics:
         say(topic_view.listed(topics, problems))
     else:
-        say("no topics yet -> make one: blumfeld topic create orders", err=True)
+        say("no topics yet -> create one: blumfeld topic create orders", err=True)
 
 
 async def _broker_problems(admin: Admin) -> dict[int, str]:
@@ -119,21 +119,21 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
         quorum = await quorum_of(admin, _OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
-        found: list[TopicMetadata] = []
+        topics: list[TopicMetadata] = []
         if names:
             for result in (await admin.describe_topics(names)).values():
                 if isinstance(result, KafkaError):
                     errors.append(result)
                 else:
-                    found.append(result)
+                    topics.append(result)
         else:
-            found = await admin.list_topics()
-        views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in found]
+            topics = await admin.list_topics()
+        views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in topics]
         if style != "kafka":
             # Without a controller a dead leader is never replaced, so use a short timeout.
             views = await _with_offsets(admin, views, _OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
     if is_outage(quorum):
-        say("no active controller answers: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
+        say("no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
     if style == "json":
         say(as_json([topic_view.topic_json(view) for view in views]))
     elif style == "kafka":
@@ -142,7 +142,7 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
     else:
         say("\n\n".join(topic_view.described(view, wide=style == "wide") for view in views), nl=bool(views))
     if not views and not errors and style == "table":
-        say("no topics yet -> make one: blumfeld topic create orders", err=True)
+        say("no topics yet -> create one: blumfeld topic create orders", err=True)
     end_with(errors)
 
 
@@ -154,7 +154,7 @@ async def alter(target: Target, name: str, changes: Mapping[str, str], removals:
         try:
             await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), updates)
         except KafkaError as error:
-            raise _explained(error, [*changes, *removals]) from None
+            raise _with_spelling_hints(error, [*changes, *removals]) from None
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
     say(f"altered {name}  {' '.join(summary)}")
 
@@ -163,16 +163,17 @@ async def add_partitions(target: Target, name: str, total: int) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.create_partitions(name, total)
-    say(f"{name} has {count(total, 'partition')} now; records of a key may go to another one than before")
+    say(f"{name} has {count(total, 'partition')} now; keys may map to different partitions than before")
 
 
 async def delete_records(target: Target, name: str, partitions: Sequence[int], position: Position) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _find(admin, name, partitions)
-        led = [TopicPartition(name, number) for number in partitions or topic.partitions]
+        topic = await _require_topic(admin, name, partitions)
+        topic_partitions = [TopicPartition(name, number) for number in partitions or topic.partitions]
         ends = {
-            each: _offset_of(found) for each, found in (await admin.list_offsets(dict.fromkeys(led, LATEST))).items()
+            each: _offset_of(lookup)
+            for each, lookup in (await admin.list_offsets(dict.fromkeys(topic_partitions, LATEST))).items()
         }
         before = await offsets_at(_AdminOffsets(admin), position, ends)
         results = await admin.delete_records(before)
@@ -192,26 +193,26 @@ class _AdminOffsets:
         self._admin = admin
 
     async def beginning_offsets(self, partitions: list[TopicPartition], /) -> dict[TopicPartition, int]:
-        found = await self._admin.list_offsets(dict.fromkeys(partitions, EARLIEST))
-        return {partition: _offset_of(each) for partition, each in found.items()}
+        results = await self._admin.list_offsets(dict.fromkeys(partitions, EARLIEST))
+        return {partition: _offset_of(each) for partition, each in results.items()}
 
     async def offsets_for_times(
         self, times: Mapping[TopicPartition, int], /
     ) -> dict[TopicPartition, OffsetAndTimestamp | None]:
-        found = await self._admin.list_offsets(times)
+        results = await self._admin.list_offsets(times)
         return {
             partition: None if _offset_of(each) < 0 or isinstance(each, KafkaError) else each
-            for partition, each in found.items()
+            for partition, each in results.items()
         }
 
 
-def _offset_of(found: OffsetAndTimestamp | KafkaError) -> int:
-    if isinstance(found, KafkaError):
-        raise found
-    return found.offset
+def _offset_of(lookup: OffsetAndTimestamp | KafkaError) -> int:
+    if isinstance(lookup, KafkaError):
+        raise lookup
+    return lookup.offset
 
 
-async def _find(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
+async def _require_topic(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
     """Return a topic's metadata. Raises KafkaError if the topic or one of `partitions` does not exist."""
     topic = (await admin.describe_topics([name]))[name]
     if isinstance(topic, KafkaError):
@@ -230,14 +231,14 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
     """Move partitions to `replicas`, or cancel their reassignment if `replicas` is None."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _find(admin, name, partitions)
+        topic = await _require_topic(admin, name, partitions)
         selected = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
-        moving = await admin.list_partition_reassignments(selected)
+        in_progress = await admin.list_partition_reassignments(selected)
         results = await admin.alter_partition_reassignments(selected)
     accepted = [partition for partition, error in results.items() if error is None]
     for partition in accepted:
         # While a partition moves, the metadata lists its old and its new replicas.
-        adding = moving[partition].adding if partition in moving else ()
+        adding = in_progress[partition].adding if partition in in_progress else ()
         before = len(set(topic.partitions[partition.partition].replicas) - set(adding))
         say(f"{partition.topic}/{partition.partition} {topic_view.move(before, replicas)}")
     if replicas and len(replicas) > 1 and len(accepted) > 1:
@@ -249,7 +250,7 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
     """Elect the preferred leaders or, with `unclean`, any replica of a leaderless partition."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _find(admin, name, partitions)
+        topic = await _require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, selected)
     errors = []
@@ -266,13 +267,13 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
 async def reassignments(target: Target) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        moving = await admin.list_partition_reassignments()
-    if not moving:
-        say("no partition moves", err=True)
+        in_progress = await admin.list_partition_reassignments()
+    if not in_progress:
+        say("no reassignment is in progress", err=True)
         return
     rows = [
         (f"{each.topic}/{each.partition}", joined(move.replicas), joined(move.adding), joined(move.removing))
-        for each, move in sorted(moving.items())
+        for each, move in sorted(in_progress.items())
     ]
     say(table(("PARTITION", "REPLICAS", "COMING", "LEAVING"), rows))
 
@@ -311,7 +312,7 @@ async def _configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
 
 async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: int | None) -> list[TopicView]:
     """Add the start and end offsets to the views, for each partition whose leader responds."""
-    led = [
+    topic_partitions = [
         TopicPartition(view.topic.name, partition.partition)
         for view in views
         for partition in view.topic.partitions.values()
@@ -320,16 +321,18 @@ async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: in
 
     async def offsets(position: int) -> dict[str, dict[int, int]]:
         by_topic: dict[str, dict[int, int]] = {view.topic.name: {} for view in views}
-        for partition, found in (await admin.list_offsets(dict.fromkeys(led, position), timeout_ms=timeout_ms)).items():
-            if not isinstance(found, KafkaError):
-                by_topic[partition.topic][partition.partition] = found.offset
+        for partition, lookup in (
+            await admin.list_offsets(dict.fromkeys(topic_partitions, position), timeout_ms=timeout_ms)
+        ).items():
+            if not isinstance(lookup, KafkaError):
+                by_topic[partition.topic][partition.partition] = lookup.offset
         return by_topic
 
     starts, ends = await asyncio.gather(offsets(EARLIEST), offsets(LATEST))
     return [replace(view, starts=starts[view.topic.name], ends=ends[view.topic.name]) for view in views]
 
 
-def _explained(error: KafkaError, keys: Collection[str]) -> Exception:
+def _with_spelling_hints(error: KafkaError, keys: Collection[str]) -> Exception:
     """Return `error`, adding spelling suggestions if it is about unknown config keys."""
     if error.code is not ErrorCode.INVALID_CONFIG:
         return error
@@ -341,5 +344,5 @@ def _explained(error: KafkaError, keys: Collection[str]) -> Exception:
     if not hints or "did you mean" in client_error.message:
         return client_error
     return ClientError(
-        error.code, client_error.message, subject=client_error.subject, advice=f"not known here: {', '.join(hints)}"
+        error.code, client_error.message, subject=client_error.subject, advice=f"unknown keys: {', '.join(hints)}"
     )

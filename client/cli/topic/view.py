@@ -61,11 +61,11 @@ class TopicView:
 def headline(view: TopicView, note: str = "") -> str:
     """Format `orders  id=...  partitions=3 rf=3 min.insync.replicas=2 flush=os`; `note` follows min.insync.replicas."""
     durability = view.durability
-    facts = (
+    fields = (
         f"partitions={len(view.topic.partitions)} rf={view.replication_factor} "
         f"min.insync.replicas={durability.min_insync_replicas}{note} flush={durability.flush}"
     )
-    return f"{view.topic.name}  id={format_uuid(view.topic.topic_id)}  {facts}"
+    return f"{view.topic.name}  id={format_uuid(view.topic.topic_id)}  {fields}"
 
 
 def created(view: TopicView, *, wide: bool, note: str) -> str:
@@ -168,9 +168,9 @@ def state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
     if in_sync < min_insync_replicas:
         return f"under min.insync.replicas ({in_sync} of {min_insync_replicas}): acks=all is refused"
     if in_sync < copies:
-        behind = [replica for replica in partition.replicas if replica not in partition.isr]
+        out_of_sync = [replica for replica in partition.replicas if replica not in partition.isr]
         at_minimum = ", one more loss stops acks=all" if in_sync == min_insync_replicas > 1 else ""
-        return f"under-replicated: {joined(behind)} not in sync{at_minimum}"
+        return f"under-replicated: {joined(out_of_sync)} not in sync{at_minimum}"
     return "ok"
 
 
@@ -257,8 +257,8 @@ def _leaderless(topic: TopicMetadata) -> int:
 
 def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str]) -> tuple[str, str, str, str]:
     problems = [
-        f"{number} {what}"
-        for number, what in ((_leaderless(topic), "without a leader"), (_under_replicated(topic), "under-replicated"))
+        f"{number} {label}"
+        for number, label in ((_leaderless(topic), "without a leader"), (_under_replicated(topic), "under-replicated"))
         if number
     ]
     replicas = {replica for partition in topic.partitions.values() for replica in partition.replicas}
@@ -266,5 +266,5 @@ def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str]) -> tuple
     for node_id in sorted(replicas & broker_problems.keys()):
         affected.setdefault(broker_problems[node_id], []).append(_node(node_id))
     problems += [f"{problem} {', '.join(nodes)}" for problem, nodes in affected.items()]
-    words = ", ".join(problems) or "ok"
-    return topic.name, str(len(topic.partitions)), str(_replication_factor(topic)), words
+    summary = ", ".join(problems) or "ok"
+    return topic.name, str(len(topic.partitions)), str(_replication_factor(topic)), summary

@@ -29,7 +29,7 @@ def transaction() -> None:
 def list_transactions(
     states: tuple[str, ...], open_for: str | None, pattern: str | None, style: str, target: Target
 ) -> None:
-    """List transactional ids, with the state of the latest transaction of each. `--format kafka` prints ids alone.
+    """List transactional ids, with the state of the latest transaction of each. `--format kafka` prints only the ids.
 
     \b
       blumfeld transaction list
@@ -39,10 +39,10 @@ def list_transactions(
     from client.cli import failures
     from client.cli.transaction import run
 
-    longer_ms = None if open_for is None else duration_ms(open_for)
-    if open_for is not None and longer_ms is None:
+    min_duration_ms = None if open_for is None else duration_ms(open_for)
+    if open_for is not None and min_duration_ms is None:
         raise click.BadParameter(f"{open_for!r} is not a duration: use 500ms, 2s, 10m, 1h", param_hint="--open-for")
-    failures.run(run.list_transactions(target, states, longer_ms, pattern, style))
+    failures.run(run.list_transactions(target, states, min_duration_ms, pattern, style))
 
 
 @transaction.command()
@@ -64,8 +64,12 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 @transaction.command()
 @click.argument("names", nargs=-1, metavar="[ID...]")
 @click.option("-t", "--topic", metavar="TOPIC", help="The topic of a hanging transaction.")
-@click.option("-p", "--partition", type=click.IntRange(min=0), metavar="N", help="Its partition.")
-@click.option("--start-offset", type=click.IntRange(min=0), metavar="N", help="The offset at which it begins.")
+@click.option(
+    "-p", "--partition", type=click.IntRange(min=0), metavar="N", help="The partition of a hanging transaction."
+)
+@click.option(
+    "--start-offset", type=click.IntRange(min=0), metavar="N", help="The first offset of a hanging transaction."
+)
 @target_options
 def abort(
     names: tuple[str, ...], topic: str | None, partition: int | None, start_offset: int | None, target: Target
@@ -82,9 +86,9 @@ def abort(
     from client.cli import failures
     from client.cli.transaction import run
 
-    given = [each is not None for each in (topic, partition, start_offset)]
-    if bool(names) == any(given) or any(given) != all(given):
-        raise click.UsageError("give ids, or else all three of -t, -p and --start-offset")
+    is_set = [each is not None for each in (topic, partition, start_offset)]
+    if bool(names) == any(is_set) or any(is_set) != all(is_set):
+        raise click.UsageError("specify either ids or all three of -t, -p and --start-offset")
     if topic is None or partition is None or start_offset is None:
         failures.run(run.abort(target, names))
     else:

@@ -21,29 +21,31 @@ async def list_transactions(
 ) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
+        transactions = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
     if style == "json":
-        say(view.list_json(found))
+        say(view.list_json(transactions))
     elif style == "kafka":
-        for each in found:
+        for each in transactions:
             say(one_line(each.transactional_id))
-    elif found:
-        say(view.listed(found))
+    elif transactions:
+        say(view.listed(transactions))
     elif states or pattern is not None or open_ms is not None:
         say("no such transactions", err=True)
     else:
-        say("no transactions yet -> make one: echo hello | blumfeld produce orders --transactional-id first", err=True)
+        say(
+            "no transactions yet -> create one: echo hello | blumfeld produce orders --transactional-id first", err=True
+        )
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found, errors = await _describe_all(admin, names)
+        transactions, errors = await _describe_all(admin, names)
     if style == "json":
-        say(as_json([view.transaction_json(each) for each in found]))
+        say(as_json([view.transaction_json(each) for each in transactions]))
     else:
         wall_ms = SystemClock().wall_ms()
-        say("\n\n".join(view.described(each, wall_ms) for each in found), nl=bool(found))
+        say("\n\n".join(view.described(each, wall_ms) for each in transactions), nl=bool(transactions))
     end_with(errors)
 
 
@@ -51,10 +53,10 @@ async def abort(target: Target, names: Sequence[str]) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         # Describe first, because fencing an unknown id would create it.
-        found, errors = await _describe_all(admin, names)
-        open_ids = [each.transactional_id for each in found if each.state in OPEN_STATES]
+        transactions, errors = await _describe_all(admin, names)
+        open_ids = [each.transactional_id for each in transactions if each.state in OPEN_STATES]
         fenced = await admin.fence_producers(open_ids)
-    for each in found:
+    for each in transactions:
         result = fenced.get(each.transactional_id)
         if isinstance(result, KafkaError):
             errors.append(result)
@@ -62,8 +64,8 @@ async def abort(target: Target, names: Sequence[str]) -> None:
             say(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
         else:
             # A commit that was already in progress completes despite the fencing.
-            ended = "committed, as it had been asked to be" if each.state == "PrepareCommit" else "aborted"
-            say(f"{one_line(each.transactional_id)} is {ended}; its producer can write no more")
+            outcome = "committed, as its producer had requested" if each.state == "PrepareCommit" else "aborted"
+            say(f"{one_line(each.transactional_id)} is {outcome}; its producer is fenced")
     end_with(errors)
 
 
@@ -77,19 +79,19 @@ async def abort_hanging(target: Target, topic: str, partition: int, start_offset
 async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = await admin.find_hanging_transactions(topics or None, min_duration_ms=silent_ms)
+        transactions = await admin.find_hanging_transactions(topics or None, min_duration_ms=silent_ms)
     wall_ms = SystemClock().wall_ms()
     if style == "json":
-        say(view.hanging_json(found))
-    elif found:
-        say(view.hanging(found, wall_ms))
+        say(view.hanging_json(transactions))
+    elif transactions:
+        say(view.hanging(transactions, wall_ms))
     else:
         say("none", err=True)
-    if found:
+    if transactions:
         sys.exit(EXIT_UNHEALTHY)
 
 
 async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[TransactionDescription], list[KafkaError]]:
     results = (await admin.describe_transactions(names)).values()
-    found = [each for each in results if isinstance(each, TransactionDescription)]
-    return found, [each for each in results if isinstance(each, KafkaError)]
+    transactions = [each for each in results if isinstance(each, TransactionDescription)]
+    return transactions, [each for each in results if isinstance(each, KafkaError)]

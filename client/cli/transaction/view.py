@@ -12,14 +12,14 @@ from cluster.printable import one_line
 
 #: An explanation of each transaction state.
 _STATES: Final = {
-    "Empty": "its producer has begun none yet, or was replaced since",
-    "Ongoing": "it is open",
-    "PrepareCommit": "it is committed; its markers are being written",
-    "PrepareAbort": "it is aborted; its markers are being written",
-    "CompleteCommit": "the latest one was committed",
-    "CompleteAbort": "the latest one was aborted",
-    "PrepareEpochFence": "its producer is being replaced",
-    "Dead": "the id is about to be forgotten",
+    "Empty": "the current producer has not begun a transaction",
+    "Ongoing": "the transaction is open",
+    "PrepareCommit": "the transaction is committed; its markers are being written",
+    "PrepareAbort": "the transaction is aborted; its markers are being written",
+    "CompleteCommit": "the latest transaction was committed",
+    "CompleteAbort": "the latest transaction was aborted",
+    "PrepareEpochFence": "the producer is being fenced",
+    "Dead": "the id has expired and is being removed",
 }
 
 
@@ -48,15 +48,15 @@ def described(transaction: TransactionDescription, wall_ms: int) -> str:
     lines = [
         f"TRANSACTION {transaction.transactional_id}  state {transaction.state}  producer {transaction.producer_id} "
         f"epoch {transaction.producer_epoch}  coordinator n{transaction.coordinator}",
-        f"  {_STATES.get(transaction.state, 'this state is not known here')}",
+        f"  {_STATES.get(transaction.state, 'unknown state')}",
     ]
     if transaction.start_time is not None and transaction.state == "Ongoing":
         open_ms = max(0, wall_ms - transaction.start_time)
-        left_ms = transaction.timeout_ms - open_ms
-        ending = f"in {age(left_ms)}" if left_ms > 0 else "now"
-        lines.append(f"  it began {age(open_ms)} ago, and is aborted {ending} if its producer does not end it")
+        remaining_ms = transaction.timeout_ms - open_ms
+        abort_time = f"in {age(remaining_ms)}" if remaining_ms > 0 else "now"
+        lines.append(f"  it began {age(open_ms)} ago, and is aborted {abort_time} if its producer does not end it")
     if transaction.partitions:
-        lines.append(f"  readers of committed records wait for its end in {_partitions(transaction.partitions)}")
+        lines.append(f"  it blocks read_committed consumers of {_partitions(transaction.partitions)}")
     return "\n".join(map(one_line, lines))
 
 
@@ -90,7 +90,7 @@ def hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
         f"--start-offset {each.producer.transaction_start}"
         for each in found
     ]
-    return "\n".join([table(("TOPIC", "P", "START-OFFSET", "PRODUCER", "SILENT"), rows), "end them:", *commands])
+    return "\n".join([table(("TOPIC", "P", "START-OFFSET", "PRODUCER", "SILENT"), rows), "to abort them:", *commands])
 
 
 def hanging_json(found: Sequence[HangingTransaction]) -> str:

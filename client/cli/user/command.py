@@ -71,7 +71,7 @@ def create(
 @format_option("table", "json", "kafka")
 @target_options
 def list_users(style: str, target: Target) -> None:
-    """List users and how they can log in. `--format kafka` prints names alone.
+    """List users and how they can log in. `--format kafka` prints only the names.
 
     \b
       blumfeld user list

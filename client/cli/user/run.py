@@ -33,14 +33,14 @@ async def create(target: Target, name: str, password: str, mechanisms: Sequence[
             error = (await admin.alter_user_scram_credentials([new]))[name]
             if error is not None:
                 raise error
-    done = "created user" if isinstance(before, KafkaError) else "changed the password of"
-    say(f"{done} {one_line(name)}, who logs in by {' or '.join(mechanisms)}")
+    action = "created user" if isinstance(before, KafkaError) else "changed the password of"
+    say(f"{action} {one_line(name)}, who logs in with {' or '.join(mechanisms)}")
 
 
 async def list_users(target: Target, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        found = {
+        credentials = {
             name: infos
             for name, infos in (await admin.describe_user_scram_credentials()).items()
             if not isinstance(infos, KafkaError)
@@ -53,17 +53,19 @@ async def list_users(target: Target, style: str) -> None:
                     {"mechanism": info.mechanism.sasl_name, "iterations": info.iterations} for info in infos
                 ],
             }
-            for name, infos in sorted(found.items())
+            for name, infos in sorted(credentials.items())
         ]
         say(as_json(content))
     elif style == "kafka":
-        for name in sorted(found):
+        for name in sorted(credentials):
             say(one_line(name))
-    elif found:
-        rows = [(name, ", ".join(info.mechanism.sasl_name for info in infos)) for name, infos in sorted(found.items())]
+    elif credentials:
+        rows = [
+            (name, ", ".join(info.mechanism.sasl_name for info in infos)) for name, infos in sorted(credentials.items())
+        ]
         say(table(("USER", "LOGS IN BY"), rows))
     else:
-        say("no users yet -> make one: blumfeld user create alice", err=True)
+        say("no users yet -> create one: blumfeld user create alice", err=True)
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
@@ -88,10 +90,10 @@ async def delete(target: Target, names: Sequence[str]) -> None:
 async def _warn_about_remaining_acls(admin: Admin, name: str) -> None:
     """Warn if ACLs for a deleted user remain, because a new user with the same name would inherit them."""
     try:
-        left = await admin.describe_acls(AclFilter(principal=user(name)))
+        remaining = await admin.describe_acls(AclFilter(principal=user(name)))
     except KafkaError:
         # There is no authorizer, or this user may not describe ACLs.
         return
-    if left:
+    if remaining:
         command = f"blumfeld acl remove --principal {shlex.quote(one_line(name))}"
-        say(f"  its rights stay, for whoever has this name next -> {command}", err=True)
+        say(f"  its ACLs remain and would apply to a new user with this name -> {command}", err=True)

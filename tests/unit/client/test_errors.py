@@ -11,10 +11,10 @@ from tests.unit.client.manual_clocks import HalfRng, HandClock
 def test_an_error_has_a_code_a_subject_a_reason_and_a_hint() -> None:
     assert str(failure(3, "orders/7")) == (
         "UNKNOWN_TOPIC_OR_PARTITION orders/7: there is no such topic or partition"
-        " -> check the name and the number, or create the topic first"
+        " -> check the topic name and partition number, or create the topic first"
     )
     assert str(timed_out("broker h:1", "no answer")) == (
-        "REQUEST_TIMED_OUT broker h:1: no answer -> allow more time, or look at the health of the broker"
+        "REQUEST_TIMED_OUT broker h:1: no answer -> allow more time, or check the broker's health"
     )
     assert str(disconnected("broker h:1", "gone")).startswith("NETWORK_EXCEPTION broker h:1: gone -> check that")
 

@@ -87,7 +87,7 @@ def test_each_topic_of_a_call_has_its_own_result() -> None:
         assert isinstance(results["new"], CreatedTopic)
         assert isinstance(results["old"], ClientError)
         assert str(results["old"]) == (
-            "TOPIC_ALREADY_EXISTS old: Topic exists -> choose another name, or use the topic that is there"
+            "TOPIC_ALREADY_EXISTS old: Topic exists -> choose another name, or use the existing topic"
         )
         deleted = await admin.delete_topics(["old", "absent"])
         assert deleted["old"] is None
@@ -248,7 +248,7 @@ def test_transaction_filters_are_not_silently_dropped_for_an_old_broker() -> Non
 
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         for filters in ({"min_duration_ms": 0}, {"pattern": "a.*"}):
-            with pytest.raises(ClientError, match="it cannot filter transactions in this way"):
+            with pytest.raises(ClientError, match="the broker does not support this filter"):
                 await admin.list_transactions(**filters)  # type: ignore[arg-type]
         assert await admin.list_transactions() == []
 

@@ -127,4 +127,4 @@ def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkey
     fake.script(FETCH, vanish)
     result = run("consume", "orders", "--from", "beginning")
     assert result.exit_code == 3
-    assert "orders was deleted meanwhile" in result.stderr
+    assert "orders was deleted while in use" in result.stderr

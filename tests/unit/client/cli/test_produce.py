@@ -75,7 +75,7 @@ def test_a_rejected_record_fails_the_command_with_the_reason(fake: FakeCluster, 
     assert result.exit_code == 4
     assert result.stderr.splitlines() == [
         "failed: 1 record to orders: 0 acknowledged by every in-sync replica, 1 not",
-        "TOPIC_AUTHORIZATION_FAILED orders/0: this user may not do this with the topic -> ask an administrator for "
+        "TOPIC_AUTHORIZATION_FAILED orders/0: this user is not authorized for this operation on the topic -> ask an administrator for "
         "the permission, or use other credentials",
     ]
 
@@ -119,7 +119,7 @@ def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkey
     fake.script(PRODUCE, vanish)
     result = run("produce", "orders", given=b"one\n")
     assert result.exit_code == 3
-    assert "orders was deleted meanwhile" in result.stderr
+    assert "orders was deleted while in use" in result.stderr
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])

@@ -47,7 +47,7 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
         ((), "\n", "the standard input is empty"),
         ((), "s3cret\nother\n", "has several lines"),
         ((), b"\xff", "is not UTF-8"),
-        ((), "s3cret" * 1000, "holds more than a password"),
+        ((), "s3cret" * 1000, "is too long for a password"),
         ((), "s3\0cret", "a null character"),
         (("--password", "s3cret", "--password-file", "-"), "s3cret", "choose one of them"),
         (("--password-file", "/no/such"), "", "/no/such cannot be read"),
@@ -88,7 +88,10 @@ def test_users_are_listed_and_deleted(run: Run, fake: FakeCluster) -> None:
     gone = run("user", "delete", "alice", "eve")
     assert gone.exit_code == 3
     assert gone.stdout == "deleted user alice\n"
-    assert "its rights stay, for whoever has this name next -> blumfeld acl remove --principal alice" in gone.stderr
+    assert (
+        "its ACLs remain and would apply to a new user with this name -> blumfeld acl remove --principal alice"
+        in gone.stderr
+    )
     assert "RESOURCE_NOT_FOUND eve" in gone.stderr
     assert {user for user, _ in fake.rights.users} == {"bob"}
 
@@ -178,7 +181,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
 @pytest.mark.parametrize(
     ("options", "told"),
     [
-        ("--topic orders", "say for whom: --allow-principal alice"),
+        ("--topic orders", "specify a principal, such as --allow-principal alice"),
         ("--allow-principal alice", "say what it is about"),
         (
             "--allow-principal alice --topic orders --operation reed",

@@ -27,7 +27,7 @@ def test_an_unreachable_cluster_is_reported_immediately_with_a_hint() -> None:
     code, told = list_topics("-b", "127.0.0.1:1")
     assert (code, told) == (
         1,
-        "NETWORK_EXCEPTION 127.0.0.1:1: it cannot be reached: Connection refused -> check that more than half of "
+        "NETWORK_EXCEPTION 127.0.0.1:1: cannot connect: Connection refused -> check that more than half of "
         "the cluster's nodes run; name another cluster: -b HOST:PORT; or start one: blumfeld up\n",
     )
 
@@ -162,13 +162,13 @@ def test_a_token_endpoint_failure_is_not_blamed_on_the_cluster(fake: FakeCluster
     code, told = list_topics("-b", fake.bootstrap_servers, *arguments)
     assert code == 1
     assert told.startswith("NETWORK_EXCEPTION: cannot get a token from http://127.0.0.1:1/token: ")
-    assert told.endswith("Connection refused -> check that it runs and can be reached from here\n")
+    assert told.endswith("Connection refused -> check that the token server is running and reachable\n")
 
 
 @pytest.mark.parametrize(
     ("running", "words"),
     [
-        ((), "none of its nodes runs; start them: blumfeld up --dir"),
+        ((), "none of its nodes is running; start them: blumfeld up --dir"),
         ((1,), "1 of its 3 nodes run, and it takes more than half of them; start another one: blumfeld node start 2"),
         ((1, 3), "check that more than half"),
     ],

@@ -49,10 +49,10 @@ def test_an_existing_topic_is_an_error_unless_explicitly_allowed(fake: FakeClust
     result = run("topic", "create", "orders")
     assert result.exit_code == 3
     assert result.stderr == (
-        "TOPIC_ALREADY_EXISTS orders: Topic exists -> choose another name, or use the topic that is there\n"
+        "TOPIC_ALREADY_EXISTS orders: Topic exists -> choose another name, or use the existing topic\n"
     )
     result = run("topic", "create", "orders", "--if-not-exists")
-    assert (result.exit_code, result.stdout) == (0, "orders exists already and was left as it is\n")
+    assert (result.exit_code, result.stdout) == (0, "orders already exists and was left unchanged\n")
     assert len(fake.topics["orders"].logs) == 1
 
 

@@ -47,7 +47,7 @@ def test_a_transaction_is_described(run: Run, busy: FakeCluster) -> None:
     told = run("transaction", "describe", "billing-1", "nobody")
     assert told.exit_code == EXIT_NOT_FOUND
     assert "state Ongoing  producer 7 epoch 3  coordinator n1" in told.output
-    assert "readers of committed records wait for its end in orders/0" in told.output
+    assert "it blocks read_committed consumers of orders/0" in told.output
     assert "nobody: the coordinator knows no producer" in told.output
     assert json.loads(run("transaction", "describe", "billing-1", "--format", "json").output)[0]["partitions"] == {
         "orders": [0]
@@ -72,7 +72,7 @@ def test_the_remaining_time_of_an_open_transaction_is_shown() -> None:
 def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, busy: FakeCluster) -> None:
     told = run("transaction", "abort", "billing-1", "billing-2", "nobody")
     assert told.exit_code == EXIT_NOT_FOUND
-    assert "billing-1 is aborted; its producer can write no more" in told.output
+    assert "billing-1 is aborted; its producer is fenced" in told.output
     assert "billing-2 has no open transaction: CompleteCommit" in told.output
     assert [ended.is_committed for ended in busy.transactions.ended] == [False]
     assert busy.transactions.known["billing-1"].epoch == 4
@@ -86,7 +86,7 @@ def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, 
 def test_abort_requires_ids_or_the_location_of_a_transaction(run: Run, fake: FakeCluster, arguments: list[str]) -> None:
     told = run("transaction", "abort", *arguments)
     assert told.exit_code == EXIT_USAGE
-    assert "give ids, or else all three" in told.output
+    assert "specify either ids or all three" in told.output
 
 
 def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, busy: FakeCluster) -> None:

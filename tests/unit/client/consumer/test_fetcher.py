@@ -287,7 +287,7 @@ def test_a_fatal_error_is_raised_after_the_preceding_records() -> None:
     made.on_response(ask(made), answer(A, batch(0, "a")), 0)
     made.on_response(ask(made), answer(A, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED), 0)
     assert values(made.take(10)) == [(0, "a")]
-    with pytest.raises(KafkaError, match="orders/0: this user may not do this with the topic"):
+    with pytest.raises(KafkaError, match="orders/0: this user is not authorized for this operation on the topic"):
         made.take(10)
 
 

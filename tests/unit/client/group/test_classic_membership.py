@@ -209,7 +209,7 @@ def test_a_cooperative_member_revokes_only_reassigned_partitions() -> None:
     member.answer(SyncGroupResponse(assignment=encode_assignment([A0, A2])))
     assert member.hear() == [Revoked(frozenset({A1})), Assigned(frozenset({A2}))]
     assert member.it.owned == {A0, A2}
-    assert member.says(JoinGroupRequest).reason == "it gave up partitions that others wait for"
+    assert member.says(JoinGroupRequest).reason == "the member revoked partitions that are moving to other members"
 
 
 def test_assignors_are_cooperative_only_if_all_of_them_are() -> None:

@@ -148,7 +148,7 @@ def test_retries_end_at_the_deadline_with_the_last_error() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         fake.add_topic("orders", leader=-1)
         deadline = cluster.deadline(20)
-        with pytest.raises(ClientError, match="orders/0: the partition has no leader; given up after 20 ms"):
+        with pytest.raises(ClientError, match="orders/0: the partition has no leader; gave up after 20 ms"):
             await cluster.retrying(lambda: cluster.leader_connection(ORDERS, deadline), deadline)
         assert len(fake.asked(METADATA)) > 2
 
@@ -194,7 +194,7 @@ def test_a_topic_being_created_is_waited_for() -> None:
 def test_metadata_without_brokers_is_ignored() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         fake.script(METADATA, lambda broker, request: MetadataResponse())
-        with pytest.raises(ClientError, match="it knows no brokers yet"):
+        with pytest.raises(ClientError, match="its metadata lists no brokers yet"):
             await cluster.refresh(cluster.deadline())
         await cluster.refresh(cluster.deadline())
         assert sorted(cluster.metadata.brokers) == [1, 2, 3]

@@ -162,7 +162,7 @@ def test_a_refused_connection_reports_the_os_error() -> None:
     async def main() -> None:
         async with FakeCluster() as fake:
             endpoint = fake.brokers[1].endpoint
-        with pytest.raises(ClientError, match=rf"broker {endpoint}: it cannot be reached: Connection refused"):
+        with pytest.raises(ClientError, match=rf"broker {endpoint}: cannot connect: Connection refused"):
             await Connection.open(endpoint, SETTINGS, SystemClock())
 
     asyncio.run(main())

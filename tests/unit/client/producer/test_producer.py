@@ -247,7 +247,9 @@ def test_send_times_out_if_the_buffer_stays_full() -> None:
         fake.topics["orders"].logs[0].leader = -1
         fake.script(PRODUCE, *[refusal(ErrorCode.LEADER_NOT_AVAILABLE)] * 1000)
         await producer.send("orders", b"x" * 800)
-        with pytest.raises(ClientError, match=r"buffer\.memory: no room for a record of 832 bytes within 20 ms"):
+        with pytest.raises(
+            ClientError, match=r"buffer\.memory: no buffer space for a record of 832 bytes within 20 ms"
+        ):
             await producer.send("orders", b"x" * 800)
 
     run(scenario, clock=HeldClock(), buffer_memory=1000, max_block_ms=20, delivery_timeout_ms=200)
@@ -261,7 +263,7 @@ def test_send_raises_for_a_record_that_can_never_be_sent() -> None:
         assert raised.value.code is ErrorCode.MESSAGE_TOO_LARGE
         with pytest.raises(ClientError, match="orders/2: the topic has 2 partitions, numbered from 0"):
             await producer.send("orders", b"v", partition=2)
-        with pytest.raises(ClientError, match="absent: there is no such topic or partition; given up after 20 ms"):
+        with pytest.raises(ClientError, match="absent: there is no such topic or partition; gave up after 20 ms"):
             await producer.send("absent", b"v")
 
     run(scenario, clock=HeldClock(), max_request_size=1000, max_block_ms=20)
@@ -346,7 +348,7 @@ def test_closing_without_waiting_fails_pending_records() -> None:
         fake.script(PRODUCE, Mishap.SILENCE)
         delivery = await producer.send("orders", b"v")
         await producer.close(timeout_ms=5)
-        with pytest.raises(ClientError, match="it was closed before the broker acknowledged"):
+        with pytest.raises(ClientError, match="the producer was closed before the broker acknowledged"):
             await delivery
         await producer.close()
 

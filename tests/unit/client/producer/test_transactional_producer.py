@@ -136,7 +136,7 @@ def test_outside_of_a_transaction_nothing_is_sent() -> None:
             ):
                 await attempt
         async with producer.transaction():
-            with pytest.raises(ClientError, match="a transaction is open already"):
+            with pytest.raises(ClientError, match="a transaction is already open"):
                 await producer.begin()
         assert values(fake) == []
 

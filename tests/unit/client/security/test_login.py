@@ -124,7 +124,7 @@ def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
 @pytest.mark.parametrize(
     ("settings", "told"),
     [
-        ({}, "sasl.mechanism is missing: it takes one of PLAIN"),
+        ({}, "sasl.mechanism is missing: expected one of PLAIN"),
         ({"sasl.mechanism": "GSSAPI"}, "one of PLAIN, SCRAM-SHA-256"),
         ({"sasl.mechanism": "PLAIN"}, "needs sasl.username"),
         ({"sasl.mechanism": "PLAIN", "sasl.username": "alice"}, "needs sasl.password"),
@@ -246,7 +246,7 @@ def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
         clock.now += LIFETIME_MS
         answers = [connection.start(question("a")), connection.start(question("b"))]
         for answer in answers:
-            with pytest.raises(AuthenticationError, match="the login could not be renewed: the broker did not accept"):
+            with pytest.raises(AuthenticationError, match="re-authentication failed: the broker did not accept"):
                 await answer
         assert not connection.is_open
         with pytest.raises(AuthenticationError):

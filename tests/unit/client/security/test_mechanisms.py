@@ -40,11 +40,11 @@ def test_scram_matches_the_rfc_example() -> None:
         (FIRST.replace(b"r=r", b"r=R"), "nonce does not match"),
         (b"r=" + NONCE.encode() + b",s=QQ==,i=4096", "nonce does not match"),
         (FIRST.replace(b"W22", b"W2"), "its salt cannot be read"),
-        (FIRST.replace(b"W22ZaJ0SNY7soEsUEjb6gQ==", b""), "its salt or iteration count is invalid"),
+        (FIRST.replace(b"W22ZaJ0SNY7soEsUEjb6gQ==", b""), "the broker's salt or iteration count is invalid"),
         (FIRST.replace(b"4096", b"4095"), "hashed 4095 times"),
         (FIRST.replace(b"4096", b"1000001"), "hashed 1000001 times"),
-        (FIRST.replace(b"4096", b"9" * 5000), "its salt or iteration count is invalid"),
-        (FIRST.replace(b"4096", "4096٣".encode()), "its salt or iteration count is invalid"),
+        (FIRST.replace(b"4096", b"9" * 5000), "the broker's salt or iteration count is invalid"),
+        (FIRST.replace(b"4096", "4096٣".encode()), "the broker's salt or iteration count is invalid"),
     ],
 )
 def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, told: str) -> None:

@@ -63,7 +63,7 @@ def test_a_client_trusts_brokers_signed_by_its_ca(loop: Any) -> None:
 
 
 REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
-    (server, {}, "this client does not trust its certificate .* -> configure the CA"),
+    (server, {}, "this client does not trust the broker's certificate .* -> configure the CA"),
     (
         lambda: server(AUTHORITY.issue("broker", hosts=["kafka.example.com"])),
         BELIEVING,
@@ -71,7 +71,7 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
     ),
     (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "its certificate has expired"),
     (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "its certificate is not valid yet"),
-    (lambda: None, BELIEVING, "it does not speak TLS on this port, and this client does -> set security.protocol"),
+    (lambda: None, BELIEVING, "this client uses TLS, but the port does not -> set security.protocol"),
 ]
 
 
@@ -93,10 +93,14 @@ def test_host_name_verification_can_be_disabled() -> None:
 @pytest.mark.parametrize(
     ("alert", "own", "told"),
     [
-        ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "it requires a client certificate"),
-        ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "it requires a client certificate"),
-        ("SSLV3_ALERT_CERTIFICATE_UNKNOWN", {"ssl.keystore.key": "x"}, "it does not trust this client's certificate"),
-        ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "it does not trust this client's certificate"),
+        ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "the broker requires a client certificate"),
+        ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "the broker requires a client certificate"),
+        (
+            "SSLV3_ALERT_CERTIFICATE_UNKNOWN",
+            {"ssl.keystore.key": "x"},
+            "the broker does not trust this client's certificate",
+        ),
+        ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "the broker does not trust this client's certificate"),
         ("TLSV1_ALERT_PROTOCOL_VERSION", {}, "no version of TLS or no cipher in common"),
         ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
     ],
@@ -113,12 +117,12 @@ def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str
 
 
 def test_a_silent_close_after_the_handshake_suggests_a_client_certificate() -> None:
-    with pytest.raises(ClientError, match="perhaps it requires a client certificate or does not trust this one"):
+    with pytest.raises(ClientError, match="the broker may require a client certificate or not trust this one"):
         ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
 
 
 def test_a_silent_close_on_a_plaintext_connection_suggests_tls() -> None:
-    with pytest.raises(ClientError, match=r"perhaps it speaks TLS on this port.* -> set security.protocol=SSL"):
+    with pytest.raises(ClientError, match=r"this port may require TLS.* -> set security.protocol=SSL"):
         ask(server(), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
 
