@@ -73,7 +73,7 @@ MOVED: Final = {
 }
 
 #: "blumfeld." where the packages are installed, "" in a checkout.
-_PREFIX: Final = __name__.removesuffix("cluster.moved_modules")
+PACKAGE_PREFIX: Final = __name__.removesuffix("cluster.moved_modules")
 
 
 def install() -> None:
@@ -98,14 +98,14 @@ def former_attributes(package: str) -> Callable[[str], Any]:
 
 
 def _new_name(former: str) -> str:
-    return _PREFIX + MOVED[former.removeprefix(_PREFIX)]
+    return PACKAGE_PREFIX + MOVED[former.removeprefix(PACKAGE_PREFIX)]
 
 
 class _Finder:
     """The finder and loader of the former names. Python asks it after all others."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if name.startswith(_PREFIX) and name.removeprefix(_PREFIX) in MOVED:
+        if name.startswith(PACKAGE_PREFIX) and name.removeprefix(PACKAGE_PREFIX) in MOVED:
             return ModuleSpec(name, self)  # type: ignore[arg-type]
         return None
 

@@ -27,7 +27,7 @@ from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
 from client.network.metadata import TopicMetadata, topic_metadata
-from client.network.retry import TRANSIENT, TRANSIENT_OR_ABSENT, Deadline
+from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.offsets import READ_UNCOMMITTED, OffsetAndTimestamp, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
@@ -242,7 +242,7 @@ class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmi
                     raise failure(ErrorCode.LEADER_NOT_AVAILABLE, f"{name}/{partition.partition}")
             return topic
 
-        return await self._cluster.retrying(attempt, deadline, TRANSIENT_OR_ABSENT)
+        return await self._cluster.retrying(attempt, deadline, TRANSIENT_OR_UNKNOWN_TOPIC)
 
     async def create_partitions(
         self, topic: str, total: int, *, validate_only: bool = False, timeout_ms: int | None = None

@@ -7,8 +7,8 @@ from typing import Final, Self, TypeVar
 
 from client.config import Setting, client_config
 from client.errors import error_code, failure
-from client.group.coordinator import RETRIED, CoordinatorAddress
-from client.group.membership import COORDINATOR_GONE
+from client.group.coordinator import COORDINATOR_RETRIABLE, CoordinatorAddress
+from client.group.membership import COORDINATOR_LOST
 from client.network.client import Cluster
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
@@ -76,12 +76,12 @@ class AdminCalls:
         """Raise the error code of a coordinator's response, and forget the coordinator if it has moved."""
         if number == ErrorCode.NONE:
             return
-        if error_code(number) in COORDINATOR_GONE:
-            coordinator.forget()
+        if error_code(number) in COORDINATOR_LOST:
+            coordinator.invalidate()
         raise failure(number, subject, detail)
 
     async def _retrying(self, attempt: Callable[[], Awaitable[T]], deadline: Deadline) -> T:
-        return await self._cluster.retrying(attempt, deadline, RETRIED)
+        return await self._cluster.retrying(attempt, deadline, COORDINATOR_RETRIABLE)
 
     async def _for_each_broker(
         self, node_ids: Collection[int], call: Callable[[int], Awaitable[T]], deadline: Deadline

@@ -19,6 +19,7 @@ from client.network.retry import TRANSIENT, Deadline
 from client.offsets import LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import (
     CONSUMER_GROUP_DESCRIBE,
     ConsumerGroupDescribeRequest,
@@ -76,7 +77,7 @@ class GroupMember:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GroupHappening:
+class RebalanceEvent:
     """An event that caused a rebalance, described as text."""
 
     #: Milliseconds since the Unix epoch, by the coordinator's clock.
@@ -101,7 +102,7 @@ class GroupDescription:
     epoch: int = -1
     assignment_epoch: int = -1
     #: Recent rebalance causes seen by the current coordinator, oldest first. Apache Kafka does not report these.
-    history: tuple[GroupHappening, ...] = ()
+    history: tuple[RebalanceEvent, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -386,8 +387,8 @@ def _classic_group(group: DescribedGroup, node_id: int) -> GroupDescription:
     )
 
 
-def _history(events: Sequence[RebalanceHistoryEntry]) -> tuple[GroupHappening, ...]:
-    return tuple(GroupHappening(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in events)
+def _history(events: Sequence[RebalanceHistoryEntry]) -> tuple[RebalanceEvent, ...]:
+    return tuple(RebalanceEvent(timestamp=each.wall_ms, generation=each.generation, text=each.text) for each in events)
 
 
 def _classic_member(member: DescribedGroupMember, group: DescribedGroup) -> GroupMember:
@@ -413,3 +414,6 @@ def _classic_member(member: DescribedGroupMember, group: DescribedGroup) -> Grou
         assignment=assignment,
         target=assignment,
     )
+
+
+add_former_names(__name__)

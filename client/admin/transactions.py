@@ -12,7 +12,7 @@ from typing import Final
 
 from client.admin.calls import AdminCalls
 from client.errors import ClientError, failure
-from client.group.coordinator import RETRIED, TRANSACTION_KEY, CoordinatorAddress
+from client.group.coordinator import COORDINATOR_RETRIABLE, TRANSACTION_KEY, CoordinatorAddress
 from client.group.protocol import by_topic
 from client.network.metadata import topic_metadata
 from client.network.retry import TRANSIENT, Deadline
@@ -181,7 +181,9 @@ class TransactionAdmin(AdminCalls):
                 self._check(response.error_code, transactional_id, coordinator)
                 return ProducerId(response.producer_id, response.producer_epoch)
 
-            return await self._cluster.retrying(attempt, deadline, RETRIED | {ErrorCode.CONCURRENT_TRANSACTIONS})
+            return await self._cluster.retrying(
+                attempt, deadline, COORDINATOR_RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
+            )
 
         return await self._for_each(transactional_ids, fence)
 

@@ -6,15 +6,16 @@ from pathlib import Path
 from typing import Final
 
 from cluster.config.text import decode_text
+from cluster.renamed import add_former_names
 
 CLUSTER_FILE: Final = "cluster.json"
 #: The file with the client settings of a secured cluster; see `blumfeld up --secure`.
 CLIENT_FILE: Final = "client.properties"
 #: The key in click's `Context.meta` that holds the directory of the command's local cluster.
-LOCAL_FOLDER: Final = "blumfeld.folder"
+LOCAL_DIRECTORY_KEY: Final = "blumfeld.folder"
 
 
-def way_on(folder: Path) -> str | None:
+def restart_advice(folder: Path) -> str | None:
     """Return advice for restarting the cluster in `folder`, or None if a majority runs or the state is unknown."""
     try:
         nodes = json.loads(decode_text((folder / CLUSTER_FILE).read_bytes(), CLUSTER_FILE))["nodes"]
@@ -32,7 +33,7 @@ def way_on(folder: Path) -> str | None:
     )
 
 
-def holds_own_cluster(folder: Path, user_id: int) -> bool:
+def has_own_cluster_file(folder: Path, user_id: int) -> bool:
     """Return whether `folder` contains a local cluster's file that this user owns.
 
     Another user's file could send credentials to that user's broker, and other programs use the same file name.
@@ -47,7 +48,7 @@ def holds_own_cluster(folder: Path, user_id: int) -> bool:
     return isinstance(content, dict) and "bootstrap_servers" in content
 
 
-def temporary_cluster(server: str, root: Path, user_id: int) -> Path | None:
+def find_temporary_cluster(server: str, root: Path, user_id: int) -> Path | None:
     """Return the directory under `root` of this user's `blumfeld up --secure` cluster at `server`, if any."""
     for file in root.glob(f"blumfeld-*/{CLIENT_FILE}"):
         directory = file.parent
@@ -72,3 +73,6 @@ def _is_locked(lock: Path) -> bool:
     except OSError as error:
         return isinstance(error, BlockingIOError)
     return False
+
+
+add_former_names(__name__)

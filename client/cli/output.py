@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from cluster.printable import one_line
+from cluster.renamed import add_former_names
 
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -26,6 +27,9 @@ def count(number: int, noun: str, plural: str = "") -> str:
     return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
 
 
-def joined(numbers: Iterable[int]) -> str:
+def join_ids(numbers: Iterable[int]) -> str:
     """Format numbers as `1,2,3`, or `-` if there are none."""
     return ",".join(map(str, numbers)) or "-"
+
+
+add_former_names(__name__)

@@ -18,12 +18,12 @@ from client.config import ConsumerConfig, Setting, consumer_config
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
 from client.consumer.record_reader import ConsumerRecord
-from client.consumer.subscription import RebalanceListener, SubscriptionPattern, Topics, tell
+from client.consumer.subscription import RebalanceListener, SubscriptionPattern, Topics, maybe_await
 from client.errors import failure, timed_out
 from client.group.classic import ClassicMembership
 from client.group.coordinator import Coordinator
 from client.group.membership import Assigned, Callback, Identity, Lost, Membership, MembershipSettings, Revoked
-from client.group.reconciled import ReconciledMembership
+from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
@@ -402,16 +402,16 @@ class Consumer:
             retry_backoff_ms=config.retry_backoff_ms,
         )
         if config.group_protocol == "consumer":
-            return ReconciledMembership(settings, format_uuid(self._cluster.rng.uuid()))
+            return ConsumerProtocolMembership(settings, format_uuid(self._cluster.rng.uuid()))
         return ClassicMembership(settings)
 
     async def _run_pending_work(self) -> None:
         """Raise errors from background tasks, run pending rebalance callbacks, and auto-commit if due."""
         session = self._session
-        for crash in (self._fetch_loop.crash, session.crash if session is not None else None):
+        for crash in (self._fetch_loop.background_error, session.background_error if session is not None else None):
             if crash is not None:
                 raise crash
-        auth_error = self._cluster.take_refusal()
+        auth_error = self._cluster.take_auth_error()
         if auth_error is not None:
             raise auth_error
         if session is not None:
@@ -435,20 +435,20 @@ class Consumer:
             match callback:
                 case Assigned():
                     self._set_assignment({*self._fetcher.assignment, *partitions})
-                    await tell(self._listener.on_partitions_assigned(partitions))
+                    await maybe_await(self._listener.on_partitions_assigned(partitions))
                 case Revoked():
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
                         await self._commit_ignoring_errors(self._consumed(), deadline)
-                    await tell(self._listener.on_partitions_revoked(partitions))
+                    await maybe_await(self._listener.on_partitions_revoked(partitions))
                 case Lost():
-                    await tell(self._listener.on_partitions_lost(partitions))
+                    await maybe_await(self._listener.on_partitions_lost(partitions))
                 case _:
                     assert_never(callback)
         finally:
             if not isinstance(callback, Assigned):
                 self._set_assignment(self._fetcher.assignment - callback.partitions)
-            session.on_told(callback)
+            session.on_callback_done(callback)
 
     def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.assign(partitions, from_committed=True)
@@ -468,7 +468,7 @@ class Consumer:
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
-                    await tell(callback(sorted(owned)))
+                    await maybe_await(callback(sorted(owned)))
         finally:
             await session.leave(deadline)
 
@@ -510,7 +510,7 @@ class Consumer:
         if session is None:
             await coordinator.commit(lambda: self.group_metadata, offsets, deadline)
         else:
-            await coordinator.commit(lambda: session.membership.identity, offsets, deadline, session.on_commit_refused)
+            await coordinator.commit(lambda: session.membership.identity, offsets, deadline, session.on_commit_rejected)
 
     async def _commit_ignoring_errors(
         self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline

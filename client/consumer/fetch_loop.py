@@ -13,16 +13,17 @@ from typing import Any
 
 from client.config import ConsumerConfig
 from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
-from client.errors import as_absence, failure
+from client.errors import as_network_error, failure
 from client.network.client import Channel, Cluster
 from client.network.metadata import Leader
 from client.offsets import BY_DURATION, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.wire.messages.fetch import FetchResponse
 
 #: Looks up the group's committed offsets. Partitions without a committed offset are omitted.
-Committed = Callable[[Collection[TopicPartition]], Awaitable[Mapping[TopicPartition, OffsetAndMetadata]]]
+CommittedLookup = Callable[[Collection[TopicPartition]], Awaitable[Mapping[TopicPartition, OffsetAndMetadata]]]
 
 
 class FetchLoop:
@@ -34,7 +35,7 @@ class FetchLoop:
         config: ConsumerConfig,
         fetcher: Fetcher,
         isolation_level: int,
-        committed: Committed | None,
+        committed: CommittedLookup | None,
         on_arrival: Callable[[], None],
     ) -> None:
         self._cluster = cluster
@@ -51,13 +52,13 @@ class FetchLoop:
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         #: An unexpected exception from a background task, which `poll` raises.
-        self.crash: BaseException | None = None
+        self.background_error: BaseException | None = None
         cluster.subscribe(self.wake)
 
     def start(self) -> None:
         """Start fetching the assigned partitions. Idempotent."""
         if self._task is None:
-            self._cluster.keep_fresh()
+            self._cluster.start_refresher()
             self._task = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
             self._task.add_done_callback(self._on_done)
 
@@ -78,7 +79,7 @@ class FetchLoop:
         while True:
             self._wake.clear()
             now_ms = self._clock.now_ms()
-            uninitialized = self._fetcher.starts_due(now_ms)
+            uninitialized = self._fetcher.committed_lookups_due(now_ms)
             if uninitialized:
                 self._start_lookup(self._look_up_committed(uninitialized))
             resets = self._fetcher.resets_due(now_ms)
@@ -95,7 +96,7 @@ class FetchLoop:
     def _on_done(self, task: "asyncio.Task[None]") -> None:
         self._lookup_tasks.discard(task)
         if not task.cancelled() and task.exception() is not None:
-            self.crash = task.exception()
+            self.background_error = task.exception()
             self._on_arrival()
 
     # Fetches.
@@ -193,9 +194,9 @@ class FetchLoop:
             error = lookup_error
         for partition in partitions:
             if error is None:
-                self._fetcher.on_start(partition, offsets.get(partition))
+                self._fetcher.on_committed_offset(partition, offsets.get(partition))
             else:
-                self._fetcher.on_start_failed(partition, as_absence(error), self._clock.now_ms())
+                self._fetcher.on_committed_lookup_failed(partition, as_network_error(error), self._clock.now_ms())
         self.wake()
         self._on_arrival()
 
@@ -208,8 +209,11 @@ class FetchLoop:
         for partition, target in resets.items():
             result = offsets.get(partition, missing)
             if isinstance(result, KafkaError):
-                self._fetcher.on_offset_failed(partition, target, as_absence(result), self._clock.now_ms())
+                self._fetcher.on_offset_failed(partition, target, as_network_error(result), self._clock.now_ms())
             else:
                 self._fetcher.on_offset(partition, target, result.offset)
         self.wake()
         self._on_arrival()
+
+
+add_former_names(__name__)

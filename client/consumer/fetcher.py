@@ -16,11 +16,12 @@ from client.consumer.fetched import FetchedBatches
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, failure
 from client.network.metadata import Leader
-from client.network.retry import STALE_METADATA, TRANSIENT_OR_ABSENT
+from client.network.retry import STALE_METADATA, TRANSIENT_OR_UNKNOWN_TOPIC
 from client.offsets import BY_DURATION, EARLIEST, LATEST, READ_COMMITTED, OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.records.batch import NO_LEADER_EPOCH
+from cluster.renamed import add_former_names
 from cluster.wire.codec import records_view
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 
@@ -85,9 +86,9 @@ class _Partition:
         "generation",
         "high_watermark",
         "in_flight",
-        "needs_committed",
         "last_epoch",
         "last_stable_offset",
+        "needs_committed",
         "paused",
         "position",
         "preferred_replica",
@@ -221,10 +222,10 @@ class Fetcher:
 
     # Positions.
 
-    def starts_due(self, now_ms: int) -> set[TopicPartition]:
+    def committed_lookups_due(self, now_ms: int) -> set[TopicPartition]:
         """Return the partitions that need a committed offset lookup and mark them as pending.
 
-        The caller reports each result with `on_start` or `on_start_failed`.
+        The caller reports each result with `on_committed_offset` or `on_committed_lookup_failed`.
         """
         due = {
             partition
@@ -235,7 +236,7 @@ class Fetcher:
             self._partitions[partition].resolving = True
         return due
 
-    def on_start(self, partition: TopicPartition, committed: OffsetAndMetadata | None) -> None:
+    def on_committed_offset(self, partition: TopicPartition, committed: OffsetAndMetadata | None) -> None:
         """Set the position to the committed offset (None if there is none), unless the application has seeked since."""
         state = self._partitions.get(partition)
         if state is None or not state.needs_committed or not state.resolving:
@@ -246,7 +247,7 @@ class Fetcher:
             state.move(committed.offset)
             state.last_epoch = committed.leader_epoch
 
-    def on_start_failed(self, partition: TopicPartition, error: KafkaError, now_ms: int) -> None:
+    def on_committed_lookup_failed(self, partition: TopicPartition, error: KafkaError, now_ms: int) -> None:
         state = self._partitions.get(partition)
         if state is None or not state.needs_committed or not state.resolving:
             return
@@ -285,7 +286,7 @@ class Fetcher:
             return
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
-        if error.code not in TRANSIENT_OR_ABSENT and error.code is not ErrorCode.REQUEST_TIMED_OUT:
+        if error.code not in TRANSIENT_OR_UNKNOWN_TOPIC and error.code is not ErrorCode.REQUEST_TIMED_OUT:
             state.reset, state.error = None, error
 
     # Fetching.
@@ -479,7 +480,7 @@ class Fetcher:
             # Let the application take the buffered records first. A later fetch gets the same error.
             if not state.buffer:
                 self._reset_position(partition, state, f"offset {state.position} is not in the log")
-        elif error.code not in TRANSIENT_OR_ABSENT:
+        elif error.code not in TRANSIENT_OR_UNKNOWN_TOPIC:
             state.error = error
         return error.code in STALE_METADATA
 
@@ -514,3 +515,6 @@ class Fetcher:
                 subject=f"{partition.topic}/{partition.partition}",
                 advice="seek to an offset, the beginning or the end",
             )
+
+
+add_former_names(__name__)

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Collection
 from dataclasses import dataclass
 
 from cluster.ids import TopicPartition
+from cluster.renamed import add_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,10 @@ class RebalanceListener:
         return self.on_partitions_revoked(partitions)
 
 
-async def tell(answer: Awaitable[None] | None) -> None:
+async def maybe_await(answer: Awaitable[None] | None) -> None:
     """Await the result of a listener method if it is awaitable."""
     if inspect.isawaitable(answer):
         await answer
+
+
+add_former_names(__name__)

@@ -17,7 +17,7 @@ from client.group.protocol import (
     encode_sticky_user_data,
     partitions_of,
 )
-from client.group.sticky import assign_sticky, hold_back_moved
+from client.group.sticky import assign_sticky, withhold_moving_partitions
 from cluster.ids import TopicPartition
 
 #: Member id -> sorted partitions. Every member has an entry.
@@ -67,7 +67,7 @@ def assign_round_robin(members: Sequence[MemberSubscription], counts: Mapping[st
 
 def assign_cooperative_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> Assignment:
     """Assign like `assign_sticky`, but leave a moving partition unassigned until its owner has revoked it."""
-    return hold_back_moved(assign_sticky(members, counts), members, counts)
+    return withhold_moving_partitions(assign_sticky(members, counts), members, counts)
 
 
 ASSIGNORS: Final[Mapping[str, Assignor]] = {

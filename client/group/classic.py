@@ -15,17 +15,17 @@ from typing import Final
 from client.errors import ClientError, failure
 from client.group.assignors import ASSIGNORS
 from client.group.membership import (
-    COORDINATOR_GONE,
+    COORDINATOR_LOST,
     Assigned,
     Callback,
     GroupRequest,
-    Holdings,
     Identity,
     LeaderTask,
     MembershipSettings,
+    OwnedPartitions,
     Revoked,
 )
-from client.group.poll_timer import Attendance
+from client.group.poll_timer import PollTimer
 from client.group.protocol import (
     NO_GENERATION,
     PROTOCOL_TYPE,
@@ -36,6 +36,7 @@ from client.group.protocol import (
 )
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.wire.messages.groups import (
     HeartbeatRequest,
     HeartbeatResponse,
@@ -79,7 +80,7 @@ class ClassicMembership:
         self._member_id = ""
         self._generation = NO_GENERATION
         self._protocol = ""
-        self._partitions = Holdings()
+        self._partitions = OwnedPartitions()
         #: The last assignment and its generation, kept after revocation for the sticky assignor.
         self._last_assignment: tuple[frozenset[TopicPartition], int] = (frozenset(), NO_GENERATION)
         #: The reason for a pending rejoin, or None if none is pending.
@@ -89,7 +90,7 @@ class ClassicMembership:
         self._request_generation = NO_GENERATION
         self._not_before_ms = 0
         self._next_heartbeat_ms = 0
-        self._poll_timer = Attendance(settings.max_poll_interval_ms)
+        self._poll_timer = PollTimer(settings.max_poll_interval_ms)
         self._leader_task: LeaderTask | None = None
         #: The assignments to send in SyncGroup: empty for a follower, None until the leader has computed them.
         self._assignments: Mapping[str, Sequence[TopicPartition]] | None = None
@@ -109,8 +110,8 @@ class ClassicMembership:
         return Identity(settings.group_id, self._generation, self._member_id, settings.group_instance_id)
 
     @property
-    def is_settled(self) -> bool:
-        return self._phase is _Phase.STABLE and self._rejoin_reason is None and self._partitions.is_quiet
+    def is_stable(self) -> bool:
+        return self._phase is _Phase.STABLE and self._rejoin_reason is None and self._partitions.is_idle
 
     @property
     def leader_task(self) -> LeaderTask | None:
@@ -121,7 +122,7 @@ class ClassicMembership:
         return self._group_topics
 
     @property
-    def unnamed_topics(self) -> frozenset[Uuid]:
+    def unresolved_topic_ids(self) -> frozenset[Uuid]:
         return frozenset()
 
     # Calls from the application.
@@ -145,7 +146,7 @@ class ClassicMembership:
         return self._partitions.next_callback
 
     def on_callback_done(self, callback: Callback) -> None:
-        self._partitions.on_told(callback)
+        self._partitions.on_callback_done(callback)
 
     # Requests.
 
@@ -156,9 +157,9 @@ class ClassicMembership:
             return self._send(self._leave_after_poll_timeout())
         if now_ms < self._not_before_ms:
             return None
-        if self._phase is _Phase.STABLE and self._rejoin_reason is not None and self._partitions.is_quiet:
+        if self._phase is _Phase.STABLE and self._rejoin_reason is not None and self._partitions.is_idle:
             self._rejoin()
-        if self._partitions.is_quiet and self._topics is not None and self._poll_timer.is_present:
+        if self._partitions.is_idle and self._topics is not None and self._poll_timer.is_active:
             if self._phase is _Phase.UNJOINED:
                 return self._send(self._join())
             if self._phase is _Phase.JOINED and self._assignments is not None:
@@ -174,7 +175,7 @@ class ClassicMembership:
         times_ms = []
         if self._generation != NO_GENERATION:
             times_ms.append(max(self._next_heartbeat_ms, self._not_before_ms))
-            if (overdue_ms := self._poll_timer.overdue_ms) is not None:
+            if (overdue_ms := self._poll_timer.expires_at_ms) is not None:
                 times_ms.append(overdue_ms)
         elif now_ms < self._not_before_ms:
             times_ms.append(self._not_before_ms)
@@ -264,12 +265,12 @@ class ClassicMembership:
         if self._settings.group_instance_id is None:
             request = self._leave_request("max.poll.interval.ms passed without a poll")
         self._reset_membership(ErrorCode.UNKNOWN_MEMBER_ID, "the consumer did not poll within max.poll.interval.ms")
-        self._poll_timer.give_up()
+        self._poll_timer.mark_expired()
         return request
 
     # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
         if isinstance(answer, KafkaError):
@@ -280,7 +281,7 @@ class ClassicMembership:
             # A failed commit may have ended the generation while this request was in flight.
             is_current = self._request_generation == self._generation or isinstance(answer, JoinGroupResponse)
         if isinstance(answer, LeaveGroupResponse) or isinstance(request, LeaveGroupRequest) or not is_current:
-            return code in COORDINATOR_GONE
+            return code in COORDINATOR_LOST
         if code is not ErrorCode.NONE:
             return self._on_error(request, answer, code, now_ms)
         if isinstance(answer, JoinGroupResponse):
@@ -289,7 +290,7 @@ class ClassicMembership:
             self._on_synced(answer, now_ms)
         return False
 
-    def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
+    def on_commit_rejected(self, code: ErrorCode, now_ms: int) -> None:
         if code in _MEMBERSHIP_LOST:
             self._reset_membership(code, f"a commit was rejected with {code.name}")
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
@@ -297,7 +298,7 @@ class ClassicMembership:
         elif code is ErrorCode.FENCED_INSTANCE_ID:
             self._fail(failure(code, self._settings.group_id))
 
-    def on_divided(
+    def on_assignment_computed(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
         if self._leader_task is None:
@@ -381,9 +382,9 @@ class ClassicMembership:
         self._last_assignment = (assigned, self._generation)
         revoked = self._partitions.owned - assigned
         if revoked:
-            self._partitions.tell(Revoked(revoked))
+            self._partitions.enqueue(Revoked(revoked))
             self._rejoin_reason = "the member revoked partitions that are moving to other members"
-        self._partitions.tell(Assigned(assigned - self._partitions.owned))
+        self._partitions.enqueue(Assigned(assigned - self._partitions.owned))
         if self._topics != self._joined_topics:
             self._rejoin_reason = self._rejoin_reason or "the subscription changed"
         elif self._is_assignment_outdated():
@@ -391,13 +392,13 @@ class ClassicMembership:
 
     def _on_error(self, request: GroupRequest, response: Response | KafkaError, code: ErrorCode, now_ms: int) -> bool:
         is_heartbeat = isinstance(request, HeartbeatRequest)
-        if code in COORDINATOR_GONE or code in _RETRIABLE:
+        if code in COORDINATOR_LOST or code in _RETRIABLE:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             if is_heartbeat:
                 self._next_heartbeat_ms = self._not_before_ms
             elif isinstance(request, SyncGroupRequest):
                 self._rejoin("the coordinator changed during SyncGroup")
-            return code in COORDINATOR_GONE
+            return code in COORDINATOR_LOST
         if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(response, JoinGroupResponse):
             self._member_id = response.member_id
         elif code is ErrorCode.REBALANCE_IN_PROGRESS:
@@ -431,7 +432,7 @@ class ClassicMembership:
         else:
             revoked = self._partitions.owned
         if revoked:
-            self._partitions.tell(Revoked(revoked))
+            self._partitions.enqueue(Revoked(revoked))
 
     def _reset_membership(self, code: ErrorCode, reason: str) -> None:
         """Reset after removal from the group. The partitions are lost, as another member may already own them."""
@@ -455,3 +456,6 @@ _ERROR_DETAILS: Final = {
     ErrorCode.INVALID_SESSION_TIMEOUT: "session.timeout.ms is not between the broker's group.min.session.timeout.ms "
     "and group.max.session.timeout.ms",
 }
+
+
+add_former_names(__name__)

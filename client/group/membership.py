@@ -1,6 +1,6 @@
 """The interface and types shared by the member state machines of both group protocols.
 
-`next_request` returns the next request for the coordinator, and `on_answer` handles its response. `next_callback`
+`next_request` returns the next request for the coordinator, and `on_response` handles its response. `next_callback`
 returns the next rebalance callback, and `on_callback_done` reports that it has run. At most one request is in flight.
 No I/O: the caller passes in the time.
 """
@@ -13,6 +13,7 @@ from typing import Final, Protocol, assert_never
 from client.group.protocol import MemberSubscription
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.groups import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Response
@@ -22,7 +23,7 @@ GroupRequest = (
 )
 
 #: Errors after which the coordinator must be looked up again, because it has moved or is unreachable.
-COORDINATOR_GONE: Final = frozenset(
+COORDINATOR_LOST: Final = frozenset(
     {
         ErrorCode.NOT_COORDINATOR,
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -56,7 +57,7 @@ class Assigned:
 Callback = Revoked | Lost | Assigned
 
 
-class Holdings:
+class OwnedPartitions:
     """A member's partitions, and the queue of rebalance callbacks that will change them."""
 
     def __init__(self) -> None:
@@ -64,7 +65,7 @@ class Holdings:
         self._pending: deque[Callback] = deque()
 
     @property
-    def is_quiet(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether no callback is pending."""
         return not self._pending
 
@@ -72,7 +73,7 @@ class Holdings:
     def next_callback(self) -> Callback | None:
         return self._pending[0] if self._pending else None
 
-    def tell(self, callback: Callback) -> None:
+    def enqueue(self, callback: Callback) -> None:
         self._pending.append(callback)
 
     def lose_all(self) -> None:
@@ -81,7 +82,7 @@ class Holdings:
         if self.owned:
             self._pending.append(Lost(self.owned))
 
-    def on_told(self, callback: Callback) -> None:
+    def on_callback_done(self, callback: Callback) -> None:
         """Apply a callback that has run. If `lose_all` was called meanwhile, report the resulting set as lost."""
         is_current = bool(self._pending) and self._pending[0] is callback
         match callback:
@@ -154,7 +155,7 @@ class Membership(Protocol):
     def identity(self) -> Identity: ...
 
     @property
-    def is_settled(self) -> bool:
+    def is_stable(self) -> bool:
         """Whether the member has joined, has its assignment and knows of no pending change."""
         ...
 
@@ -171,10 +172,10 @@ class Membership(Protocol):
         ...
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
-        """Return the request to send now, if any. It counts as in flight until `on_answer`."""
+        """Return the request to send now, if any. It counts as in flight until `on_response`."""
         ...
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         """Handle the request's response or error. Return whether the coordinator must be looked up again."""
         ...
 
@@ -190,7 +191,7 @@ class Membership(Protocol):
         """Record that the callback returned by `next_callback` has run."""
         ...
 
-    def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
+    def on_commit_rejected(self, code: ErrorCode, now_ms: int) -> None:
         """Handle the coordinator's rejection of an offset commit."""
         ...
 
@@ -200,10 +201,10 @@ class Membership(Protocol):
 
     @property
     def leader_task(self) -> LeaderTask | None:
-        """The assignment to compute, if any. Report the result with `on_divided`."""
+        """The assignment to compute, if any. Report the result with `on_assignment_computed`."""
         ...
 
-    def on_divided(
+    def on_assignment_computed(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
         """Accept the leader's assignment and the partition counts from which it was computed."""
@@ -219,6 +220,9 @@ class Membership(Protocol):
         ...
 
     @property
-    def unnamed_topics(self) -> frozenset[Uuid]:
+    def unresolved_topic_ids(self) -> frozenset[Uuid]:
         """Ids of assigned topics whose names are not known yet."""
         ...
+
+
+add_former_names(__name__)

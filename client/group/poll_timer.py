@@ -3,8 +3,10 @@
 No I/O: the caller passes in the time.
 """
 
+from cluster.renamed import add_former_names
 
-class Attendance:
+
+class PollTimer:
     """Tracks the time between polls. `interval_ms` is the longest time allowed."""
 
     def __init__(self, interval_ms: int) -> None:
@@ -24,22 +26,25 @@ class Attendance:
         self._is_polling = False
         self._last_poll_ms = now_ms
 
-    def give_up(self) -> None:
+    def mark_expired(self) -> None:
         """Record that the member is leaving because the application stopped polling."""
         self._is_expired = True
 
     @property
-    def is_present(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the application has polled and the timer has not expired since."""
         return self._last_poll_ms is not None and not self._is_expired
 
     @property
-    def overdue_ms(self) -> int | None:
+    def expires_at_ms(self) -> int | None:
         """The time at which the timer expires, or None during a poll and before the first poll."""
         if self._is_polling or self._last_poll_ms is None:
             return None
         return self._last_poll_ms + self._interval_ms + 1
 
     def is_overdue(self, now_ms: int) -> bool:
-        due_ms = self.overdue_ms
+        due_ms = self.expires_at_ms
         return due_ms is not None and now_ms >= due_ms
+
+
+add_former_names(__name__)

@@ -12,20 +12,21 @@ from typing import Final
 
 from client.errors import error_code, failure
 from client.group.membership import (
-    COORDINATOR_GONE,
+    COORDINATOR_LOST,
     Assigned,
     Callback,
     GroupRequest,
-    Holdings,
     Identity,
     LeaderTask,
     MembershipSettings,
+    OwnedPartitions,
     Revoked,
 )
-from client.group.poll_timer import Attendance
+from client.group.poll_timer import PollTimer
 from client.group.protocol import by_topic
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
@@ -44,7 +45,7 @@ _FENCED: Final = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEM
 _RETRIABLE: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
-class ReconciledMembership:
+class ConsumerProtocolMembership:
     """Implements `Membership` for the consumer protocol. `member_id` must be unique and lasts for the member's life."""
 
     def __init__(self, settings: MembershipSettings, member_id: str) -> None:
@@ -53,7 +54,7 @@ class ReconciledMembership:
         self._epoch = _JOIN_EPOCH
         self._topics: frozenset[str] | None = None
         self._regex: str | None = None
-        self._partitions = Holdings()
+        self._partitions = OwnedPartitions()
         #: The target assignment, or None until the coordinator has sent one.
         self._target: dict[Uuid, frozenset[int]] | None = None
         self._topic_ids: dict[str, Uuid] = {}
@@ -65,7 +66,7 @@ class ReconciledMembership:
         self._interval_ms = _INITIAL_INTERVAL_MS
         self._next_heartbeat_ms = 0
         self._not_before_ms = 0
-        self._poll_timer = Attendance(settings.max_poll_interval_ms)
+        self._poll_timer = PollTimer(settings.max_poll_interval_ms)
         self.error: KafkaError | None = None
 
     @property
@@ -80,12 +81,12 @@ class ReconciledMembership:
         return Identity(settings.group_id, self._epoch, self._member_id, settings.group_instance_id)
 
     @property
-    def is_settled(self) -> bool:
+    def is_stable(self) -> bool:
         return (
             self._epoch > _JOIN_EPOCH
             and self._target is not None
-            and self._partitions.is_quiet
-            and not self.unnamed_topics
+            and self._partitions.is_idle
+            and not self.unresolved_topic_ids
             and self._partitions.owned == self._target_partitions()
         )
 
@@ -98,7 +99,7 @@ class ReconciledMembership:
         return frozenset(partition.topic for partition in self._partitions.owned)
 
     @property
-    def unnamed_topics(self) -> frozenset[Uuid]:
+    def unresolved_topic_ids(self) -> frozenset[Uuid]:
         return frozenset(self._target or ()) - self._topic_names.keys()
 
     # Calls from the application.
@@ -117,8 +118,8 @@ class ReconciledMembership:
         return self._partitions.next_callback
 
     def on_callback_done(self, callback: Callback) -> None:
-        self._partitions.on_told(callback)
-        if self._partitions.is_quiet:
+        self._partitions.on_callback_done(callback)
+        if self._partitions.is_idle:
             self._is_ack_due = self._epoch > _JOIN_EPOCH
             self._reconcile()
 
@@ -130,12 +131,12 @@ class ReconciledMembership:
         if self._epoch > _JOIN_EPOCH and self._poll_timer.is_overdue(now_ms):
             request = self._leave_request()
             self._reset_membership()
-            self._poll_timer.give_up()
+            self._poll_timer.mark_expired()
             self._in_flight = request
             return request
-        if now_ms < self._not_before_ms or self._topics is None or not self._poll_timer.is_present:
+        if now_ms < self._not_before_ms or self._topics is None or not self._poll_timer.is_active:
             return None
-        if self._epoch == _JOIN_EPOCH and not self._partitions.is_quiet:
+        if self._epoch == _JOIN_EPOCH and not self._partitions.is_idle:
             # The callback for lost partitions must run before the member rejoins.
             return None
         is_changed = self._last_sent is None or self._last_sent[:2] != (self._topics, self._regex)
@@ -148,11 +149,11 @@ class ReconciledMembership:
     def wake_ms(self, now_ms: int) -> int | None:
         if self._in_flight is not None or self.error is not None or self._topics is None:
             return None
-        if not self._poll_timer.is_present or (self._epoch == _JOIN_EPOCH and not self._partitions.is_quiet):
+        if not self._poll_timer.is_active or (self._epoch == _JOIN_EPOCH and not self._partitions.is_idle):
             # Nothing can happen until the application polls.
             return None
         times_ms = [max(self._next_heartbeat_ms, self._not_before_ms)]
-        if self._epoch > _JOIN_EPOCH and (overdue_ms := self._poll_timer.overdue_ms) is not None:
+        if self._epoch > _JOIN_EPOCH and (overdue_ms := self._poll_timer.expires_at_ms) is not None:
             times_ms.append(overdue_ms)
         return min(times_ms)
 
@@ -200,7 +201,7 @@ class ReconciledMembership:
 
     # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         request, self._in_flight = self._in_flight, None
         assert request is not None
         if isinstance(answer, KafkaError):
@@ -209,16 +210,16 @@ class ReconciledMembership:
             assert isinstance(answer, ConsumerGroupHeartbeatResponse)
             code, detail = error_code(answer.error_code), answer.error_message or ""
         if request.member_epoch < _JOIN_EPOCH:
-            return code in COORDINATOR_GONE
+            return code in COORDINATOR_LOST
         if code is ErrorCode.NONE:
             assert isinstance(answer, ConsumerGroupHeartbeatResponse)
             self._on_success(answer, now_ms)
             return False
         # The coordinator may not have applied the changes, so send all fields next time.
         self._last_sent = None
-        if code in COORDINATOR_GONE or code in _RETRIABLE:
+        if code in COORDINATOR_LOST or code in _RETRIABLE:
             self._not_before_ms = self._next_heartbeat_ms = now_ms + self._settings.retry_backoff_ms
-            return code in COORDINATOR_GONE
+            return code in COORDINATOR_LOST
         if code in _FENCED:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             self._reset_membership()
@@ -227,14 +228,14 @@ class ReconciledMembership:
         self._reset_membership()
         return False
 
-    def on_commit_refused(self, code: ErrorCode, now_ms: int) -> None:
+    def on_commit_rejected(self, code: ErrorCode, now_ms: int) -> None:
         if code in _FENCED:
             self._reset_membership()
         elif code is ErrorCode.STALE_MEMBER_EPOCH:
             # The next heartbeat response carries the new epoch.
             self._next_heartbeat_ms = now_ms
 
-    def on_divided(
+    def on_assignment_computed(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
         raise AssertionError("the coordinator assigns the partitions")
@@ -243,7 +244,7 @@ class ReconciledMembership:
         # Keep the names of assigned topics: a lagging broker may briefly omit one, which must not revoke it.
         known = {topic_id: name for topic_id, name in self._topic_names.items() if topic_id in (self._target or ())}
         self._topic_names = {**known, **names}
-        if self._partitions.is_quiet:
+        if self._partitions.is_idle:
             self._reconcile()
 
     def _on_success(self, response: ConsumerGroupHeartbeatResponse, now_ms: int) -> None:
@@ -255,9 +256,9 @@ class ReconciledMembership:
             self._target = {
                 topic.topic_id: frozenset(topic.partitions) for topic in response.assignment.topic_partitions
             }
-            if self._partitions.is_quiet and not self._reconcile():
+            if self._partitions.is_idle and not self._reconcile():
                 # No partition changes, but the coordinator still expects an acknowledgement.
-                self._is_ack_due = not self.unnamed_topics
+                self._is_ack_due = not self.unresolved_topic_ids
 
     # State transitions.
 
@@ -280,9 +281,9 @@ class ReconciledMembership:
                 self._topic_ids[self._topic_names[topic_id]] = topic_id
         revoked, added = self._partitions.owned - target, target - self._partitions.owned
         if revoked:
-            self._partitions.tell(Revoked(revoked))
+            self._partitions.enqueue(Revoked(revoked))
         if added:
-            self._partitions.tell(Assigned(added))
+            self._partitions.enqueue(Assigned(added))
         return bool(revoked or added)
 
     def _reset_membership(self) -> None:
@@ -293,3 +294,6 @@ class ReconciledMembership:
         self._last_sent = None
         self._is_ack_due = False
         self._partitions.lose_all()
+
+
+add_former_names(__name__)

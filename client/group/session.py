@@ -9,13 +9,14 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-from client.errors import ClientError, as_absence
+from client.errors import ClientError, as_network_error
 from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
-from client.group.membership import COORDINATOR_GONE, Callback, GroupRequest, LeaderTask, Membership
+from client.group.membership import COORDINATOR_LOST, Callback, GroupRequest, LeaderTask, Membership
 from client.network.client import Channel, Cluster
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
+from cluster.renamed import add_former_names
 from cluster.wire.messages.groups import JoinGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Request, Response
 
@@ -50,7 +51,7 @@ class GroupSession:
         self._is_recheck_scheduled = False
         self._next_name_lookup_ms = 0
         #: An unexpected exception from a background task, which `poll` raises.
-        self.crash: BaseException | None = None
+        self.background_error: BaseException | None = None
         self._closed = False
         cluster.subscribe(self._on_metadata)
 
@@ -79,20 +80,20 @@ class GroupSession:
 
     def begin_poll(self) -> None:
         self.membership.on_poll_begin(self._clock.now_ms())
-        if self.membership.wake_ms(self._clock.now_ms()) is None or not self.membership.is_settled:
+        if self.membership.wake_ms(self._clock.now_ms()) is None or not self.membership.is_stable:
             self.wake()
 
     def end_poll(self) -> None:
         self.membership.on_poll_end(self._clock.now_ms())
 
-    def on_told(self, callback: Callback) -> None:
+    def on_callback_done(self, callback: Callback) -> None:
         """Record that `callback` has run."""
         self.membership.on_callback_done(callback)
         self._track_topics()
         self.wake()
 
-    def on_commit_refused(self, code: ErrorCode) -> None:
-        self.membership.on_commit_refused(code, self._clock.now_ms())
+    def on_commit_rejected(self, code: ErrorCode) -> None:
+        self.membership.on_commit_rejected(code, self._clock.now_ms())
         self.wake()
         self._notify()
 
@@ -124,7 +125,7 @@ class GroupSession:
 
     def _start(self) -> None:
         if not self._tasks:
-            self._cluster.keep_fresh()
+            self._cluster.start_refresher()
             self._spawn(self._run(), "consumer group")
 
     def _spawn(self, work: Any, name: str) -> None:
@@ -134,14 +135,14 @@ class GroupSession:
 
     def _on_done(self, task: "asyncio.Task[None]") -> None:
         if not task.cancelled() and task.exception() is not None:
-            self.crash = task.exception()
+            self.background_error = task.exception()
             self._notify()
 
     async def _run(self) -> None:
         membership = self.membership
         while True:
             self._wake.clear()
-            if membership.unnamed_topics:
+            if membership.unresolved_topic_ids:
                 await self._resolve_topic_names()
             task = membership.leader_task
             if task is not None:
@@ -173,12 +174,12 @@ class GroupSession:
             )
             response = await connection.call(any_request, timeout_ms=timeout_ms)
         except KafkaError as error:
-            response = error = as_absence(error)
+            response = error = as_network_error(error)
             # Treat a retriable failure of the coordinator lookup as "no coordinator yet".
-            if error.code not in COORDINATOR_GONE and error.code.retriable:
+            if error.code not in COORDINATOR_LOST and error.code.retriable:
                 response = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
-        if self.membership.on_answer(response, self._clock.now_ms()):
-            self._coordinator.forget()
+        if self.membership.on_response(response, self._clock.now_ms()):
+            self._coordinator.invalidate()
         self._track_topics()
         if self.membership.next_callback() is not None or self.membership.error is not None:
             self._notify()
@@ -193,7 +194,7 @@ class GroupSession:
             self._cluster.request_refresh()
         counts = self._partition_counts()
         assignments = ASSIGNORS[task.assignor].assign(task.members, counts)
-        self.membership.on_divided(assignments, counts, self._clock.now_ms())
+        self.membership.on_assignment_computed(assignments, counts, self._clock.now_ms())
         self._track_topics()
 
     async def _resolve_topic_names(self) -> None:
@@ -207,7 +208,7 @@ class GroupSession:
         self._clock.call_later_ms(interval_ms + 1, self.wake)
         deadline = self._cluster.deadline(self._cluster.config.request_timeout_ms)
         try:
-            await self._cluster.find_topics(self.membership.unnamed_topics, deadline)
+            await self._cluster.find_topics(self.membership.unresolved_topic_ids, deadline)
         except KafkaError:
             self._cluster.request_refresh()
 
@@ -271,3 +272,6 @@ class GroupSession:
 
     def _partition_counts(self) -> Mapping[str, int]:
         return {name: len(topic.partitions) for name, topic in self._cluster.metadata.topics.items()}
+
+
+add_former_names(__name__)

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from client.group.protocol import MemberSubscription, partitions_of
 from cluster.ids import TopicPartition
+from cluster.renamed import add_former_names
 
 
 def assign_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> dict[str, list[TopicPartition]]:
@@ -23,7 +24,7 @@ def assign_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, in
     return {member_id: sorted(partitions) for member_id, partitions in assigned.items()}
 
 
-def hold_back_moved(
+def withhold_moving_partitions(
     assignment: Mapping[str, list[TopicPartition]],
     members: Sequence[MemberSubscription],
     counts: Mapping[str, int],
@@ -147,3 +148,6 @@ def _balance(assigned: dict[str, list[TopicPartition]], subscribers: Mapping[str
                     assigned[destination].append(partition)
                     moved = True
                     destination = min(subscribers[topic], key=lambda member_id: (len(assigned[member_id]), member_id))
+
+
+add_former_names(__name__)

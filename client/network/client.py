@@ -12,15 +12,23 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from client.config import ClientConfig
-from client.errors import BROKER_GONE, NOBODY_THERE, AuthenticationError, ClientError, disconnected, failure
+from client.errors import (
+    BROKER_UNREACHABLE_ADVICE,
+    CLUSTER_UNREACHABLE_ADVICE,
+    AuthenticationError,
+    ClientError,
+    disconnected,
+    failure,
+)
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
-from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_ABSENT, Backoff, Deadline
+from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from client.network.stalls import StallWatch
 from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.seams import Clock, Rng
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
@@ -92,7 +100,7 @@ class Cluster:
         self._listeners: list[Callable[[], None]] = []
         self._features: Mapping[str, int] = {}
         self._features_epoch = -1
-        #: The latest authentication failure, kept until `take_refusal` returns it.
+        #: The latest authentication failure, kept until `take_auth_error` returns it.
         self._auth_error: AuthenticationError | None = None
         self._closed = False
 
@@ -148,7 +156,7 @@ class Cluster:
                 previous_error = error
             await self.clock.sleep_ms(delay_ms)
 
-    def take_refusal(self) -> AuthenticationError | None:
+    def take_auth_error(self) -> AuthenticationError | None:
         """Return and clear the latest authentication failure, if any.
 
         Background tasks retry silently, so the producer and consumer use this to report the failure to the application.
@@ -261,9 +269,9 @@ class Cluster:
         """Schedule a background metadata refresh. Calls made close together share one refresh."""
         self._stale = True
         self._refresh_requested.set()
-        self.keep_fresh()
+        self.start_refresher()
 
-    def keep_fresh(self) -> None:
+    def start_refresher(self) -> None:
         """Start the background task that refreshes metadata when it expires or `request_refresh` is called."""
         if self._refresher is None and not self._closed:
             self._refresher = asyncio.get_running_loop().create_task(self._refresh_forever(), name="metadata refresher")
@@ -309,7 +317,7 @@ class Cluster:
 
     async def wait_for_topic(self, name: str, deadline: Deadline) -> TopicMetadata:
         """Return a topic's metadata, retrying until the topic exists. Raises ClientError."""
-        return await self.retrying(lambda: self.topic(name, deadline), deadline, TRANSIENT_OR_ABSENT)
+        return await self.retrying(lambda: self.topic(name, deadline), deadline, TRANSIENT_OR_UNKNOWN_TOPIC)
 
     async def describe_topics(self, names: Collection[str] | None, deadline: Deadline) -> MetadataResponse:
         """Fetch the metadata of `names` (None for all topics), bypassing the cache.
@@ -545,5 +553,10 @@ def _unreachable_error(endpoints: list[Endpoint], failures: list[BaseException])
         ErrorCode.NETWORK_EXCEPTION,
         "; ".join(reasons),
         subject=", ".join(map(str, endpoints)),
-        advice=next((error.advice for error in known if error.advice != BROKER_GONE), NOBODY_THERE),
+        advice=next(
+            (error.advice for error in known if error.advice != BROKER_UNREACHABLE_ADVICE), CLUSTER_UNREACHABLE_ADVICE
+        ),
     )
+
+
+add_former_names(__name__)

@@ -19,9 +19,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
 
 from client import VERSION
-from client.errors import BROKER_GONE, AuthenticationError, ClientError, disconnected, timed_out
+from client.errors import BROKER_UNREACHABLE_ADVICE, AuthenticationError, ClientError, disconnected, timed_out
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
+from cluster.renamed import add_former_names
 from cluster.seams import Buffer, Clock, Timer
 from cluster.wire.frames import FrameError, NeedMore, find_frame
 from cluster.wire.headers import decode_correlation_id, decode_response, encode_request
@@ -197,7 +198,7 @@ class Connection:
                 await connection._connect()
                 await connection._negotiate()
                 if settings.credentials is not None:
-                    await connection._log_in(await settings.credentials.first_bytes())
+                    await connection._log_in(await settings.credentials.begin())
                 connection._first_request_id = connection._next_correlation_id
         except TimeoutError:
             connection.abort("the connection attempt timed out")
@@ -269,7 +270,7 @@ class Connection:
         """Send `request` and wait for its response. Raises ClientError."""
         return await self.start(request, timeout_ms=timeout_ms, version_max=version_max)
 
-    def tell(self, request: Request[Any], *, version_max: int | None = None) -> None:
+    def send_without_response(self, request: Request[Any], *, version_max: int | None = None) -> None:
         """Send a request that has no response (acks=0). Raises ClientError if the connection is closed."""
         version = self.version_for(request.api, version_max)
         _, buffers = self._encode(request, version)
@@ -346,9 +347,9 @@ class Connection:
 
     async def _explain_tls(self, tls: "ClientTls", error: OSError) -> None:
         """Raise a specific ClientError if the TLS handshake failed. Return if the TCP connection failed."""
-        from client.security.tls import speaks_plainly
+        from client.security.tls import plaintext_port_error
 
-        auth_error = tls.refusal(error, self.endpoint)
+        auth_error = tls.auth_error(error, self.endpoint)
         if auth_error is not None:
             raise auth_error from error
         if isinstance(error, ssl.SSLError):
@@ -362,7 +363,7 @@ class Connection:
             (await Connection.open(self.endpoint, plaintext_settings, self._clock)).abort()
         except ClientError:
             raise disconnected(self._subject, "the broker closed the connection during the TLS handshake") from error
-        raise speaks_plainly(self.endpoint) from error
+        raise plaintext_port_error(self.endpoint) from error
 
     def _receiver(self) -> _FrameReceiver:
         return _FrameReceiver(
@@ -421,12 +422,12 @@ class Connection:
 
     async def _log_in(self, exchange: "Exchange") -> None:
         """Run the SASL exchange. Raises ClientError, or AuthenticationError if the broker rejects the login."""
-        from client.security.login import log_in, nobody_logs_in
+        from client.security.login import log_in, no_sasl_error
 
         credentials = self._settings.credentials
         assert credentials is not None
         if SASL_HANDSHAKE.key not in self._versions:
-            raise nobody_logs_in(self._subject)
+            raise no_sasl_error(self._subject)
         started_ms = self._clock.now_ms()
         lifetime_ms = await log_in(self._call_sasl, credentials.mechanism, exchange, self._subject)
         self._logged_in_ms = started_ms
@@ -469,7 +470,7 @@ class Connection:
         try:
             # Requests continue to be sent while a token is being obtained.
             async with asyncio.timeout(self._settings.connect_timeout_ms / 1000):
-                exchange = await credentials.first_bytes()
+                exchange = await credentials.begin()
             await self._clock.sleep_ms(max(0, self._logged_in_ms + _LOGIN_INTERVAL_MS - self._clock.now_ms()))
             self._hold()
             if self._in_flight:
@@ -509,15 +510,15 @@ class Connection:
     def _on_bad_frame(self, error: FrameError, first_bytes: bytes) -> None:
         auth_error: AuthenticationError | None = None
         if first_bytes == _TLS_ALERT and self._settings.tls is None:
-            from client.security.tls import wants_tls
+            from client.security.tls import tls_port_error
 
-            auth_error = wants_tls(self.endpoint)
+            auth_error = tls_port_error(self.endpoint)
         self._fail(f"the data received is not a Kafka response: {error}", auth_error)
 
     def _on_closed(self, error: Exception | None) -> None:
         tls = self._settings.tls
         # With TLS 1.3, a broker rejects the client certificate only after the handshake has completed.
-        auth_error = None if tls is None else tls.refusal(error, self.endpoint)
+        auth_error = None if tls is None else tls.auth_error(error, self.endpoint)
         reason = f"the connection was lost: {error}" if error else "the broker closed the connection"
         self._fail(reason, auth_error, *self._diagnose_close())
 
@@ -537,7 +538,7 @@ class Connection:
                 "; this port may require SASL authentication",
                 f"set security.protocol={protocol}, sasl.mechanism, sasl.username",
             )
-        return "", BROKER_GONE
+        return "", BROKER_UNREACHABLE_ADVICE
 
     def _on_frame(self, frame: memoryview) -> None:
         if self._failure is not None:
@@ -573,7 +574,11 @@ class Connection:
         self._fail(f"an earlier request on the same connection, {label}, got no response within {timeout_ms} ms")
 
     def _fail(
-        self, reason: str, auth_error: AuthenticationError | None = None, hint: str = "", advice: str = BROKER_GONE
+        self,
+        reason: str,
+        auth_error: AuthenticationError | None = None,
+        hint: str = "",
+        advice: str = BROKER_UNREACHABLE_ADVICE,
     ) -> None:
         """Close the connection and fail all requests. Pass `auth_error` if authentication was the cause."""
         if self._failure is not None:
@@ -603,3 +608,6 @@ def _set_exception(future: "asyncio.Future[Any]", error: ClientError) -> None:
 def _os_reason(error: OSError) -> str:
     """Return the OS error text without the address, which the caller's message already contains."""
     return os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror or str(error)
+
+
+add_former_names(__name__)

@@ -12,6 +12,7 @@ from typing import Protocol
 
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
+from cluster.renamed import add_former_names
 from cluster.wire.messages.metadata import MetadataResponse, MetadataResponsePartition, MetadataResponseTopic
 
 NO_LEADER = -1
@@ -115,9 +116,9 @@ class MetadataCache:
                 self.errors[entry.name] = entry.error_code
                 continue
             self.errors.pop(entry.name, None)
-            self._store(newest(self.topics.get(entry.name), topic_metadata(entry)))
+            self._store(merge_topic_metadata(self.topics.get(entry.name), topic_metadata(entry)))
 
-    def learn_broker(self, node_id: int, endpoint: Endpoint) -> None:
+    def add_broker(self, node_id: int, endpoint: Endpoint) -> None:
         """Add or update a broker from a response other than Metadata, such as FindCoordinator."""
         known = self.brokers.get(node_id)
         if known is None or known.endpoint != endpoint:
@@ -199,7 +200,7 @@ def _partition_metadata(entry: MetadataResponsePartition) -> PartitionMetadata:
     )
 
 
-def newest(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
+def merge_topic_metadata(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
     """Return `told`, but keep the partitions of `known` that have a newer leader epoch.
 
     Without topic ids, a recreated topic (whose epochs restart) cannot be detected, so `told` always wins.
@@ -212,3 +213,6 @@ def newest(known: TopicMetadata | None, told: TopicMetadata) -> TopicMetadata:
         if cached is not None and partition.leader_epoch < cached.leader_epoch and partition.leader_epoch >= 0:
             partitions[number] = cached
     return replace(told, partitions=partitions)
+
+
+add_former_names(__name__)

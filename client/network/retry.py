@@ -6,6 +6,7 @@ Source: KIP-580 (exponential backoff with jitter).
 from typing import Final
 
 from cluster.errors import ErrorCode
+from cluster.renamed import add_former_names
 from cluster.seams import Clock, Rng
 
 _MULTIPLIER: Final = 2.0
@@ -51,7 +52,7 @@ TRANSIENT: Final = frozenset(
 )
 
 #: `TRANSIENT` plus the unknown-topic errors, for topics that existed recently or are about to be created.
-TRANSIENT_OR_ABSENT: Final = TRANSIENT | {
+TRANSIENT_OR_UNKNOWN_TOPIC: Final = TRANSIENT | {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC_ID,
     ErrorCode.INCONSISTENT_TOPIC_ID,
@@ -77,7 +78,7 @@ class Deadline:
         return max(1, min(timeout_ms, self.remaining_ms()))
 
 
-def pause_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> float:
+def backoff_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> float:
     """Return the exponential backoff after `attempts` failures, with up to 20% jitter in either direction.
 
     `chance` is a random number in [0, 1). It keeps clients from retrying in lockstep.
@@ -100,8 +101,11 @@ class Backoff:
     def next_ms(self) -> float:
         """Count a failed attempt and return the delay before the next one."""
         self._attempts += 1
-        return pause_ms(self._attempts, self._initial_ms, self._max_ms, self._rng.random())
+        return backoff_ms(self._attempts, self._initial_ms, self._max_ms, self._rng.random())
 
     def reset(self) -> None:
         """Return to the initial delay after a success."""
         self._attempts = 0
+
+
+add_former_names(__name__)

@@ -22,6 +22,7 @@ from cluster.records import batch as record_batch
 from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
 from cluster.records.record import BatchBuilder, NewRecord
+from cluster.renamed import add_former_names
 
 #: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32
@@ -126,7 +127,7 @@ class Batch:
         self.size_bytes += size_bytes
         return builder.record_count - 1
 
-    def number_as(self, producer: ProducerId, base_sequence: int) -> None:
+    def set_sequence(self, producer: ProducerId, base_sequence: int) -> None:
         """Write the producer id, epoch and base sequence into the header and update the checksum."""
         if self._stamped == (producer, base_sequence):
             return
@@ -152,7 +153,7 @@ class Appended(NamedTuple):
 class _Partition:
     """The batches and sequence state of one partition."""
 
-    __slots__ = ("has_gap", "has_acked_batch", "must_renumber", "next_sequence", "producer", "queue", "unacked")
+    __slots__ = ("has_acked_batch", "has_gap", "must_renumber", "next_sequence", "producer", "queue", "unacked")
 
     def __init__(self) -> None:
         #: Batches not yet sent. New records go into the last one.
@@ -172,7 +173,7 @@ class _Partition:
 
 
 class Accumulator:
-    """Buffers records up to `buffer_memory`. Call `has_room` before `append`."""
+    """Buffers records up to `buffer_memory`. Call `has_capacity` before `append`."""
 
     def __init__(self, settings: AccumulatorSettings) -> None:
         self._settings = settings
@@ -183,7 +184,7 @@ class Accumulator:
         #: Number of pending flushes. linger.ms is ignored while there is one.
         self.flushes = 0
         #: True while a send is waiting for buffer space. linger.ms is ignored meanwhile.
-        self.is_starved = False
+        self.has_buffer_waiters = False
 
     @property
     def partitions(self) -> Collection[TopicPartition]:
@@ -204,7 +205,7 @@ class Accumulator:
         """Whether sending is blocked until `set_producer_id` is called."""
         return self._settings.idempotent and self._producer is None
 
-    def has_room(self, size_bytes: int) -> bool:
+    def has_capacity(self, size_bytes: int) -> bool:
         """Return whether a record of `size_bytes` fits. Any record fits into an empty buffer."""
         return self._used_bytes + size_bytes <= self._settings.buffer_memory or self._used_bytes == 0
 
@@ -321,7 +322,7 @@ class Accumulator:
             self._drop(batch)
         return expired
 
-    def give_up_waiting(self, partitions: Collection[TopicPartition]) -> list[Batch]:
+    def drop_waiting(self, partitions: Collection[TopicPartition]) -> list[Batch]:
         """Drop and return the batches of these partitions that are not in flight, oldest first."""
         states = [self._partitions[partition] for partition in partitions if partition in self._partitions]
         waiting = [batch for state in states for batch in (*state.unacked, *state.queue) if not batch.in_flight]
@@ -333,14 +334,14 @@ class Accumulator:
         """Return the time left until the batch's delivery timeout, at least 1 ms."""
         return max(1, self._deadline_ms(batch) - now_ms)
 
-    def give_up_all(self) -> list[Batch]:
+    def drop_all(self) -> list[Batch]:
         """Drop and return all batches, including those in flight, oldest first."""
         batches = [batch for state in self._partitions.values() for batch in (*state.unacked, *state.queue)]
         self._partitions.clear()
         self._used_bytes = 0
         return sorted(batches, key=lambda batch: batch.number)
 
-    def give_up_unsent(self) -> list[Batch]:
+    def drop_unsent(self) -> list[Batch]:
         """Drop and return the batches that were never sent, oldest first."""
         batches = [batch for state in self._partitions.values() for batch in state.queue]
         for batch in batches:
@@ -379,7 +380,7 @@ class Accumulator:
             or head.builder_size_bytes >= self._settings.batch_size
             or now_ms >= head.created_ms + self._settings.linger_ms
             or self.flushes > 0
-            or self.is_starved
+            or self.has_buffer_waiters
         )
         return head if is_due else None
 
@@ -399,7 +400,7 @@ class Accumulator:
             # Another partition bumped the epoch. This one can switch safely now that it has no unacked batch.
             state.producer, state.next_sequence, state.has_acked_batch = self._producer, 0, False
         assert state.producer is not None
-        batch.number_as(state.producer, state.next_sequence)
+        batch.set_sequence(state.producer, state.next_sequence)
         state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_MODULUS
 
     def _renumber_later(self, state: _Partition) -> None:
@@ -416,7 +417,7 @@ class Accumulator:
         state.must_renumber = state.has_acked_batch = False
         state.producer, state.next_sequence = self._producer, 0
         for batch in state.unacked:
-            batch.number_as(self._producer, state.next_sequence)
+            batch.set_sequence(self._producer, state.next_sequence)
             state.next_sequence = (state.next_sequence + batch.record_count) % _SEQUENCE_MODULUS
 
     def _drop(self, batch: Batch) -> bool:
@@ -450,3 +451,6 @@ def record_size(record: NewRecord) -> int:
     for name, value in record.headers:
         size += _HEADER_OVERHEAD_MAX + len(name.encode()) + (len(value) if value is not None else 0)
     return size
+
+
+add_former_names(__name__)

@@ -24,12 +24,18 @@ from client.errors import AbortableError, AuthenticationError, ClientError, fail
 from client.group.membership import Identity
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
-from client.network.retry import STALE_METADATA, TRANSIENT, Deadline, pause_ms
+from client.network.retry import STALE_METADATA, TRANSIENT, Deadline, backoff_ms
 from client.offsets import OffsetAndMetadata
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId, record_size
 from client.producer.partitioner import StickyPartition, partition_for_key
 from client.producer.transaction_session import TransactionSession
-from client.producer.transactions import COMPLETING_MS, IMPLICIT_JOINING, Phase, Transactions, TransactionSettings
+from client.producer.transactions import (
+    CONCURRENT_TXN_BACKOFF_MS,
+    IMPLICIT_ADD_VERSION,
+    Phase,
+    Transactions,
+    TransactionSettings,
+)
 from cluster.await_shared import await_shared
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
@@ -242,7 +248,7 @@ class Producer:
                 )
             metadata = self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
             target = TopicPartition(topic, self._choose_partition(metadata, key, partition, size_bytes))
-            if self._buffer_waiters or not self._accumulator.has_room(size_bytes):
+            if self._buffer_waiters or not self._accumulator.has_capacity(size_bytes):
                 await self._wait_for_buffer(size_bytes)
             if transactions is not None:
                 self._add_to_transaction(target, number)
@@ -371,7 +377,7 @@ class Producer:
         )
         number = transactions.number
         while not pending.is_done:
-            await session.change(
+            await session.wait_for_change(
                 deadline, "the group's coordinator does not have the offsets yet", "abort, and try again"
             )
             if not pending.is_done:
@@ -414,7 +420,7 @@ class Producer:
         transactions = self._require_transactions()
         _check_still_open(transactions, number)
         if not transactions.may_send(partition):
-            transactions.enlist(partition)
+            transactions.add_partition(partition)
             self._require_session().wake()
 
     def _require_transactions(self) -> Transactions:
@@ -435,7 +441,7 @@ class Producer:
     async def _end_transaction(self, timeout_ms: int | None) -> None:
         """End an open transaction before closing, because it blocks read_committed consumers."""
         transactions = self._transactions
-        if transactions is None or transactions.phase is Phase.IDLE or transactions.fatal is not None:
+        if transactions is None or transactions.phase is Phase.IDLE or transactions.fatal_error is not None:
             return
         wait_ms = max(_CLOSE_ABORT_TIMEOUT_MS, timeout_ms or 0) if timeout_ms is not None else None
         try:
@@ -512,10 +518,10 @@ class Producer:
         deadline = self._cluster.deadline(self._config.max_block_ms)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._buffer_waiters.append(waiter)
-        self._accumulator.is_starved = True
+        self._accumulator.has_buffer_waiters = True
         self._wake.set()
         try:
-            while self._buffer_waiters[0] is not waiter or not self._accumulator.has_room(size_bytes):
+            while self._buffer_waiters[0] is not waiter or not self._accumulator.has_capacity(size_bytes):
                 async with asyncio.timeout(deadline.remaining_ms() / 1000):
                     await waiter
                 index = self._buffer_waiters.index(waiter)
@@ -529,7 +535,7 @@ class Producer:
             ) from None
         finally:
             self._buffer_waiters.remove(waiter)
-            self._accumulator.is_starved = bool(self._buffer_waiters)
+            self._accumulator.has_buffer_waiters = bool(self._buffer_waiters)
             self._wake_next_waiter()
 
     def _wake_next_waiter(self) -> None:
@@ -540,7 +546,7 @@ class Producer:
 
     def _start_sender(self) -> None:
         if self._sender is None:
-            self._cluster.keep_fresh()
+            self._cluster.start_refresher()
             self._sender = asyncio.get_running_loop().create_task(self._run(), name="producer sender")
             self._sender.add_done_callback(self._on_sender_done)
 
@@ -603,11 +609,11 @@ class Producer:
             request = self._request(batches, timeout_ms)
             has_ids = all(data.topic_id != ZERO_UUID for data in request.topic_data)
             version_max = None if has_ids else _VERSION_WITH_NAMES
-            if self._transactions is not None and self._transactions.version < IMPLICIT_JOINING:
+            if self._transactions is not None and self._transactions.version < IMPLICIT_ADD_VERSION:
                 version_max = _VERSION_WITHOUT_IMPLICIT_ADD
             try:
                 if self._config.acks == 0:
-                    connection.tell(request, version_max=version_max)
+                    connection.send_without_response(request, version_max=version_max)
                     for batch in batches:
                         self._acknowledge(batch, _BatchAck(_NO_OFFSET, -1))
                     continue
@@ -675,7 +681,7 @@ class Producer:
             for partition in self._accumulator.partitions
             if (leader := metadata.leader(partition)) is not None and leader.node_id == node_id
         ]
-        for batch in self._accumulator.give_up_waiting(affected):
+        for batch in self._accumulator.drop_waiting(affected):
             self._fail_and_report(batch, error)
 
     def _request_producer_id(self) -> None:
@@ -752,9 +758,9 @@ class Producer:
         delay_ms = 0.0
         if not has_leader_hint:
             config, jitter = self._config, self._cluster.rng.random()
-            delay_ms = pause_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, jitter)
+            delay_ms = backoff_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, jitter)
         if error.code is ErrorCode.CONCURRENT_TRANSACTIONS:
-            delay_ms = min(delay_ms, COMPLETING_MS)
+            delay_ms = min(delay_ms, CONCURRENT_TXN_BACKOFF_MS)
         if not self._accumulator.on_failed(batch, error.code, now_ms, now_ms + round(delay_ms)):
             self._fail_and_report(batch, error)
         self._wake.set()
@@ -777,15 +783,15 @@ class Producer:
 
     def _fail_uncommittable(self, transactions: Transactions) -> None:
         """Fail the unsent batches of a transaction that cannot commit. After a fatal error, fail all batches."""
-        if transactions.fatal is not None:
-            self._fail_all(transactions.fatal)
-        elif transactions.broken is not None or transactions.phase is Phase.ABORTING:
-            error = transactions.broken or ClientError(
+        if transactions.fatal_error is not None:
+            self._fail_all(transactions.fatal_error)
+        elif transactions.abortable_error is not None or transactions.phase is Phase.ABORTING:
+            error = transactions.abortable_error or ClientError(
                 ErrorCode.TRANSACTION_ABORTABLE,
                 "the transaction was aborted before the record was sent",
                 subject=self._config.transactional_id,
             )
-            for batch in self._accumulator.give_up_unsent():
+            for batch in self._accumulator.drop_unsent():
                 self._fail(batch, error)
 
     def _fail_and_report(self, batch: Batch, error: KafkaError) -> None:
@@ -808,7 +814,7 @@ class Producer:
         self._wake_session_if_drained()
 
     def _fail_all(self, error: KafkaError) -> None:
-        for batch in self._accumulator.give_up_all():
+        for batch in self._accumulator.drop_all():
             self._fail(batch, error)
 
     def _expiry_error(self, batch: Batch) -> ClientError:

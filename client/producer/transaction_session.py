@@ -14,6 +14,7 @@ from client.network.client import Cluster
 from client.network.retry import Deadline
 from client.producer.transactions import Phase, TransactionRequest, Transactions
 from cluster.errors import KafkaError
+from cluster.renamed import add_former_names
 from cluster.wire.messages.transactions import TxnOffsetCommitRequest
 from cluster.wire.schema import Request, Response
 
@@ -48,14 +49,14 @@ class TransactionSession:
         self._changed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         #: The transaction state at the last notification of waiters.
-        self._notified_state = transactions.outlook
+        self._notified_state = transactions.observable_state
         #: An unexpected exception from the background task, which is raised to waiters.
         self._crash: BaseException | None = None
 
     async def begin(self, deadline: Deadline) -> None:
         """Open a transaction, waiting until that is possible. Raises KafkaError."""
         while not self._transactions.begin(self._cluster.feature(_FEATURE)):
-            await self.change(deadline, "could not begin a transaction", "try again")
+            await self.wait_for_change(deadline, "could not begin a transaction", "try again")
 
     async def commit(self, deadline: Deadline) -> None:
         """Commit the transaction and wait for the result. Raises KafkaError."""
@@ -63,12 +64,12 @@ class TransactionSession:
         transactions.commit()
         number = transactions.number
         while transactions.number == number and transactions.phase is not Phase.IDLE:
-            error = transactions.fatal or transactions.broken
+            error = transactions.fatal_error or transactions.abortable_error
             if error is not None:
                 raise error
             reason = "the outcome of the commit is still unknown"
-            await self.change(deadline, reason, "call commit() again, which continues the same commit")
-        transactions.on_committed_told(number)
+            await self.wait_for_change(deadline, reason, "call commit() again, which continues the same commit")
+        transactions.on_commit_reported(number)
 
     async def abort(self, deadline: Deadline) -> None:
         """Abort the transaction and wait for the result. Raises KafkaError."""
@@ -76,11 +77,13 @@ class TransactionSession:
         transactions.abort()
         number = transactions.number
         while transactions.number == number and transactions.phase is not Phase.IDLE:
-            if transactions.fatal is not None:
-                raise transactions.fatal
-            await self.change(deadline, "the transaction is not aborted yet", "call begin(), which waits for the abort")
+            if transactions.fatal_error is not None:
+                raise transactions.fatal_error
+            await self.wait_for_change(
+                deadline, "the transaction is not aborted yet", "call begin(), which waits for the abort"
+            )
 
-    async def change(self, deadline: Deadline, reason: str, advice: str) -> None:
+    async def wait_for_change(self, deadline: Deadline, reason: str, advice: str) -> None:
         """Wait for the next state change. At the deadline, raises ClientError(REQUEST_TIMED_OUT) with `reason`."""
         if self._crash is not None:
             raise self._crash
@@ -121,7 +124,7 @@ class TransactionSession:
             self._notify_waiters()
 
     def _notify_waiters(self) -> None:
-        self._notified_state = self._transactions.outlook
+        self._notified_state = self._transactions.observable_state
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
         self._notify()
@@ -131,7 +134,7 @@ class TransactionSession:
             self._wake.clear()
             now_ms = self._clock.now_ms()
             request = self._transactions.next_request(now_ms, is_drained=self._is_drained())
-            if self._transactions.outlook != self._notified_state:
+            if self._transactions.observable_state != self._notified_state:
                 self._notify_waiters()
             if request is not None:
                 await self._send(request)
@@ -159,11 +162,14 @@ class TransactionSession:
             )
         except KafkaError as error:
             response = error
-        if self._transactions.on_answer(response, self._clock.now_ms(), was_sent=was_sent):
-            coordinator.forget()
+        if self._transactions.on_response(response, self._clock.now_ms(), was_sent=was_sent):
+            coordinator.invalidate()
         self._notify_waiters()
 
     def _coordinator_of(self, group_id: str) -> CoordinatorAddress:
         if self._group is None or self._group[0] != group_id:
             self._group = (group_id, CoordinatorAddress(self._cluster, group_id, GROUP_KEY))
         return self._group[1]
+
+
+add_former_names(__name__)

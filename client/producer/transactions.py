@@ -18,12 +18,13 @@ from enum import Enum, IntEnum, auto
 from typing import Final
 
 from client.errors import AbortableError, ClientError, FatalError, error_code, failure
-from client.group.membership import COORDINATOR_GONE, Identity
+from client.group.membership import COORDINATOR_LOST, Identity
 from client.group.protocol import by_topic
 from client.offsets import OffsetAndMetadata
 from client.producer.accumulator import ProducerId
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.renamed import add_former_names
 from cluster.wire.messages.transactions import (
     AddOffsetsToTxnRequest,
     AddOffsetsToTxnResponse,
@@ -46,7 +47,7 @@ TransactionRequest = (
 )
 
 #: The transaction.version from which brokers add partitions and groups to a transaction implicitly.
-IMPLICIT_JOINING: Final = 2
+IMPLICIT_ADD_VERSION: Final = 2
 #: Request type -> its highest version under (protocol version 1, protocol version 2).
 _VERSION_MAX: Final[Mapping[type[TransactionRequest], tuple[int, int]]] = {
     InitProducerIdRequest: (5, 5),
@@ -56,7 +57,7 @@ _VERSION_MAX: Final[Mapping[type[TransactionRequest], tuple[int, int]]] = {
     EndTxnRequest: (4, 5),
 }
 #: The backoff after CONCURRENT_TRANSACTIONS. It is short because the previous transaction completes quickly.
-COMPLETING_MS: Final = 20
+CONCURRENT_TXN_BACKOFF_MS: Final = 20
 
 
 class Phase(Enum):
@@ -110,7 +111,7 @@ class OffsetsToSend:
         #: The offsets that the coordinator has not accepted yet.
         self.offsets = dict(offsets)
         #: Whether the group was added to the transaction.
-        self.has_joined = False
+        self.is_group_added = False
         self.is_done = not offsets
 
 
@@ -136,9 +137,9 @@ class Transactions:
         #: The transaction.version of the current or last transaction, or 0 before the first.
         self.version = 0
         #: The error that made this producer unusable.
-        self.fatal: FatalError | None = None
+        self.fatal_error: FatalError | None = None
         #: The error that prevents the open transaction from committing.
-        self.broken: AbortableError | None = None
+        self.abortable_error: AbortableError | None = None
         #: The latest retriable error. A successful request clears it.
         self.last_retriable_error: KafkaError | None = None
         #: The number of the latest transaction that was committed.
@@ -181,7 +182,7 @@ class Transactions:
             )
         if self.phase is Phase.ABORTING:
             return False
-        if version >= IMPLICIT_JOINING > self.version > 0:
+        if version >= IMPLICIT_ADD_VERSION > self.version > 0:
             # Bump the epoch, so that delayed version 1 requests cannot join a version 2 transaction.
             self._needs_new_epoch = True
             self.version = version
@@ -196,18 +197,18 @@ class Transactions:
     def check_open(self) -> None:
         """Raise FatalError, AbortableError or INVALID_TXN_STATE unless the transaction accepts records and offsets."""
         self._raise_fatal()
-        if self.broken is not None:
-            raise self.broken
+        if self.abortable_error is not None:
+            raise self.abortable_error
         if self.phase is not Phase.OPEN:
             reason = "no transaction is open" if self.phase is Phase.IDLE else "the transaction is being ended"
             raise self._state_error(reason, "call begin() first")
 
-    def enlist(self, partition: TopicPartition) -> None:
+    def add_partition(self, partition: TopicPartition) -> None:
         """Add a partition to the open transaction. Raises the same errors as `check_open`."""
-        if partition in self._added and self.phase is Phase.OPEN and self.broken is None:
+        if partition in self._added and self.phase is Phase.OPEN and self.abortable_error is None:
             return
         self.check_open()
-        if self.version >= IMPLICIT_JOINING:
+        if self.version >= IMPLICIT_ADD_VERSION:
             self._added.add(partition)
         else:
             self._to_add.add(partition)
@@ -222,7 +223,7 @@ class Transactions:
 
     def may_send(self, partition: TopicPartition) -> bool:
         """Return whether the partition's records may be sent now."""
-        return partition in self._added and self.fatal is None
+        return partition in self._added and self.fatal_error is None
 
     def send_offsets(self, group: Identity, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> OffsetsToSend:
         """Queue offsets to commit with the transaction. Raises the same errors as `check_open`."""
@@ -239,14 +240,14 @@ class Transactions:
         """
         self._raise_fatal()
         if self.phase is Phase.OPEN or self.phase is Phase.COMMITTING:
-            if self.broken is not None:
-                raise self.broken
+            if self.abortable_error is not None:
+                raise self.abortable_error
             self.phase = Phase.COMMITTING
             self._outcome_unreported = True
         elif not self._outcome_unreported:
             raise self._state_error("no transaction is open", "call begin() first")
 
-    def on_committed_told(self, number: int) -> None:
+    def on_commit_reported(self, number: int) -> None:
         """Record that the application is receiving the outcome of its commit.
 
         Raises ClientError(INVALID_TXN_STATE) if another task aborted the transaction meanwhile.
@@ -265,7 +266,7 @@ class Transactions:
                 "the coordinator may have committed the transaction already", "call commit() again to get the outcome"
             )
         self.phase = Phase.ABORTING
-        self.broken = None
+        self.abortable_error = None
         self._outcome_unreported = False
         self._to_add.clear()
         self._offsets.clear()
@@ -273,16 +274,16 @@ class Transactions:
     @property
     def can_abort(self) -> bool:
         """Whether there is a transaction that is certainly not committed."""
-        if self.phase is Phase.IDLE or self.fatal is not None:
+        if self.phase is Phase.IDLE or self.fatal_error is not None:
             return False
-        if self.phase is not Phase.COMMITTING or self.broken is not None:
+        if self.phase is not Phase.COMMITTING or self.abortable_error is not None:
             return True
         return not self._end_was_sent and not isinstance(self._in_flight, EndTxnRequest)
 
     @property
-    def outlook(self) -> tuple[int, Phase, AbortableError | None, FatalError | None]:
+    def observable_state(self) -> tuple[int, Phase, AbortableError | None, FatalError | None]:
         """The state that waiters depend on. They are notified whenever it changes."""
-        return self.number, self.phase, self.broken, self.fatal
+        return self.number, self.phase, self.abortable_error, self.fatal_error
 
     def on_records_failed(self, error: KafkaError, *, were_sent: bool) -> None:
         """Record that some of the transaction's records failed, so it cannot be committed."""
@@ -297,11 +298,11 @@ class Transactions:
     # Requests.
 
     def next_request(self, now_ms: int, *, is_drained: bool) -> TransactionRequest | None:
-        """Return the request to send now, if any, and expect its result in `on_answer`.
+        """Return the request to send now, if any, and expect its result in `on_response`.
 
         `is_drained` is true if no record is queued or in flight.
         """
-        if self._in_flight is not None or self.fatal is not None or now_ms < self._not_before_ms:
+        if self._in_flight is not None or self.fatal_error is not None or now_ms < self._not_before_ms:
             return None
         self._in_flight = self._next(is_drained)
         return self._in_flight
@@ -312,19 +313,19 @@ class Transactions:
 
     def version_max(self, request: TransactionRequest) -> int:
         """Return the highest version of `request` that matches the transaction's protocol version."""
-        return _VERSION_MAX[type(request)][self.version >= IMPLICIT_JOINING]
+        return _VERSION_MAX[type(request)][self.version >= IMPLICIT_ADD_VERSION]
 
     def _next(self, is_drained: bool) -> TransactionRequest | None:
         if self.phase is Phase.IDLE:
             return self._init_producer_id() if self._needs_init else None
-        can_commit = self.phase is not Phase.ABORTING and self.broken is None
+        can_commit = self.phase is not Phase.ABORTING and self.abortable_error is None
         if can_commit and self._to_add:
             return self._add_partitions()
         if can_commit and self._offsets:
             first = self._offsets[0]
-            implicit = self.version >= IMPLICIT_JOINING
+            implicit = self.version >= IMPLICIT_ADD_VERSION
             self._has_started = self._has_started or implicit
-            return self._commit_offsets(first) if implicit or first.has_joined else self._add_group(first)
+            return self._commit_offsets(first) if implicit or first.is_group_added else self._add_group(first)
         if not is_drained or (self.phase is Phase.COMMITTING and not can_commit) or self.phase is Phase.OPEN:
             return None
         if self._is_unknown_producer:
@@ -396,7 +397,7 @@ class Transactions:
 
     # Responses.
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int, *, was_sent: bool = True) -> bool:
         """Handle the request's response or error. Return whether the coordinator must be looked up again.
 
         `was_sent` is False if the request certainly never reached a coordinator.
@@ -424,7 +425,7 @@ class Transactions:
             self.last_retriable_error = error
             is_concurrent = worst is ErrorCode.CONCURRENT_TRANSACTIONS
             backoff_ms = self._settings.retry_backoff_ms
-            self._not_before_ms = now_ms + (min(COMPLETING_MS, backoff_ms) if is_concurrent else backoff_ms)
+            self._not_before_ms = now_ms + (min(CONCURRENT_TXN_BACKOFF_MS, backoff_ms) if is_concurrent else backoff_ms)
             return severity is _Severity.COORDINATOR_MOVED
         if severity is _Severity.FATAL or self._is_fatal_for(request, severity):
             self._fail(error)
@@ -477,7 +478,7 @@ class Transactions:
             case AddOffsetsToTxnResponse():
                 self._has_started = True
                 if self._offsets:
-                    self._offsets[0].has_joined = True
+                    self._offsets[0].is_group_added = True
             case TxnOffsetCommitResponse():
                 pass
             case EndTxnResponse():
@@ -508,7 +509,7 @@ class Transactions:
         if self.phase is Phase.COMMITTING:
             self.committed = self.number
         self.phase = Phase.IDLE
-        self.broken = None
+        self.abortable_error = None
         # Request a new epoch right away, so that the next transaction does not have to wait for it.
         self._needs_init = self._needs_new_epoch
         self._is_unknown_producer = self._has_started = self._end_was_sent = self._end_outcome_unknown = False
@@ -519,11 +520,11 @@ class Transactions:
 
     def _mark_abortable(self, error: KafkaError) -> None:
         """Mark the open transaction as abort-only. Has no effect during an abort."""
-        if self.phase in (Phase.OPEN, Phase.COMMITTING) and self.broken is None:
-            self.broken = AbortableError.because(error, self._settings.transactional_id)
+        if self.phase in (Phase.OPEN, Phase.COMMITTING) and self.abortable_error is None:
+            self.abortable_error = AbortableError.because(error, self._settings.transactional_id)
 
     def _fail(self, error: KafkaError) -> None:
-        if self.fatal is not None:
+        if self.fatal_error is not None:
             return
         if error.code in _FENCED:
             error = failure(ErrorCode.PRODUCER_FENCED)
@@ -535,11 +536,11 @@ class Transactions:
                 subject=fatal.subject,
                 advice="read what was written, with isolation.level=read_committed, before you write it again",
             )
-        self.fatal = fatal
+        self.fatal_error = fatal
 
     def _raise_fatal(self) -> None:
-        if self.fatal is not None:
-            raise self.fatal
+        if self.fatal_error is not None:
+            raise self.fatal_error
 
     def _state_error(self, reason: str, advice: str) -> ClientError:
         return ClientError(ErrorCode.INVALID_TXN_STATE, reason, subject=self._settings.transactional_id, advice=advice)
@@ -584,7 +585,7 @@ def _codes(request: TransactionRequest, response: Response | KafkaError) -> list
 def _severity(request: TransactionRequest, code: ErrorCode) -> _Severity:
     if code is ErrorCode.NONE:
         return _Severity.NONE
-    if code in COORDINATOR_GONE:
+    if code in COORDINATOR_LOST:
         return _Severity.COORDINATOR_MOVED
     if code.retriable:
         return _Severity.RETRIABLE
@@ -596,3 +597,6 @@ def _severity(request: TransactionRequest, code: ErrorCode) -> _Severity:
         # Differs from Kafka: an unknown error is abortable instead of fatal, because an abort undoes any effect it had.
         return _Severity.ABORTABLE
     return _Severity.FATAL
+
+
+add_former_names(__name__)

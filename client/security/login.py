@@ -19,9 +19,10 @@ from client.security.mechanisms import (
     ScramExchange,
 )
 from client.security.settings import MECHANISMS, SecurityConfig
-from client.security.tokens import GivenToken, TokenEndpoint, TokenFile, TokenSource
+from client.security.tokens import ConfiguredToken, TokenEndpoint, TokenFile, TokenSource
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
+from cluster.renamed import add_former_names
 from cluster.seams import Clock
 from cluster.security import jaas
 from cluster.security.scram import ScramMechanism
@@ -44,13 +45,13 @@ class Credentials(Protocol):
         ...
 
 
-class Ask(Protocol):
+class SendRequest(Protocol):
     """Sends a request on the connection that is authenticating, ahead of any held requests."""
 
     def __call__(self, request: Request[ResponseT], /) -> Awaitable[ResponseT]: ...
 
 
-async def log_in(ask: Ask, mechanism: str, exchange: Exchange, subject: str) -> int:
+async def log_in(ask: SendRequest, mechanism: str, exchange: Exchange, subject: str) -> int:
     """Authenticate and return the session lifetime in milliseconds, or 0 if the session does not expire.
 
     Raises AuthenticationError and any error raised by `ask`.
@@ -95,11 +96,11 @@ def _handshake_error(code: int, mechanism: str, offered: list[str], subject: str
             else "ask the administrator to enable a supported mechanism"
         )
     elif error.code is ErrorCode.ILLEGAL_SASL_STATE:
-        return nobody_logs_in(subject)
+        return no_sasl_error(subject)
     return AuthenticationError(error.code, reason, subject=subject, advice=advice)
 
 
-def nobody_logs_in(subject: str) -> AuthenticationError:
+def no_sasl_error(subject: str) -> AuthenticationError:
     """Return the error for a listener that does not use SASL."""
     return AuthenticationError(
         ErrorCode.ILLEGAL_SASL_STATE,
@@ -177,7 +178,7 @@ def _jaas_options(text: str) -> Mapping[str, str]:
 def _token_source(config: SecurityConfig, options: Mapping[str, str], timeout_ms: int, clock: Clock) -> TokenSource:
     url = config.sasl_oauthbearer_token_endpoint_url
     if config.sasl_oauthbearer_token:
-        return GivenToken(config.sasl_oauthbearer_token)
+        return ConfiguredToken(config.sasl_oauthbearer_token)
     if not url:
         raise ConfigError(
             "sasl.mechanism=OAUTHBEARER needs sasl.oauthbearer.token, which is a token or a function that returns one, "
@@ -212,3 +213,6 @@ def _extensions(config: SecurityConfig, options: Mapping[str, str]) -> dict[str,
             raise ConfigError(f"sasl.oauthbearer.extensions: {text!r} is not name=value")
         extensions[name] = value
     return extensions
+
+
+add_former_names(__name__)

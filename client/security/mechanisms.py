@@ -15,10 +15,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
+from cluster.renamed import add_former_names
 from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, keyed, salted_password
 
 #: The highest SCRAM iteration count accepted from a broker. It blocks the event loop for about a second.
-ITERATIONS_ASKED_MAX: Final = 1_000_000
+SERVER_ITERATIONS_MAX: Final = 1_000_000
 _NUMBER: Final = re.compile(r"[1-9][0-9]{0,9}")
 _TOKEN: Final = re.compile(r"[A-Za-z0-9._~+/-]+=*")
 _EXTENSION_NAME: Final = re.compile(r"[A-Za-z]+")
@@ -111,10 +112,10 @@ class ScramExchange:
             raise ExchangeFailed("the broker's nonce does not match the client's")
         if not salt or not _NUMBER.fullmatch(iterations):
             raise ExchangeFailed("the broker's salt or iteration count is invalid")
-        if not ITERATIONS_MIN <= int(iterations) <= ITERATIONS_ASKED_MAX:
+        if not ITERATIONS_MIN <= int(iterations) <= SERVER_ITERATIONS_MAX:
             raise ExchangeFailed(
                 f"the broker requested {iterations} iterations; the allowed range is "
-                f"{ITERATIONS_MIN} to {ITERATIONS_ASKED_MAX}"
+                f"{ITERATIONS_MIN} to {SERVER_ITERATIONS_MAX}"
             )
         return self._client_final_message(challenge, nonce, self.passwords.salted(salt, int(iterations)))
 
@@ -159,3 +160,6 @@ def _base64(text: str, field_name: str) -> bytes:
         return base64.b64decode(text, validate=True)
     except (ValueError, binascii.Error):
         raise ExchangeFailed(f"the broker's {field_name} is not valid base64") from None
+
+
+add_former_names(__name__)

@@ -15,6 +15,7 @@ from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
 from cluster.net.key_stores import KeyPair, file_states, is_pem, read_file, read_key_pair, trust
+from cluster.renamed import add_former_names
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 
@@ -48,7 +49,7 @@ class ClientTls:
                 pass
         return self._context
 
-    def refusal(self, error: BaseException | None, endpoint: Endpoint) -> AuthenticationError | None:
+    def auth_error(self, error: BaseException | None, endpoint: Endpoint) -> AuthenticationError | None:
         """See `explain`."""
         return explain(self._config, error, endpoint)
 
@@ -147,7 +148,7 @@ def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpo
         return None
     reason = (error.reason or "").upper()
     if "WRONG_VERSION_NUMBER" in reason or "RECORD_LAYER_FAILURE" in reason:
-        return speaks_plainly(endpoint)
+        return plaintext_port_error(endpoint)
     alert = reason.partition("ALERT_")[2].replace("_", " ").lower()
     if alert.startswith(("certificate", "bad certificate", "unsupported certificate", "unknown ca")):
         has_certificate = config.ssl_keystore_location or config.ssl_keystore_key or config.ssl_key_location
@@ -163,7 +164,7 @@ def explain(config: SecurityConfig, error: BaseException | None, endpoint: Endpo
     return None
 
 
-def speaks_plainly(endpoint: Endpoint) -> AuthenticationError:
+def plaintext_port_error(endpoint: Endpoint) -> AuthenticationError:
     return _tls_error(
         endpoint,
         "this client uses TLS, but the port does not",
@@ -171,7 +172,7 @@ def speaks_plainly(endpoint: Endpoint) -> AuthenticationError:
     )
 
 
-def wants_tls(endpoint: Endpoint) -> AuthenticationError:
+def tls_port_error(endpoint: Endpoint) -> AuthenticationError:
     return _tls_error(
         endpoint,
         "the port uses TLS, but this client does not",
@@ -199,3 +200,6 @@ def _explain_verification(error: ssl.SSLCertVerificationError, endpoint: Endpoin
 def _tls_error(endpoint: Endpoint, reason: str, advice: str) -> AuthenticationError:
     # The protocol has no error code for TLS failures. The cause is always the config of one side.
     return AuthenticationError(ErrorCode.INVALID_CONFIG, reason, subject=f"broker {endpoint}", advice=advice)
+
+
+add_former_names(__name__)

@@ -25,6 +25,7 @@ from typing import IO, Any, Final, Protocol, TypeVar
 from client.errors import AuthenticationError, ClientError
 from client.security.settings import TokenProvider
 from cluster.errors import ErrorCode
+from cluster.renamed import add_former_names
 from cluster.seams import Clock
 
 T = TypeVar("T")
@@ -43,7 +44,7 @@ class TokenSource(Protocol):
         ...
 
 
-class GivenToken:
+class ConfiguredToken:
     """A fixed token, or a callback that returns one."""
 
     def __init__(self, given: str | TokenProvider) -> None:
@@ -105,7 +106,7 @@ class TokenEndpoint:
             if not self._token or self._clock.now_ms() >= self._refresh_at_ms:
                 requested_ms = self._clock.now_ms()
                 response = await _in_thread(self._request_token)
-                self._token, lifetime_s = token_in(response, self._url, self._clock.wall_ms() / 1000)
+                self._token, lifetime_s = parse_token_response(response, self._url, self._clock.wall_ms() / 1000)
                 self._refresh_at_ms = requested_ms + round(lifetime_s * 1000 * _REFRESH_FRACTION)
             return self._token
 
@@ -141,7 +142,7 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
 _OPENER: Final = urllib.request.build_opener(_NoRedirects)
 
 
-def token_in(answer: bytes, url: str, now_s: float) -> tuple[str, float]:
+def parse_token_response(answer: bytes, url: str, now_s: float) -> tuple[str, float]:
     """Return (token, lifetime in seconds) from a token endpoint's response. Raises ClientError."""
     try:
         content = json.loads(answer)
@@ -234,3 +235,6 @@ def _unreachable(reason: str) -> ClientError:
     return ClientError(
         ErrorCode.NETWORK_EXCEPTION, reason, advice="check that the token server is running and reachable"
     )
+
+
+add_former_names(__name__)

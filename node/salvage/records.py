@@ -3,9 +3,9 @@
 from collections.abc import Collection
 
 from client.admin.admin import Admin
-from client.cli.failures import CommandFailed, describe, exit_code_of
+from client.cli.failures import CommandFailed, exit_code_of, format_error
 from client.cli.options import Target
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.offsets import EARLIEST, LATEST
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
@@ -21,11 +21,11 @@ async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -
     async with Admin(target.config()) as admin, Producer(target.config()) as producer:
         for log in logs:
             if log.partition.topic.startswith("__"):
-                say(f"{log.partition}: skipped, internal topic")
+                echo(f"{log.partition}: skipped, internal topic")
             elif await _is_empty(admin, log, logs):
                 await _restore_log(producer, disk, log)
             else:
-                say(f"{log.partition}: skipped, the partition already has records")
+                echo(f"{log.partition}: skipped, the partition already has records")
 
 
 async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool:
@@ -41,7 +41,7 @@ async def _is_empty(admin: Admin, log: StoredLog, logs: list[StoredLog]) -> bool
     for end in (EARLIEST, LATEST):
         result = (await admin.list_offsets({log.partition: end}))[log.partition]
         if isinstance(result, KafkaError):
-            raise CommandFailed(describe(result), exit_code_of(result))
+            raise CommandFailed(format_error(result), exit_code_of(result))
         if result.offset > 0:
             return False
     return True
@@ -70,5 +70,5 @@ async def _restore_log(producer: Producer, disk: Disk, log: StoredLog) -> None:
     await producer.flush()
     failure = producer.counters.first_error
     if failure is not None:
-        raise CommandFailed(f"{log.partition}: {describe(failure)}", exit_code_of(failure))
-    say(f"{log.partition}: {count:,} records restored; {log.directory} can be removed{damage}")
+        raise CommandFailed(f"{log.partition}: {format_error(failure)}", exit_code_of(failure))
+    echo(f"{log.partition}: {count:,} records restored; {log.directory} can be removed{damage}")

@@ -135,7 +135,7 @@ def test_the_command_line_writes_reads_shows_and_aborts_transactions(cluster: Cl
         producer.send_and_wait("lines", b"4", partition=1)
         assert committed() == ["1", "2", "3"]
         assert run("transaction", "list", "--state", "Ongoing", "--format", "kafka") == "open\n"
-        assert "wait for its end in lines/1" in run("transaction", "describe", "open")
+        assert "blocks read_committed consumers of lines/1" in run("transaction", "describe", "open")
         assert "open is aborted" in run("transaction", "abort", "open")
         with pytest.raises(FatalError, match="PRODUCER_FENCED"):
             producer.commit()

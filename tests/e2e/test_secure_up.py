@@ -34,7 +34,7 @@ def test_a_throw_away_cluster_with_users(tmp_path: Path) -> None:
             "topic", "list", *here, "-X", "sasl.username=eve", "-X", "sasl.password=x", check=False
         ).returncode
         stranger = blumfeld("topic", "list", "-b", config["bootstrap.servers"], check=False)
-        assert "it speaks TLS on this port" in stranger.stderr or "perhaps it speaks TLS" in stranger.stderr
+        assert "the port uses TLS" in stranger.stderr or "may require TLS" in stranger.stderr
 
         # Everything stays, wherever it goes.
         blumfeld("node", "kill", "1", *here)

@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from client.config import consumer_config
 from client.group.classic import ClassicMembership
-from client.group.membership import COORDINATOR_GONE, Assigned, GroupRequest, Identity, Membership, MembershipSettings
+from client.group.membership import COORDINATOR_LOST, Assigned, GroupRequest, Identity, Membership, MembershipSettings
 from client.group.protocol import decode_assignment
-from client.group.reconciled import ReconciledMembership
+from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.client import Cluster
 from client.offsets import OffsetAndMetadata
@@ -130,7 +130,7 @@ class Ear:
         holder, now_s = self.holder, self._world.loop.time()
         if code is not ErrorCode.NONE:
             self._world.observer.count(f"groups {step} {code.name}")
-            if code in COORDINATOR_GONE:
+            if code in COORDINATOR_LOST:
                 self._world.observer.count(f"groups coordinator gone during {step}")
             elif code in _FENCED:
                 self._world.observer.count("groups member fenced")
@@ -194,9 +194,9 @@ class _HeardClassic(ClassicMembership):
         self._ear.asked(request, self.owned)
         return request
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         self._ear.heard(answer)
-        return super().on_answer(answer, now_ms)
+        return super().on_response(answer, now_ms)
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
@@ -204,7 +204,7 @@ class _HeardClassic(ClassicMembership):
         return request
 
 
-class _HeardReconciled(ReconciledMembership):
+class _HeardReconciled(ConsumerProtocolMembership):
     def __init__(self, settings: MembershipSettings, member_id: str, ear: Ear) -> None:
         super().__init__(settings, member_id)
         self._ear = ear
@@ -214,9 +214,9 @@ class _HeardReconciled(ReconciledMembership):
         self._ear.asked(request, self.owned)
         return request
 
-    def on_answer(self, answer: Response | KafkaError, now_ms: int) -> bool:
+    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         self._ear.heard(answer)
-        return super().on_answer(answer, now_ms)
+        return super().on_response(answer, now_ms)
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
@@ -341,7 +341,7 @@ class Member:
                     self._commit_late(given_up)
                 for partition in callback.partitions:
                     self._positions.pop(partition, None)
-            self._session.on_told(callback)
+            self._session.on_callback_done(callback)
         unknown = self.membership.owned - self._positions.keys()
         for partition, found in (await self._read_committed(unknown)).items():
             self._positions[partition] = found
@@ -374,7 +374,7 @@ class Member:
         return positions
 
     def _fetch_identity(self) -> Identity | None:
-        return self.membership.identity if isinstance(self.membership, ReconciledMembership) else None
+        return self.membership.identity if isinstance(self.membership, ConsumerProtocolMembership) else None
 
     def _commit_late(self, offsets: Mapping[TopicPartition, int]) -> None:
         """A commit of a while ago arrives when the group may have moved on."""
@@ -416,9 +416,9 @@ class Member:
         self._world.loop.note(self.process.name, "commit", identity.generation, codes)
         for code in codes:
             count(f"groups commit {code.name}")
-            if code in COORDINATOR_GONE:
+            if code in COORDINATOR_LOST:
                 count("groups coordinator gone during commit")
             if code in _REFUSED and identity == self.membership.identity:
-                self._session.on_commit_refused(code)
+                self._session.on_commit_rejected(code)
         if not codes:
             count("groups commit NONE")

@@ -111,10 +111,10 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
     """
     from client.cli import failures
     from client.cli.acl import run
-    from client.cli.acl.rules import RuleError, wanted_filters
+    from client.cli.acl.rules import RuleError, build_filters
 
     try:
-        filters = wanted_filters(run.rules(**options))
+        filters = build_filters(run.rules(**options))
     except RuleError as error:
         raise click.UsageError(str(error)) from None
     failures.run(run.list_entries(target, filters, style))
@@ -144,11 +144,11 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
     """
     from client.cli import failures
     from client.cli.acl import run
-    from client.cli.acl.rules import RuleError, wanted_filters
+    from client.cli.acl.rules import RuleError, build_filters
     from cluster.security.acls import AclFilter
 
     try:
-        filters = wanted_filters(run.rules(**options))
+        filters = build_filters(run.rules(**options))
     except RuleError as error:
         raise click.UsageError(str(error)) from None
     if filters == [AclFilter()]:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from cluster.renamed import add_former_names
 from cluster.security.acls import (
     CLUSTER_NAME,
     OPERATIONS,
@@ -79,7 +80,7 @@ def new_entries(rules: Rules) -> list[Acl]:
             resource_type=resource_type,
             resource_name=name,
             pattern_type=PatternType.LITERAL if name == WILDCARD else rules.pattern or PatternType.LITERAL,
-            principal=principal_of(principal),
+            principal=normalize_principal(principal),
             host=host,
             operation=operation,
             permission=permission,
@@ -97,7 +98,7 @@ def new_entries(rules: Rules) -> list[Acl]:
     return list(dict.fromkeys(result))
 
 
-def wanted_filters(rules: Rules) -> list[AclFilter]:
+def build_filters(rules: Rules) -> list[AclFilter]:
     """Return the filters for the options. An omitted option matches any value. Raises RuleError."""
     permissions = [
         *((Permission.ALLOW, principal) for principal in rules.allowed),
@@ -113,7 +114,7 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
             resource_type=resource_type,
             resource_name=name,
             pattern_type=rules.pattern or PatternType.ANY,
-            principal=principal_of(principal) if principal else None,
+            principal=normalize_principal(principal) if principal else None,
             host=host,
             operation=operation,
             permission=permission,
@@ -126,12 +127,12 @@ def wanted_filters(rules: Rules) -> list[AclFilter]:
     return list(dict.fromkeys(result))
 
 
-def principal_of(text: str) -> str:
+def normalize_principal(text: str) -> str:
     """Add the `User:` prefix to a principal if it is missing."""
     return text if text.startswith("User:") else f"User:{text}"
 
 
-def operation_of(text: str) -> AclOperation:
+def parse_operation(text: str) -> AclOperation:
     """Parse an operation in any spelling: `AlterConfigs`, `alter-configs` or `ALTER_CONFIGS`. Raises RuleError."""
     normalized = text.replace("-", "").replace("_", "").lower()
     for operation in AclOperation:
@@ -177,7 +178,7 @@ def _noun(resource_type: AclResourceType) -> str:
     return resource_type.name.lower().replace("_", " ")
 
 
-def resources_of(
+def group_resources(
     topics: Sequence[str],
     groups: Sequence[str],
     transactional_ids: Sequence[str],
@@ -199,7 +200,10 @@ def resources_of(
         _GROUP: tuple(groups),
         _TRANSACTION: tuple(transactional_ids),
         AclResourceType.DELEGATION_TOKEN: tuple(tokens),
-        AclResourceType.USER: tuple(map(principal_of, users)),
+        AclResourceType.USER: tuple(map(normalize_principal, users)),
         _CLUSTER: (CLUSTER_NAME,) if cluster else (),
     }
     return {resource_type: names for resource_type, names in result.items() if names}
+
+
+add_former_names(__name__)

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 
 from client.admin.admin import Admin
-from client.cli.acl.rules import Rules, operation_of, resources_of
-from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, end_with
+from client.cli.acl.rules import Rules, group_resources, parse_operation
+from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from cluster.errors import KafkaError
 from cluster.printable import one_line
 from cluster.security.acls import Acl, AclFilter, PatternType, pattern_of
@@ -35,14 +35,14 @@ def rules(
 ) -> Rules:
     """Parse a command's options into `Rules`. Raises RuleError."""
     return Rules(
-        resources=resources_of(topics, groups, transactional_ids, tokens, users, cluster=cluster or idempotent),
+        resources=group_resources(topics, groups, transactional_ids, tokens, users, cluster=cluster or idempotent),
         pattern=None if pattern is None else PatternType[pattern.upper()],
         allowed=allowed,
         denied=denied,
         anyhow=principals,
         allowed_hosts=allowed_hosts,
         denied_hosts=denied_hosts,
-        operations=[operation_of(text) for text in operations],
+        operations=[parse_operation(text) for text in operations],
         for_producer=producer,
         for_consumer=consumer,
     )
@@ -54,7 +54,7 @@ async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
         results = await admin.create_acls(entries)
     errors = [error for error in results.values() if error is not None]
     _print([acl for acl, error in results.items() if error is None], style, "added")
-    end_with(_distinct(errors))
+    fail_on_errors(_distinct(errors))
 
 
 async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
@@ -63,7 +63,7 @@ async def list_entries(target: Target, filters: Sequence[AclFilter], style: str)
         matches = {acl for each in filters for acl in await admin.describe_acls(each)}
     _print(sorted(matches), style)
     if not matches and style == "table":
-        say("no such entries -> create one: blumfeld acl add --help", err=True)
+        echo("no such entries -> create one: blumfeld acl add --help", err=True)
 
 
 async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dry_run: bool) -> None:
@@ -80,20 +80,20 @@ async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dr
                 else:
                     matches.update(result)
     _print(sorted(matches), style, "would be removed" if dry_run else "removed")
-    end_with(_distinct(errors))
+    fail_on_errors(_distinct(errors))
     if not matches:
         raise CommandFailed("there are no such entries -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
 
 
 def _print(entries: Sequence[Acl], style: str, action: str = "") -> None:
     if style == "json":
-        say(as_json([_to_json(acl) for acl in entries]))
+        echo(as_json([_to_json(acl) for acl in entries]))
     elif style == "kafka":
-        say(_kafka_format(entries), nl=bool(entries))
+        echo(_kafka_format(entries), nl=bool(entries))
     elif entries:
-        say(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
+        echo(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
         if action:
-            say(f"{count(len(entries), 'entry', 'entries')} {action}")
+            echo(f"{count(len(entries), 'entry', 'entries')} {action}")
 
 
 def _row(acl: Acl) -> tuple[str, ...]:

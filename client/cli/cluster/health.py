@@ -1,7 +1,7 @@
 """Evaluates a cluster's health from the data that `cluster status` collected. No I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
@@ -11,6 +11,7 @@ from client.cli.output import count
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.outage import majority
+from cluster.renamed import add_former_names
 from cluster.storage import ROOM_BYTES
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
@@ -45,7 +46,8 @@ class Health:
     """The data collected about a cluster."""
 
     cluster: ClusterDescription
-    quorum: QuorumDescription | KafkaError
+    #: The default stands for a cluster that does not report its quorum.
+    quorum: QuorumDescription | KafkaError = field(default_factory=lambda: KafkaError(ErrorCode.UNSUPPORTED_VERSION))
     topics: Sequence[TopicMetadata]
     log_dirs: Mapping[int, list[LogDir] | KafkaError]
     #: min.insync.replicas by topic. Topics whose config could not be read are omitted.
@@ -56,7 +58,7 @@ class Health:
         return [partition for topic in self.topics for partition in topic.partitions.values()]
 
     @property
-    def missing(self) -> list[int]:
+    def missing_brokers(self) -> list[int]:
         """Brokers that are registered or have replicas but are not in service."""
         expected = {replica for partition in self.partitions for replica in partition.replicas}
         expected.update(broker.node_id for broker in self.cluster.fenced)
@@ -75,10 +77,10 @@ class Health:
         quorum = self.quorum
         return [] if isinstance(quorum, KafkaError) else [(voter, _state(voter, quorum)) for voter in quorum.voters]
 
-    def leads(self, node_id: int) -> int:
+    def leader_count(self, node_id: int) -> int:
         return sum(partition.leader_id == node_id for partition in self.partitions)
 
-    def holds(self, node_id: int) -> int:
+    def replica_count(self, node_id: int) -> int:
         return sum(node_id in partition.replicas for partition in self.partitions)
 
     def free_bytes(self, node_id: int) -> int | None:
@@ -135,9 +137,9 @@ class Health:
             yield f"{count(under_replicated, 'partition')} under-replicated"
 
     def _node_problems(self) -> Iterator[str]:
-        for node_id in self.missing:
+        for node_id in self.missing_brokers:
             advice = f" and holds no replica; if it is gone for good: blumfeld cluster unregister {node_id}"
-            yield f"broker {node_id} is down{'' if self.holds(node_id) else advice}"
+            yield f"broker {node_id} is down{'' if self.replica_count(node_id) else advice}"
         for voter, state in self.controllers():
             if state in (ControllerState.DOWN, ControllerState.CATCHING_UP):
                 yield f"controller {voter.node_id} is {state}"
@@ -166,3 +168,6 @@ def _state(voter: Voter, quorum: QuorumDescription) -> ControllerState:
     if voter.behind_ms is None or voter.behind_ms - voter.silent_ms > _CONTROLLER_LAG_MS_MAX:
         return ControllerState.CATCHING_UP
     return ControllerState.STANDBY
+
+
+add_former_names(__name__)

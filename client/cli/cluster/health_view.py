@@ -5,6 +5,7 @@ from typing import Any
 from client.cli.cluster.health import Health
 from client.cli.output import count, table
 from cluster.printable import one_line
+from cluster.renamed import add_former_names
 
 
 def health_text(health: Health) -> str:
@@ -44,13 +45,13 @@ def health_json(health: Health) -> dict[str, Any]:
                 "id": broker.node_id,
                 "address": str(broker.endpoint),
                 "rack": broker.rack,
-                "leads": health.leads(broker.node_id),
-                "holds": health.holds(broker.node_id),
+                "leads": health.leader_count(broker.node_id),
+                "holds": health.replica_count(broker.node_id),
                 "free_bytes": health.free_bytes(broker.node_id),
             }
             for broker in health.cluster.brokers
         ],
-        "missing": health.missing,
+        "missing": health.missing_brokers,
         "topics": len(health.topics),
         "partitions": len(health.partitions),
     }
@@ -58,7 +59,7 @@ def health_json(health: Health) -> dict[str, Any]:
 
 def _broker_rows(health: Health) -> list[tuple[str, ...]]:
     known = {broker.node_id: broker for broker in (*health.cluster.brokers, *health.cluster.fenced)}
-    missing = health.missing
+    missing = health.missing_brokers
     rows: list[tuple[str, ...]] = []
     for node_id in sorted({*known, *missing}):
         broker = known.get(node_id)
@@ -67,8 +68,8 @@ def _broker_rows(health: Health) -> list[tuple[str, ...]]:
                 f"{node_id} (controller)" if node_id == health.active_controller else str(node_id),
                 str(broker.endpoint) if broker else "-",
                 (broker and broker.rack) or "-",
-                str(health.leads(node_id)),
-                str(health.holds(node_id)),
+                str(health.leader_count(node_id)),
+                str(health.replica_count(node_id)),
                 "down" if node_id in missing else _size(health.free_bytes(node_id)),
             )
         )
@@ -79,3 +80,6 @@ def _size(size_bytes: int | None) -> str:
     if size_bytes is None:
         return "?"
     return f"{size_bytes / 2**30:,.1f} GiB" if size_bytes >= 2**30 else f"{size_bytes / 2**20:,.0f} MiB"
+
+
+add_former_names(__name__)

@@ -16,10 +16,10 @@ from client.admin.admin import (
 from client.admin.quorum import QuorumDescription
 from client.cli.cluster.health import Health
 from client.cli.cluster.health_view import health_json, health_text
-from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, end_with
+from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, fail_on_errors
 from client.cli.options import Target
-from client.cli.output import as_json, count, joined, table
-from client.cli.terminal import say
+from client.cli.output import as_json, count, join_ids, table
+from client.cli.terminal import echo
 from client.network.retry import Deadline
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
@@ -48,7 +48,7 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
                     break
             await asyncio.sleep(deadline.cap(_CHECK_INTERVAL_MS) / 1000)
             timeout_ms = max(deadline.remaining_ms(), _CHECK_TIMEOUT_MS_MIN)
-    say(as_json(health_json(health)) if style == "json" else health_text(health))
+    echo(as_json(health_json(health)) if style == "json" else health_text(health))
     if problems:
         raise CommandFailed(f"the cluster is not healthy: {problems[0]}", EXIT_UNHEALTHY)
 
@@ -59,7 +59,7 @@ async def _check(admin: Admin, timeout_ms: int) -> Health:
     # Make the calls that may wait for a failover first, so that the later calls see the state after it.
     in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
     log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
-    quorum = await quorum_of(admin, timeout_ms)
+    quorum = await try_describe_quorum(admin, timeout_ms)
     cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
     topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
     resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
@@ -79,7 +79,7 @@ async def _check(admin: Admin, timeout_ms: int) -> Health:
     )
 
 
-async def quorum_of(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
+async def try_describe_quorum(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
     """Return the controller quorum, or the error that prevented describing it."""
     try:
         return await admin.describe_quorum(timeout_ms=timeout_ms)
@@ -103,7 +103,7 @@ async def unregister(target: Target, node_id: int, *, force: bool) -> None:
                 f"blumfeld topic reassign {assigned_topics[0]} --to ID,ID,...; or leave them assigned to it: --force"
             )
         await admin.unregister_broker(node_id)
-    say(f"unregistered broker {node_id}")
+    echo(f"unregistered broker {node_id}")
 
 
 async def show(target: Target, broker: int | None, words: Collection[str], *, everything: bool) -> None:
@@ -124,14 +124,14 @@ async def show(target: Target, broker: int | None, words: Collection[str], *, ev
                 value = "(hidden)" if entry.is_sensitive else entry.value or ""
                 values.setdefault((entry.name, value, _SOURCES[entry.source]), []).append(node_id)
     rows = [
-        (name, "all" if len(brokers) == len(ids) > 1 else joined(brokers), source, value)
+        (name, "all" if len(brokers) == len(ids) > 1 else join_ids(brokers), source, value)
         for (name, value, source), brokers in sorted(values.items())
     ]
     if rows:
-        say(table(("KEY", "BROKERS", "FROM", "VALUE"), rows))
+        echo(table(("KEY", "BROKERS", "FROM", "VALUE"), rows))
     elif not errors:
-        say("no such settings; --all also shows keys with default values", err=True)
-    end_with(errors)
+        echo("no such settings; --all also shows keys with default values", err=True)
+    fail_on_errors(errors)
 
 
 async def _broker_configs(admin: Admin, node_id: int) -> tuple[ConfigEntry, ...] | KafkaError:
@@ -159,4 +159,4 @@ async def alter(target: Target, broker: int | None, changes: Mapping[str, str], 
         await admin.open(target.timeout_ms)
         await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), updates)
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
-    say(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(summary)}")
+    echo(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(summary)}")

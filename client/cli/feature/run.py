@@ -5,7 +5,7 @@ from dataclasses import asdict
 from client.admin.admin import Admin
 from client.cli.options import Target
 from client.cli.output import as_json, table
-from client.cli.terminal import say
+from client.cli.terminal import echo
 
 
 async def list_features(target: Target, style: str) -> None:
@@ -13,10 +13,10 @@ async def list_features(target: Target, style: str) -> None:
         await admin.open(target.timeout_ms)
         features = await admin.describe_features()
     if style == "json":
-        say(as_json([asdict(each) for each in features]))
+        echo(as_json([asdict(each) for each in features]))
     else:
         rows = [(each.name, str(each.level), _range(each.lowest, each.highest)) for each in features]
-        say(table(("FEATURE", "LEVEL", "SUPPORTED"), rows))
+        echo(table(("FEATURE", "LEVEL", "SUPPORTED"), rows))
 
 
 def _range(lowest: int, highest: int) -> str:
@@ -27,4 +27,4 @@ async def update(target: Target, name: str, level: int, *, downgrade: bool, dry_
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.update_features({name: level}, downgrade=downgrade, validate_only=dry_run)
-    say(f"{name} {'could be' if dry_run else 'is'} at level {level}")
+    echo(f"{name} {'could be' if dry_run else 'is'} at level {level}")

@@ -4,13 +4,13 @@ from collections.abc import Collection, Sequence
 
 from client.admin.admin import Admin
 from client.admin.groups import GroupDescription, PartitionLag
-from client.cli.failures import CommandFailed, end_with, exit_code_of
+from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import as_json, count
 from client.cli.position import Position
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.errors import failure
 from client.offsets import OffsetAndMetadata
@@ -28,14 +28,14 @@ async def list_groups(target: Target, states: Collection[str], style: str) -> No
         await admin.open(target.timeout_ms)
         groups = await admin.list_groups(states=states)
     if style == "json":
-        say(group_view.list_json(groups))
+        echo(group_view.list_json(groups))
     elif style == "kafka":
         for each in groups:
-            say(one_line(each.group_id))
+            echo(one_line(each.group_id))
     elif groups:
-        say(group_view.listed(groups))
+        echo(group_view.format_list(groups))
     else:
-        say("no groups yet -> create one: blumfeld consume orders --group billing", err=True)
+        echo("no groups yet -> create one: blumfeld consume orders --group billing", err=True)
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
@@ -44,17 +44,17 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
         descriptions, errors = await _describe_all(admin, names)
         lags = {each.group_id: await admin.group_lag(each.group_id) for each in descriptions}
     if style == "json":
-        say(as_json([group_view.group_json(each, lags[each.group_id]) for each in descriptions]))
+        echo(as_json([group_view.group_json(each, lags[each.group_id]) for each in descriptions]))
     elif style == "kafka":
-        say(
-            "\n\n".join(group_view.kafka_described(each, lags[each.group_id]) for each in descriptions),
+        echo(
+            "\n\n".join(group_view.format_kafka_description(each, lags[each.group_id]) for each in descriptions),
             nl=bool(descriptions),
         )
     else:
         wall_ms = SystemClock().wall_ms()
-        texts = [group_view.described(each, lags[each.group_id], wall_ms) for each in descriptions]
-        say("\n\n".join(texts), nl=bool(descriptions))
-    end_with(errors)
+        texts = [group_view.format_description(each, lags[each.group_id], wall_ms) for each in descriptions]
+        echo("\n\n".join(texts), nl=bool(descriptions))
+    fail_on_errors(errors)
 
 
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
@@ -67,10 +67,10 @@ async def lag(target: Target, names: Sequence[str], style: str) -> None:
             ages = await _oldest_unread_ages(target, lags)
             views.append(group_view.LagView(each, tuple(lags), ages))
     if style == "json":
-        say(as_json([group_view.lag_json(view) for view in views]))
+        echo(as_json([group_view.lag_json(view) for view in views]))
     else:
-        say("\n\n".join(group_view.lagging(view, wide=style == "wide") for view in views), nl=bool(views))
-    end_with(errors)
+        echo("\n\n".join(group_view.format_lag(view, wide=style == "wide") for view in views), nl=bool(views))
+    fail_on_errors(errors)
 
 
 async def seek(
@@ -103,10 +103,14 @@ async def seek(
                 )
             offsets = {partition: OffsetAndMetadata(offset) for partition, offset in new_offsets.items()}
             errors = await admin.alter_group_offsets(name, offsets)
-    say(group_view.moved(committed, new_offsets, {each for each, error in errors.items() if error is not None}))
+    echo(
+        group_view.format_offset_changes(
+            committed, new_offsets, {each for each, error in errors.items() if error is not None}
+        )
+    )
     if dry_run:
-        say("nothing was changed (--dry-run)", err=True)
-    end_with([error for error in errors.values() if error is not None])
+        echo("nothing was changed (--dry-run)", err=True)
+    fail_on_errors([error for error in errors.values() if error is not None])
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
@@ -115,8 +119,8 @@ async def delete(target: Target, names: Sequence[str]) -> None:
         results = await admin.delete_groups(names)
     for name, error in results.items():
         if error is None:
-            say(f"deleted {name}")
-    end_with([error for error in results.values() if error is not None])
+            echo(f"deleted {name}")
+    fail_on_errors([error for error in results.values() if error is not None])
 
 
 async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:

@@ -10,6 +10,7 @@ from client.group.protocol import by_topic
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
+from cluster.renamed import add_former_names
 
 #: An explanation of each group state.
 _STATES: Final = {
@@ -32,7 +33,7 @@ class LagView:
     ages: Mapping[TopicPartition, int]
 
 
-def listed(groups: Sequence[GroupListing]) -> str:
+def format_list(groups: Sequence[GroupListing]) -> str:
     return table(
         ("GROUP", "STATE", "TYPE", "PROTOCOL"),
         [(each.group_id, each.state or "-", each.type or "-", each.protocol_type or "-") for each in groups],
@@ -48,12 +49,12 @@ def list_json(groups: Sequence[GroupListing]) -> str:
     )
 
 
-def described(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: int) -> str:
+def format_description(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: int) -> str:
     header = (
         f"GROUP {group.group_id}  state {group.state}  type {group.type}  assignor {group.assignor or '-'}  "
         f"coordinator n{group.coordinator}  members {len(group.members)}  {_total(lags)}"
     )
-    parts = [one_line(header), *(f"  {sentence}" for sentence in in_words(group, lags))]
+    parts = [one_line(header), *(f"  {sentence}" for sentence in summary_sentences(group, lags))]
     if group.members:
         rows = [
             (
@@ -75,11 +76,14 @@ def described(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: in
 def _history_table(group: GroupDescription, wall_ms: int) -> str:
     """Format the group's rebalance history, newest last."""
     column = "EPOCH" if group.type == "consumer" else "GENERATION"
-    rows = [(f"{age(max(0, wall_ms - each.timestamp))} ago", str(each.generation), each.text) for each in group.history]
+    rows = [
+        (f"{format_age(max(0, wall_ms - each.timestamp))} ago", str(each.generation), each.text)
+        for each in group.history
+    ]
     return table(("WHEN", column, "WHY"), rows)
 
 
-def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
+def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
     """Describe the group's condition in short sentences."""
     sentences = [_STATES.get(group.state, "this state is not known here")]
     for member in group.members:
@@ -105,7 +109,7 @@ def in_words(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]
     return sentences
 
 
-def kafka_described(group: GroupDescription, lags: Sequence[PartitionLag]) -> str:
+def format_kafka_description(group: GroupDescription, lags: Sequence[PartitionLag]) -> str:
     """Format a group with the columns of kafka-consumer-groups.sh."""
     rows = [
         (
@@ -126,9 +130,9 @@ def kafka_described(group: GroupDescription, lags: Sequence[PartitionLag]) -> st
     return table(columns, rows)
 
 
-def lagging(view: LagView, *, wide: bool) -> str:
+def format_lag(view: LagView, *, wide: bool) -> str:
     group = view.group
-    oldest = f"  oldest-unread {age(max(view.ages.values()))}" if view.ages else ""
+    oldest = f"  oldest-unread {format_age(max(view.ages.values()))}" if view.ages else ""
     header = (
         f"GROUP {group.group_id}  state {group.state}  coordinator n{group.coordinator}  "
         f"members {len(group.members)}  {_total(view.lags)}{oldest}"
@@ -159,7 +163,7 @@ def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[st
         "assignor": group.assignor,
         "coordinator": group.coordinator,
         "total_lag": _total_lag(lags),
-        "in_words": in_words(group, lags),
+        "in_words": summary_sentences(group, lags),
         "why": [
             {"timestamp": each.timestamp, "generation": each.generation, "text": each.text} for each in group.history
         ],
@@ -198,7 +202,7 @@ def lag_json(view: LagView) -> dict[str, Any]:
     }
 
 
-def moved(
+def format_offset_changes(
     before: Mapping[TopicPartition, OffsetAndMetadata],
     after: Mapping[TopicPartition, int],
     failed: Collection[TopicPartition],
@@ -212,7 +216,7 @@ def moved(
     return table(("TOPIC", "P", "FROM", "TO"), rows)
 
 
-def age(milliseconds: int) -> str:
+def format_age(milliseconds: int) -> str:
     """Format a duration, such as `850ms`, `8.1s`, `12m`, `3h` or `5d`."""
     if milliseconds < 1000:
         return f"{milliseconds}ms"
@@ -226,7 +230,7 @@ def age(milliseconds: int) -> str:
 
 
 def _lag_row(each: PartitionLag, ages: Mapping[TopicPartition, int], *, wide: bool) -> list[str]:
-    time_lag = age(ages[each.partition]) if each.partition in ages else "0" if each.lag == 0 else "-"
+    time_lag = format_age(ages[each.partition]) if each.partition in ages else "0" if each.lag == 0 else "-"
     row = [
         each.partition.topic,
         str(each.partition.partition),
@@ -261,3 +265,6 @@ def _name(member: GroupMember) -> str:
 def _partitions(partitions: Iterable[TopicPartition]) -> str:
     """Format partitions as `orders/0,1 users/3`, or `-` if there are none."""
     return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions)) or "-"
+
+
+add_former_names(__name__)

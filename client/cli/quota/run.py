@@ -9,7 +9,7 @@ import click
 from client.admin.admin import Admin
 from client.cli.options import Target
 from client.cli.output import as_json, table
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from cluster.config.values import did_you_mean
 from cluster.printable import one_line
 from cluster.security.quotas import (
@@ -69,7 +69,7 @@ async def set_quota(
         await admin.open(target.timeout_ms)
         await admin.alter_client_quotas(entity, limits, validate_only=dry_run)
     summary = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())
-    say(f"{_entity_text(entity)}  {'could get' if dry_run else 'has'}  {summary}")
+    echo(f"{_entity_text(entity)}  {'could get' if dry_run else 'has'}  {summary}")
 
 
 async def list_quotas(target: Target, entity: Mapping[str, str | None], style: str) -> None:
@@ -77,14 +77,14 @@ async def list_quotas(target: Target, entity: Mapping[str, str | None], style: s
         await admin.open(target.timeout_ms)
         quotas = await admin.describe_client_quotas(entity)
     if style == "json":
-        say(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in quotas]))
+        echo(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in quotas]))
     elif quotas:
         rows = [
             (_entity_text(each.entity), name, f"{value:.15g}") for each in quotas for name, value in each.limits.items()
         ]
-        say(table(("FOR", "QUOTA", "VALUE"), rows))
+        echo(table(("FOR", "QUOTA", "VALUE"), rows))
     else:
-        say("no quotas -> set one: blumfeld quota set producer_byte_rate=1M --user alice", err=True)
+        echo("no quotas -> set one: blumfeld quota set producer_byte_rate=1M --user alice", err=True)
 
 
 def _entity_text(entity: Mapping[str, str | None]) -> str:

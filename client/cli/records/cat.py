@@ -128,7 +128,7 @@ def cat(
         if files and (by_line or files == ("-",)):
             source, files = click.open_file(files[0], "rb"), ()
         try:
-            line_format = run_produce.Shape(
+            line_format = run_produce.LineFormat(
                 topic=topic_names[0],
                 separator=unescape(key_delimiter) if key_delimiter else None,
                 key=None if key is None else key.encode("utf-8", "surrogateescape"),

@@ -140,7 +140,7 @@ def start(
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
-    options = run_consume.Wanted(
+    options = run_consume.ConsumeOptions(
         topics=topics,
         position=position,
         until=end,

@@ -5,12 +5,13 @@ from collections.abc import Sequence
 from client.cli.failures import EXIT_NOT_FOUND, CommandFailed
 from client.network.client import Cluster
 from cluster.errors import ErrorCode
+from cluster.renamed import add_former_names
 
 #: How long a topic must be missing to count as deleted. Brokers learn of a new topic at different times.
-GONE_MS = 3000
+DELETED_AFTER_MS = 3000
 
 
-class Absence:
+class DeletionCheck:
     """Watches the cached metadata of `cluster` for deleted topics. Call `check` periodically."""
 
     def __init__(self, cluster: Cluster, topics: Sequence[str]) -> None:
@@ -19,10 +20,13 @@ class Absence:
         self._last_seen_ms = cluster.clock.now_ms()
 
     def check(self) -> None:
-        """Raise CommandFailed if all the topics have been missing for `GONE_MS`."""
+        """Raise CommandFailed if all the topics have been missing for `DELETED_AFTER_MS`."""
         errors = self._cluster.metadata.errors
         now_ms = self._cluster.clock.now_ms()
         if any(errors.get(topic) != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for topic in self._topics):
             self._last_seen_ms = now_ms
-        elif now_ms - self._last_seen_ms >= GONE_MS:
+        elif now_ms - self._last_seen_ms >= DELETED_AFTER_MS:
             raise CommandFailed(f"{', '.join(self._topics)} was deleted while in use", EXIT_NOT_FOUND)
+
+
+add_former_names(__name__)

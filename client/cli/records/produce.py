@@ -89,7 +89,7 @@ def produce(
         raise click.UsageError("--transactional-id needs a name")
     if commit_every is not None and transactional_id is None:
         raise click.UsageError("--commit-every is for transactions: it needs --transactional-id")
-    line_format = run_produce.Shape(
+    line_format = run_produce.LineFormat(
         topic=topic,
         separator=None if key_separator is None else key_separator.encode(),
         key=None if key is None else key.encode(),

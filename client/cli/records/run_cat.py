@@ -7,8 +7,8 @@ from typing import Any
 from client.admin.admin import Admin
 from client.admin.cluster import ClusterDescription
 from client.cli.options import Target
-from client.cli.output import joined
-from client.cli.terminal import say
+from client.cli.output import join_ids
+from client.cli.terminal import echo
 from client.network.metadata import TopicMetadata
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -26,10 +26,10 @@ async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> 
                 raise response
             topics = [response]
     if as_json:
-        say(json.dumps(_metadata_json(target, topic, cluster, topics), separators=(",", ":")))
+        echo(json.dumps(_metadata_json(target, topic, cluster, topics), separators=(",", ":")))
         return
     subject = "all topics" if topic is None else topic
-    say("\n".join([f"Metadata for {subject} (from {target.bootstrap_servers}):", *_metadata_lines(cluster, topics)]))
+    echo("\n".join([f"Metadata for {subject} (from {target.bootstrap_servers}):", *_metadata_lines(cluster, topics)]))
 
 
 async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
@@ -41,7 +41,7 @@ async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]
     for partition, result in response.items():
         if isinstance(result, KafkaError):
             raise result
-        say(f"{partition.topic} [{partition.partition}] offset {result.offset}")
+        echo(f"{partition.topic} [{partition.partition}] offset {result.offset}")
 
 
 def _metadata_json(
@@ -83,5 +83,5 @@ def _metadata_lines(cluster: ClusterDescription, topics: list[TopicMetadata]) ->
         for partition in topic.partitions.values():
             yield (
                 f"    partition {partition.partition}, leader {partition.leader_id}, "
-                f"replicas: {joined(partition.replicas)}, isrs: {joined(partition.isr)}"
+                f"replicas: {join_ids(partition.replicas)}, isrs: {join_ids(partition.isr)}"
             )

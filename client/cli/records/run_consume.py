@@ -10,22 +10,23 @@ from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import count
 from client.cli.position import Beginning, Position
-from client.cli.records.deleted_topics import Absence
+from client.cli.records.deleted_topics import DeletionCheck
 from client.cli.records.record_format import Render
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.errors import failure
 from client.network.client import Cluster
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.renamed import add_former_names
 
 _POLL_MS: Final = 500
 _RECORDS_MAX: Final = 5000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
+class ConsumeOptions:
     """The options of `consume`. Empty `partitions` means all partitions, and a `limit` of None means no limit.
 
     With a `group`, `position` (beginning or end) applies only to partitions without a committed offset.
@@ -42,11 +43,11 @@ class Wanted:
     until: Position | None = None
 
     @property
-    def names(self) -> str:
+    def topic_list(self) -> str:
         return ", ".join(self.topics)
 
 
-async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool) -> None:
+async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, quiet: bool) -> None:
     settings: dict[str, str | int | bool] = {"auto_offset_reset": "none"}
     if wanted.group is not None:
         reset = "earliest" if isinstance(wanted.position, Beginning) else "latest"
@@ -74,8 +75,8 @@ async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool
             for partition, offset in starts.items():
                 consumer.seek(partition, offset)
         if not wanted.exit_at_end and sys.stdout.isatty() and not quiet:
-            say(f"reading {wanted.names}; end with Ctrl-C", err=True)
-        deletion_check = Absence(cluster, wanted.topics)
+            echo(f"reading {wanted.topic_list}; end with Ctrl-C", err=True)
+        deletion_check = DeletionCheck(cluster, wanted.topics)
         try:
             while not await _is_done(consumer, printed, wanted, ends):
                 remaining = None if wanted.limit is None else wanted.limit - printed
@@ -83,7 +84,7 @@ async def consume(target: Target, wanted: Wanted, render: Render, *, quiet: bool
                 deletion_check.check()
         except asyncio.CancelledError:
             if not quiet:
-                say(f"interrupted: {count(printed, 'record')} of {wanted.names}", err=True)
+                echo(f"interrupted: {count(printed, 'record')} of {wanted.topic_list}", err=True)
             raise
 
 
@@ -98,7 +99,7 @@ async def _connect(target: Target, config: dict[str, str | int | bool]) -> Clust
     return cluster
 
 
-async def _partitions(consumer: Consumer, options: Wanted) -> list[TopicPartition]:
+async def _partitions(consumer: Consumer, options: ConsumeOptions) -> list[TopicPartition]:
     """Return the partitions to read. Raises KafkaError for an unknown topic or partition."""
     partitions: list[TopicPartition] = []
     for topic in options.topics:
@@ -114,7 +115,9 @@ async def _partitions(consumer: Consumer, options: Wanted) -> list[TopicPartitio
     return partitions
 
 
-async def _is_done(consumer: Consumer, printed: int, options: Wanted, ends: Mapping[TopicPartition, int]) -> bool:
+async def _is_done(
+    consumer: Consumer, printed: int, options: ConsumeOptions, ends: Mapping[TopicPartition, int]
+) -> bool:
     """Return whether the count limit is reached or, with -e, all assigned partitions have been read to their end."""
     if options.limit is not None and printed >= options.limit:
         return True
@@ -127,7 +130,11 @@ async def _is_done(consumer: Consumer, printed: int, options: Wanted, ends: Mapp
 
 
 async def _poll_and_print(
-    consumer: Consumer, remaining: int | None, options: Wanted, ends: Mapping[TopicPartition, int], render: Render
+    consumer: Consumer,
+    remaining: int | None,
+    options: ConsumeOptions,
+    ends: Mapping[TopicPartition, int],
+    render: Render,
 ) -> int:
     """Poll once, print up to `remaining` records and return how many were printed.
 
@@ -145,3 +152,6 @@ async def _poll_and_print(
         out.write(b"".join(map(render, records)))
         out.flush()
     return len(records)
+
+
+add_former_names(__name__)

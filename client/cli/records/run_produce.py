@@ -8,18 +8,19 @@ from typing import IO, Any, Final
 
 import click
 
-from client.cli.failures import CommandFailed, describe, exit_code_of
+from client.cli.failures import CommandFailed, exit_code_of, format_error
 from client.cli.options import Target
 from client.cli.output import count
-from client.cli.records.deleted_topics import Absence
+from client.cli.records.deleted_topics import DeletionCheck
 from client.cli.records.standard_input import read_lines
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
 from client.errors import AbortableError, failure
 from client.network.client import Cluster
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
+from cluster.renamed import add_former_names
 
 _PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5
@@ -33,7 +34,7 @@ _ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "no 
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Shape:
+class LineFormat:
     """The rules for converting an input line to a record."""
 
     topic: str
@@ -46,7 +47,7 @@ class Shape:
     #: key is null.
     like_kcat: bool = False
 
-    def is_nothing(self, line: bytes) -> bool:
+    def should_skip(self, line: bytes) -> bool:
         """Return whether to skip a line: a blank line in keyed input, or with `like_kcat` any empty line."""
         if self.like_kcat:
             return not line
@@ -121,7 +122,7 @@ class _Progress:
 
     def warn(self, text: str) -> None:
         if not self._quiet:
-            say(text, err=True)
+            echo(text, err=True)
 
     def print_summary(self, prefix: str = "") -> None:
         if self._is_terminal and self._reported_ms != self._started_ms:
@@ -173,13 +174,13 @@ class _Committer:
             await self._producer.commit()
         except AbortableError as error:
             cause = error.__cause__ if isinstance(error.__cause__, KafkaError) else error
-            raise CommandFailed(describe(cause), exit_code_of(cause)) from None
+            raise CommandFailed(format_error(cause), exit_code_of(cause)) from None
         self._progress.committed = self._progress.sent
 
 
 async def produce(
     target: Target,
-    shape: Shape,
+    shape: LineFormat,
     given_input: Input,
     settings: dict[str, str],
     *,
@@ -223,7 +224,7 @@ async def produce(
     progress.print_summary("failed: " if error is not None else "")
     if error is not None:
         # After a timeout, show the underlying cause instead of only advising a longer timeout.
-        raise CommandFailed(describe(error) if error.__cause__ is None else str(error), exit_code_of(error))
+        raise CommandFailed(format_error(error) if error.__cause__ is None else str(error), exit_code_of(error))
 
 
 async def _supervise(
@@ -236,7 +237,7 @@ async def _supervise(
     work = asyncio.ensure_future(sending)
     clock = SystemClock()
     since_ms, has_warned = clock.now_ms(), False
-    deletion_check = Absence(cluster, (progress.topic,))
+    deletion_check = DeletionCheck(cluster, (progress.topic,))
     try:
         while not (await asyncio.wait((work,), timeout=_CHECK_INTERVAL_S))[0]:
             now_ms = clock.now_ms()
@@ -245,7 +246,7 @@ async def _supervise(
                 since_ms, has_warned = now_ms, False
             elif not has_warned and now_ms - since_ms >= _WARN_AFTER_MS:
                 has_warned = True
-                progress.warn(f"still trying: {describe(delay_error)}")
+                progress.warn(f"still trying: {format_error(delay_error)}")
             deletion_check.check()
         await work
     finally:
@@ -263,7 +264,7 @@ async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_t
     except KafkaError as error:
         if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise
-        reason = describe(failure(error.code, topic)).partition(" -> ")[0]
+        reason = format_error(failure(error.code, topic)).partition(" -> ")[0]
         raise CommandFailed(
             f"{reason} -> create it: blumfeld topic create {topic}; or let the cluster create it: --create-topic",
             exit_code_of(error),
@@ -272,7 +273,7 @@ async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_t
 
 async def _send_all(
     producer: Producer,
-    line_format: Shape,
+    line_format: LineFormat,
     given_input: Input,
     progress: _Progress,
     committer: _Committer,
@@ -283,7 +284,7 @@ async def _send_all(
     try:
         async for lines in given_input.batches(record_size_max):
             for line in lines:
-                if line_format.is_nothing(line):
+                if line_format.should_skip(line):
                     continue
                 key, value = line_format.split(line, progress.sent + 1)
                 await producer.send(
@@ -310,3 +311,6 @@ async def _on_interrupt(producer: Producer, progress: _Progress) -> None:
     """After an interrupt, flush briefly and print the summary."""
     await producer.close(timeout_ms=_FINAL_FLUSH_TIMEOUT_MS)
     progress.print_summary("interrupted: ")
+
+
+add_former_names(__name__)

@@ -14,12 +14,13 @@ from contextlib import suppress
 from typing import IO, Final
 
 from client.threads import start_on
+from cluster.renamed import add_former_names
 
 _CHUNK_SIZE: Final = 256 * 1024
 _CHUNKS_AHEAD: Final = 4
 
 
-async def read_pieces(source: IO[bytes]) -> AsyncIterator[bytes]:
+async def read_chunks(source: IO[bytes]) -> AsyncIterator[bytes]:
     """Yield chunks from `source` as they arrive, until end of file. Raises OSError."""
     loop = asyncio.get_running_loop()
     chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue(_CHUNKS_AHEAD)
@@ -59,7 +60,7 @@ async def read_lines(
     """
     suffix = b"" if exact else b"\r"
     rest = b""
-    async for chunk in read_pieces(source) if exact else _as_utf8(read_pieces(source)):
+    async for chunk in read_chunks(source) if exact else _as_utf8(read_chunks(source)):
         lines = (rest + chunk).split(delimiter)
         rest = lines.pop()
         if lines:
@@ -118,3 +119,6 @@ def _reader(source: IO[bytes]) -> _DescriptorReader | _BufferedReader:
         return _DescriptorReader(source.fileno())
     except OSError:
         return _BufferedReader(source)
+
+
+add_former_names(__name__)

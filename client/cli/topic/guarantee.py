@@ -6,8 +6,9 @@ The text assumes producers with acks=all; weaker settings give weaker guarantees
 from dataclasses import dataclass
 from typing import Final
 
-from client.cli.output import count, joined
+from client.cli.output import count, join_ids
 from cluster.outage import majority
+from cluster.renamed import add_former_names
 
 _NEVER: Final = (1 << 63) - 1
 
@@ -21,7 +22,7 @@ class Controllers:
     combined: int
 
     @property
-    def spare(self) -> int:
+    def tolerated_failures(self) -> int:
         """The number of controllers that can fail without losing the majority."""
         return len(self.ids) - majority(len(self.ids))
 
@@ -29,7 +30,7 @@ class Controllers:
         """Describe which controllers must be running."""
         if len(self.ids) == 1:
             return f"the only controller (node {self.ids[0]})"
-        return f"{majority(len(self.ids))} of the {len(self.ids)} controllers (nodes {joined(self.ids)})"
+        return f"{majority(len(self.ids))} of the {len(self.ids)} controllers (nodes {join_ids(self.ids)})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +53,7 @@ class Durability:
             return "ack"
         return "interval" if self.flush_messages < _NEVER or self.flush_ms < _NEVER else "os"
 
-    def in_words(self) -> str:
+    def describe(self) -> str:
         sentences = (
             self._broker_loss_text(),
             self._controller_loss_text(),
@@ -75,9 +76,13 @@ class Durability:
         survives = f"acks=all survives the loss of {count(min_isr - 1, 'disk')}"
         no_loss = "" if self.unclean_elections else " and nothing acknowledged is lost"
         spare, controllers = replicas - min_isr, self.controllers
-        if controllers is not None and controllers.spare < min(spare, controllers.combined):
-            available = f"writes go on with {count(controllers.spare, 'broker')} down; " if controllers.spare else ""
-            down = count(controllers.spare + 1, "broker")
+        if controllers is not None and controllers.tolerated_failures < min(spare, controllers.combined):
+            available = (
+                f"writes go on with {count(controllers.tolerated_failures, 'broker')} down; "
+                if controllers.tolerated_failures
+                else ""
+            )
+            down = count(controllers.tolerated_failures + 1, "broker")
             return f"{survives}; {available}with {down} down writes may stop for lack of controllers{no_loss}."
         available = f"writes go on with {count(spare, 'broker')} down" if spare else "writes need every replica"
         return f"{survives}; {available}; with {spare + 1} down they stop{no_loss}."
@@ -88,8 +93,8 @@ class Durability:
             return ""
         sentence = f"Failover needs {controllers or 'a majority of the controllers'}"
         disks = min(self.min_insync_replicas, self.replication_factor) - 1
-        if controllers is not None and disks > controllers.spare:
-            lost = count(controllers.spare + 1, "controller's disk", "controllers' disks")
+        if controllers is not None and disks > controllers.tolerated_failures:
+            lost = count(controllers.tolerated_failures + 1, "controller's disk", "controllers' disks")
             return f"{sentence}; after the loss of {lost} the records have to be salvaged."
         return f"{sentence}."
 
@@ -107,3 +112,6 @@ class Durability:
                 return f"Power loss of {affected} may lose what came after the last flush (flush.messages=1 prevents)."
             case _:
                 return f"Power loss of {affected} may lose the last moments (flush.messages=1 prevents)."
+
+
+add_former_names(__name__)

@@ -18,13 +18,13 @@ from client.admin.admin import (
 from client.admin.cluster import ElectionType
 from client.admin.quorum import QuorumDescription
 from client.cli.cluster.health import is_full, is_outage
-from client.cli.cluster.run import quorum_of
-from client.cli.failures import end_with
+from client.cli.cluster.run import try_describe_quorum
+from client.cli.failures import fail_on_errors
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
-from client.cli.output import as_json, count, joined, table
+from client.cli.output import as_json, count, join_ids, table
 from client.cli.position import Position
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.cli.topic import view as topic_view
 from client.cli.topic.guarantee import Controllers
 from client.cli.topic.view import TopicView
@@ -64,18 +64,18 @@ async def create(
         except KafkaError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS or not if_not_exists:
                 raise _with_spelling_hints(error, configs) from None
-            say(f"{name} already exists and was left unchanged", err=style == "json")
+            echo(f"{name} already exists and was left unchanged", err=style == "json")
             return
         metadata = await admin.wait_for_topic(name)
         entries = created.configs or tuple(
             ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items()
         )
-        view = _view(metadata, entries, cluster, await quorum_of(admin, _OPTIONAL_TIMEOUT_MS))
+        view = _view(metadata, entries, cluster, await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS))
         view = replace(view, is_config_complete=bool(created.configs))
         if style == "json":
-            say(as_json(topic_view.topic_json(view)))
+            echo(as_json(topic_view.topic_json(view)))
         else:
-            say(topic_view.created(view, wide=style == "wide", note=note))
+            echo(topic_view.format_created(view, wide=style == "wide", note=note))
 
 
 def _default_replication_factor(cluster: ClusterDescription) -> int:
@@ -88,35 +88,40 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topics = await admin.list_topics(internal=internal)
-        problems = await _broker_problems(admin) if topics and style == "table" else {}
+        full, unresponsive = await _broker_problems(admin) if topics and style == "table" else ([], [])
     if style == "json":
-        say(topic_view.list_json(topics))
+        echo(topic_view.list_json(topics))
     elif style == "kafka":
         for topic in topics:
-            say(topic.name)
+            echo(topic.name)
     elif topics:
-        say(topic_view.listed(topics, problems))
+        echo(topic_view.format_list(topics, full, unresponsive))
     else:
-        say("no topics yet -> create one: blumfeld topic create orders", err=True)
+        echo("no topics yet -> create one: blumfeld topic create orders", err=True)
 
 
-async def _broker_problems(admin: Admin) -> dict[int, str]:
-    """Return a description for each broker that is in service but is unresponsive or has a full disk."""
-    problems = {}
+async def _broker_problems(admin: Admin) -> tuple[list[int], list[int]]:
+    """Return the ids of the brokers in service that have a full disk, and of those that do not respond."""
+    full, unresponsive = [], []
     in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
     for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_OPTIONAL_TIMEOUT_MS)).items():
         if not isinstance(dirs, KafkaError):
             if any(map(is_full, dirs)):
-                problems[node_id] = "disk full on"
+                full.append(node_id)
         elif dirs.code in (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT):
-            problems[node_id] = "no answer from"
-    return problems
+            unresponsive.append(node_id)
+    return full, unresponsive
+
+
+async def full_disks(admin: Admin) -> list[int]:
+    """Return the ids of the brokers that report a full disk. Kept for programs written against earlier releases."""
+    return (await _broker_problems(admin))[0]
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        quorum = await quorum_of(admin, _OPTIONAL_TIMEOUT_MS)
+        quorum = await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
         topics: list[TopicMetadata] = []
@@ -133,17 +138,17 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
             # Without a controller a dead leader is never replaced, so use a short timeout.
             views = await _with_offsets(admin, views, _OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
     if is_outage(quorum):
-        say("no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
+        echo("no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
     if style == "json":
-        say(as_json([topic_view.topic_json(view) for view in views]))
+        echo(as_json([topic_view.topic_json(view) for view in views]))
     elif style == "kafka":
         for view in views:
-            say(topic_view.kafka_described(view))
+            echo(topic_view.format_kafka_description(view))
     else:
-        say("\n\n".join(topic_view.described(view, wide=style == "wide") for view in views), nl=bool(views))
+        echo("\n\n".join(topic_view.format_description(view, wide=style == "wide") for view in views), nl=bool(views))
     if not views and not errors and style == "table":
-        say("no topics yet -> create one: blumfeld topic create orders", err=True)
-    end_with(errors)
+        echo("no topics yet -> create one: blumfeld topic create orders", err=True)
+    fail_on_errors(errors)
 
 
 async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:
@@ -156,14 +161,14 @@ async def alter(target: Target, name: str, changes: Mapping[str, str], removals:
         except KafkaError as error:
             raise _with_spelling_hints(error, [*changes, *removals]) from None
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
-    say(f"altered {name}  {' '.join(summary)}")
+    echo(f"altered {name}  {' '.join(summary)}")
 
 
 async def add_partitions(target: Target, name: str, total: int) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.create_partitions(name, total)
-    say(f"{name} has {count(total, 'partition')} now; keys may map to different partitions than before")
+    echo(f"{name} has {count(total, 'partition')} now; keys may map to different partitions than before")
 
 
 async def delete_records(target: Target, name: str, partitions: Sequence[int], position: Position) -> None:
@@ -182,8 +187,8 @@ async def delete_records(target: Target, name: str, partitions: Sequence[int], p
         if isinstance(result, KafkaError):
             errors.append(result)
         else:
-            say(f"{partition.topic}/{partition.partition} begins at offset {result} now")
-    end_with(errors)
+            echo(f"{partition.topic}/{partition.partition} begins at offset {result} now")
+    fail_on_errors(errors)
 
 
 class _AdminOffsets:
@@ -240,10 +245,10 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
         # While a partition moves, the metadata lists its old and its new replicas.
         adding = in_progress[partition].adding if partition in in_progress else ()
         before = len(set(topic.partitions[partition.partition].replicas) - set(adding))
-        say(f"{partition.topic}/{partition.partition} {topic_view.move(before, replicas)}")
+        echo(f"{partition.topic}/{partition.partition} {topic_view.format_move(before, replicas)}")
     if replicas and len(replicas) > 1 and len(accepted) > 1:
-        say(f"broker {replicas[0]} is the preferred leader of all {len(accepted)}; -p moves one at a time", err=True)
-    end_with([error for error in results.values() if error is not None])
+        echo(f"broker {replicas[0]} is the preferred leader of all {len(accepted)}; -p moves one at a time", err=True)
+    fail_on_errors([error for error in results.values() if error is not None])
 
 
 async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool) -> None:
@@ -256,12 +261,12 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
     errors = []
     for partition, error in sorted(results.items()):
         if error is None:
-            say(f"{partition.topic}/{partition.partition} has a new leader")
+            echo(f"{partition.topic}/{partition.partition} has a new leader")
         elif error.code is ErrorCode.ELECTION_NOT_NEEDED:
-            say(f"{partition.topic}/{partition.partition} needs no election")
+            echo(f"{partition.topic}/{partition.partition} needs no election")
         else:
             errors.append(error)
-    end_with(errors)
+    fail_on_errors(errors)
 
 
 async def reassignments(target: Target) -> None:
@@ -269,13 +274,13 @@ async def reassignments(target: Target) -> None:
         await admin.open(target.timeout_ms)
         in_progress = await admin.list_partition_reassignments()
     if not in_progress:
-        say("no reassignment is in progress", err=True)
+        echo("no reassignment is in progress", err=True)
         return
     rows = [
-        (f"{each.topic}/{each.partition}", joined(move.replicas), joined(move.adding), joined(move.removing))
+        (f"{each.topic}/{each.partition}", join_ids(move.replicas), join_ids(move.adding), join_ids(move.removing))
         for each, move in sorted(in_progress.items())
     ]
-    say(table(("PARTITION", "REPLICAS", "COMING", "LEAVING"), rows))
+    echo(table(("PARTITION", "REPLICAS", "COMING", "LEAVING"), rows))
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
@@ -284,8 +289,8 @@ async def delete(target: Target, names: Sequence[str]) -> None:
         results = await admin.delete_topics(list(dict.fromkeys(names)))
     for name, error in results.items():
         if error is None:
-            say(f"deleted {name}")
-    end_with([error for error in results.values() if error is not None])
+            echo(f"deleted {name}")
+    fail_on_errors([error for error in results.values() if error is not None])
 
 
 def _view(

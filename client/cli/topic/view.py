@@ -3,15 +3,16 @@
 The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for scripts that parse it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from client.admin.admin import ConfigEntry, ConfigSource
-from client.cli.output import as_json, joined, table
+from client.cli.output import as_json, join_ids, table
 from client.cli.topic.guarantee import Controllers, Durability
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.ids import format_uuid
+from cluster.renamed import add_former_names
 
 #: The config keys that determine a topic's durability guarantee.
 DURABILITY_KEYS: Final = ("min.insync.replicas", "flush.messages", "flush.ms")
@@ -50,7 +51,7 @@ class TopicView:
     @property
     def guarantee(self) -> str:
         caveat = " Settings that this user may not read are assumed to have Kafka's defaults."
-        return self.durability.in_words() + ("" if self.is_config_complete else caveat)
+        return self.durability.describe() + ("" if self.is_config_complete else caveat)
 
     @property
     def own_configs(self) -> dict[str, str]:
@@ -58,7 +59,7 @@ class TopicView:
         return {entry.name: entry.value or "" for entry in self.configs if entry.source is ConfigSource.TOPIC}
 
 
-def headline(view: TopicView, note: str = "") -> str:
+def format_headline(view: TopicView, note: str = "") -> str:
     """Format `orders  id=...  partitions=3 rf=3 min.insync.replicas=2 flush=os`; `note` follows min.insync.replicas."""
     durability = view.durability
     fields = (
@@ -68,12 +69,14 @@ def headline(view: TopicView, note: str = "") -> str:
     return f"{view.topic.name}  id={format_uuid(view.topic.topic_id)}  {fields}"
 
 
-def created(view: TopicView, *, wide: bool, note: str) -> str:
-    return "\n".join((f"created {headline(view, note)}", f"guarantee  {view.guarantee}", _replicas(view, wide=wide)))
+def format_created(view: TopicView, *, wide: bool, note: str) -> str:
+    return "\n".join(
+        (f"created {format_headline(view, note)}", f"guarantee  {view.guarantee}", _replicas(view, wide=wide))
+    )
 
 
-def described(view: TopicView, *, wide: bool) -> str:
-    lines = [headline(view), f"guarantee  {view.guarantee}"]
+def format_description(view: TopicView, *, wide: bool) -> str:
+    lines = [format_headline(view), f"guarantee  {view.guarantee}"]
     others = {name: value for name, value in view.own_configs.items() if name not in DURABILITY_KEYS}
     if others:
         lines.append("config  " + " ".join(f"{name}={value}" for name, value in others.items()))
@@ -81,21 +84,24 @@ def described(view: TopicView, *, wide: bool) -> str:
     return "\n".join(lines)
 
 
-def listed(topics: Sequence[TopicMetadata], troubles: Mapping[int, str]) -> str:
-    """Format the topic list. `troubles` maps broker ids to problems outside the metadata, such as a full disk."""
-    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, troubles) for topic in topics])
+def format_list(
+    topics: Sequence[TopicMetadata], full_disks: Collection[int] = (), unresponsive: Collection[int] = ()
+) -> str:
+    """Format the topic list. `full_disks` and `unresponsive` are the ids of brokers with these problems."""
+    broker_problems = dict.fromkeys(full_disks, "disk full on") | dict.fromkeys(unresponsive, "no answer from")
+    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, broker_problems) for topic in topics])
 
 
-def move(copies: int, replicas: Sequence[int] | None) -> str:
+def format_move(copies: int, replicas: Sequence[int] | None) -> str:
     """Describe the effect of reassigning a partition with `copies` replicas to `replicas` (None cancels a move)."""
     if replicas is None:
         return "stays where it is"
     change = f": the number of replicas changes from {copies} to {len(replicas)}, and with it the topic's guarantee"
-    return f"moves to {joined(replicas)}{'' if len(replicas) == copies else change}"
+    return f"moves to {join_ids(replicas)}{'' if len(replicas) == copies else change}"
 
 
 def topic_json(view: TopicView) -> dict[str, Any]:
-    """Return the information of `described` as JSON data."""
+    """Return the information of `format_description` as JSON data."""
     return {
         "name": view.topic.name,
         "id": format_uuid(view.topic.topic_id),
@@ -115,7 +121,7 @@ def topic_json(view: TopicView) -> dict[str, Any]:
                 "offline": list(partition.offline_replicas),
                 "start_offset": view.starts.get(partition.partition),
                 "end_offset": view.ends.get(partition.partition),
-                "state": state(partition, view.durability.min_insync_replicas),
+                "state": format_state(partition, view.durability.min_insync_replicas),
             }
             for partition in view.topic.partitions.values()
         ],
@@ -139,7 +145,7 @@ def list_json(topics: Sequence[TopicMetadata]) -> str:
     )
 
 
-def kafka_described(view: TopicView) -> str:
+def format_kafka_description(view: TopicView) -> str:
     """Format a topic exactly like kafka-topics.sh, except that eligible leader replicas are shown as N/A."""
     name = view.topic.name
     configs = ",".join(
@@ -159,7 +165,7 @@ def kafka_described(view: TopicView) -> str:
     return "\n".join(lines)
 
 
-def state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
+def format_state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
     """Describe a partition's health in words, or return `ok`."""
     in_sync, copies = len(partition.isr), len(partition.replicas)
     min_insync_replicas = min(min_insync_replicas, copies)
@@ -170,7 +176,7 @@ def state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
     if in_sync < copies:
         out_of_sync = [replica for replica in partition.replicas if replica not in partition.isr]
         at_minimum = ", one more loss stops acks=all" if in_sync == min_insync_replicas > 1 else ""
-        return f"under-replicated: {joined(out_of_sync)} not in sync{at_minimum}"
+        return f"under-replicated: {join_ids(out_of_sync)} not in sync{at_minimum}"
     return "ok"
 
 
@@ -195,8 +201,8 @@ def _replicas(view: TopicView, *, wide: bool) -> str:
         row = [
             str(partition.partition),
             _node(partition.leader_id),
-            joined(partition.replicas),
-            joined(partition.isr),
+            join_ids(partition.replicas),
+            join_ids(partition.isr),
         ]
         if has_racks:
             row.append(",".join(racks.get(replica, "?") for replica in partition.replicas))
@@ -218,18 +224,18 @@ def _partitions(view: TopicView, *, wide: bool) -> str:
             str(partition.partition),
             _node(partition.leader_id),
             str(partition.leader_epoch),
-            joined(partition.replicas),
-            joined(partition.isr),
+            join_ids(partition.replicas),
+            join_ids(partition.isr),
             _offset(start),
             _offset(end),
         ]
         if wide:
             row += [
                 "?" if start is None or end is None else f"<={end - start}",
-                joined(partition.offline_replicas),
+                join_ids(partition.offline_replicas),
                 _address(view, partition),
             ]
-        row.append(state(partition, view.durability.min_insync_replicas))
+        row.append(format_state(partition, view.durability.min_insync_replicas))
         rows.append(row)
     return table(columns, rows)
 
@@ -268,3 +274,6 @@ def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str]) -> tuple
     problems += [f"{problem} {', '.join(nodes)}" for problem, nodes in affected.items()]
     summary = ", ".join(problems) or "ok"
     return topic.name, str(len(topic.partitions)), str(_replication_factor(topic)), summary
+
+
+add_former_names(__name__)

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 
 from client.admin.admin import Admin
 from client.admin.transactions import OPEN_STATES, TransactionDescription
-from client.cli.failures import EXIT_UNHEALTHY, end_with
+from client.cli.failures import EXIT_UNHEALTHY, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from client.cli.transaction import view
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
@@ -23,16 +23,16 @@ async def list_transactions(
         await admin.open(target.timeout_ms)
         transactions = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
     if style == "json":
-        say(view.list_json(transactions))
+        echo(view.list_json(transactions))
     elif style == "kafka":
         for each in transactions:
-            say(one_line(each.transactional_id))
+            echo(one_line(each.transactional_id))
     elif transactions:
-        say(view.listed(transactions))
+        echo(view.format_list(transactions))
     elif states or pattern is not None or open_ms is not None:
-        say("no such transactions", err=True)
+        echo("no such transactions", err=True)
     else:
-        say(
+        echo(
             "no transactions yet -> create one: echo hello | blumfeld produce orders --transactional-id first", err=True
         )
 
@@ -42,11 +42,11 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
         await admin.open(target.timeout_ms)
         transactions, errors = await _describe_all(admin, names)
     if style == "json":
-        say(as_json([view.transaction_json(each) for each in transactions]))
+        echo(as_json([view.transaction_json(each) for each in transactions]))
     else:
         wall_ms = SystemClock().wall_ms()
-        say("\n\n".join(view.described(each, wall_ms) for each in transactions), nl=bool(transactions))
-    end_with(errors)
+        echo("\n\n".join(view.format_description(each, wall_ms) for each in transactions), nl=bool(transactions))
+    fail_on_errors(errors)
 
 
 async def abort(target: Target, names: Sequence[str]) -> None:
@@ -61,19 +61,19 @@ async def abort(target: Target, names: Sequence[str]) -> None:
         if isinstance(result, KafkaError):
             errors.append(result)
         elif result is None:
-            say(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
+            echo(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
         else:
             # A commit that was already in progress completes despite the fencing.
             outcome = "committed, as its producer had requested" if each.state == "PrepareCommit" else "aborted"
-            say(f"{one_line(each.transactional_id)} is {outcome}; its producer is fenced")
-    end_with(errors)
+            echo(f"{one_line(each.transactional_id)} is {outcome}; its producer is fenced")
+    fail_on_errors(errors)
 
 
 async def abort_hanging(target: Target, topic: str, partition: int, start_offset: int) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.abort_transaction(TopicPartition(topic, partition), start_offset)
-    say(f"aborted in {topic}/{partition}")
+    echo(f"aborted in {topic}/{partition}")
 
 
 async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: str) -> None:
@@ -82,11 +82,11 @@ async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: 
         transactions = await admin.find_hanging_transactions(topics or None, min_duration_ms=silent_ms)
     wall_ms = SystemClock().wall_ms()
     if style == "json":
-        say(view.hanging_json(transactions))
+        echo(view.hanging_json(transactions))
     elif transactions:
-        say(view.hanging(transactions, wall_ms))
+        echo(view.format_hanging(transactions, wall_ms))
     else:
-        say("none", err=True)
+        echo("none", err=True)
     if transactions:
         sys.exit(EXIT_UNHEALTHY)
 

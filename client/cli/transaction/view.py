@@ -4,11 +4,12 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from client.admin.transactions import HangingTransaction, TransactionDescription, TransactionListing
-from client.cli.group.view import age
+from client.cli.group.view import format_age
 from client.cli.output import as_json, table
 from client.group.protocol import by_topic
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
+from cluster.renamed import add_former_names
 
 #: An explanation of each transaction state.
 _STATES: Final = {
@@ -23,7 +24,7 @@ _STATES: Final = {
 }
 
 
-def listed(transactions: Sequence[TransactionListing]) -> str:
+def format_list(transactions: Sequence[TransactionListing]) -> str:
     return table(
         ("ID", "STATE", "PRODUCER", "COORDINATOR"),
         [(each.transactional_id, each.state, str(each.producer_id), f"n{each.coordinator}") for each in transactions],
@@ -44,7 +45,7 @@ def list_json(transactions: Sequence[TransactionListing]) -> str:
     )
 
 
-def described(transaction: TransactionDescription, wall_ms: int) -> str:
+def format_description(transaction: TransactionDescription, wall_ms: int) -> str:
     lines = [
         f"TRANSACTION {transaction.transactional_id}  state {transaction.state}  producer {transaction.producer_id} "
         f"epoch {transaction.producer_epoch}  coordinator n{transaction.coordinator}",
@@ -53,8 +54,10 @@ def described(transaction: TransactionDescription, wall_ms: int) -> str:
     if transaction.start_time is not None and transaction.state == "Ongoing":
         open_ms = max(0, wall_ms - transaction.start_time)
         remaining_ms = transaction.timeout_ms - open_ms
-        abort_time = f"in {age(remaining_ms)}" if remaining_ms > 0 else "now"
-        lines.append(f"  it began {age(open_ms)} ago, and is aborted {abort_time} if its producer does not end it")
+        abort_time = f"in {format_age(remaining_ms)}" if remaining_ms > 0 else "now"
+        lines.append(
+            f"  it began {format_age(open_ms)} ago, and is aborted {abort_time} if its producer does not end it"
+        )
     if transaction.partitions:
         lines.append(f"  it blocks read_committed consumers of {_partitions(transaction.partitions)}")
     return "\n".join(map(one_line, lines))
@@ -73,7 +76,7 @@ def transaction_json(transaction: TransactionDescription) -> dict[str, Any]:
     }
 
 
-def hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
+def format_hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
     """Format hanging transactions, followed by the commands that abort them."""
     rows = [
         (
@@ -81,7 +84,7 @@ def hanging(found: Sequence[HangingTransaction], wall_ms: int) -> str:
             str(each.partition.partition),
             str(each.producer.transaction_start),
             str(each.producer.producer_id),
-            age(max(0, wall_ms - each.producer.last_timestamp)),
+            format_age(max(0, wall_ms - each.producer.last_timestamp)),
         )
         for each in found
     ]
@@ -112,3 +115,6 @@ def hanging_json(found: Sequence[HangingTransaction]) -> str:
 def _partitions(partitions: Iterable[TopicPartition]) -> str:
     """Format partitions as `orders/0,1 users/3`."""
     return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions))
+
+
+add_former_names(__name__)

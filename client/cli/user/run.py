@@ -5,10 +5,10 @@ from collections.abc import Sequence
 
 from client.admin.admin import Admin
 from client.admin.users import NewScramCredential
-from client.cli.failures import end_with
+from client.cli.failures import fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, table
-from client.cli.terminal import say
+from client.cli.terminal import echo
 from cluster.errors import ErrorCode, KafkaError
 from cluster.printable import one_line
 from cluster.security.acls import AclFilter
@@ -34,7 +34,7 @@ async def create(target: Target, name: str, password: str, mechanisms: Sequence[
             if error is not None:
                 raise error
     action = "created user" if isinstance(before, KafkaError) else "changed the password of"
-    say(f"{action} {one_line(name)}, who logs in with {' or '.join(mechanisms)}")
+    echo(f"{action} {one_line(name)}, who logs in with {' or '.join(mechanisms)}")
 
 
 async def list_users(target: Target, style: str) -> None:
@@ -55,17 +55,17 @@ async def list_users(target: Target, style: str) -> None:
             }
             for name, infos in sorted(credentials.items())
         ]
-        say(as_json(content))
+        echo(as_json(content))
     elif style == "kafka":
         for name in sorted(credentials):
-            say(one_line(name))
+            echo(one_line(name))
     elif credentials:
         rows = [
             (name, ", ".join(info.mechanism.sasl_name for info in infos)) for name, infos in sorted(credentials.items())
         ]
-        say(table(("USER", "LOGS IN BY"), rows))
+        echo(table(("USER", "LOGS IN BY"), rows))
     else:
-        say("no users yet -> create one: blumfeld user create alice", err=True)
+        echo("no users yet -> create one: blumfeld user create alice", err=True)
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
@@ -82,9 +82,9 @@ async def delete(target: Target, names: Sequence[str]) -> None:
                     errors.append(result)
                     break
             else:
-                say(f"deleted user {one_line(name)}")
+                echo(f"deleted user {one_line(name)}")
                 await _warn_about_remaining_acls(admin, name)
-    end_with(errors)
+    fail_on_errors(errors)
 
 
 async def _warn_about_remaining_acls(admin: Admin, name: str) -> None:
@@ -96,4 +96,4 @@ async def _warn_about_remaining_acls(admin: Admin, name: str) -> None:
         return
     if remaining:
         command = f"blumfeld acl remove --principal {shlex.quote(one_line(name))}"
-        say(f"  its ACLs remain and would apply to a new user with this name -> {command}", err=True)
+        echo(f"  its ACLs remain and would apply to a new user with this name -> {command}", err=True)

@@ -52,7 +52,7 @@ def test_keys_are_accepted_with_dots_or_underscores() -> None:
     [
         ({}, "bootstrap.servers is missing"),
         ({"bootstrap.servers": ""}, "bootstrap.servers is empty"),
-        ({"bootstrap.servers": "localhost"}, "it takes host:port"),
+        ({"bootstrap.servers": "localhost"}, "expected host:port"),
         (SERVER | {"linger.mss": 5}, "unknown configuration linger.mss; did you mean linger.ms?"),
         (SERVER | {"linger.ms": 5, "linger_ms": 6}, "linger.ms is given twice"),
         (SERVER | {"acks": "2"}, "one of all, -1, 1, 0"),

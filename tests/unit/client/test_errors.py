@@ -3,7 +3,7 @@
 import pytest
 
 from client.errors import disconnected, failure, timed_out
-from client.network.retry import TRANSIENT, TRANSIENT_OR_ABSENT, Backoff, Deadline
+from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from cluster.errors import ErrorCode
 from tests.unit.client.manual_clocks import HalfRng, HandClock
 
@@ -35,7 +35,7 @@ def test_a_code_without_a_message_is_shown_by_name() -> None:
     assert str(failure(ErrorCode.STALE_BROKER_EPOCH)) == "STALE_BROKER_EPOCH"
 
 
-@pytest.mark.parametrize("code", sorted(TRANSIENT_OR_ABSENT | TRANSIENT))
+@pytest.mark.parametrize("code", sorted(TRANSIENT_OR_UNKNOWN_TOPIC | TRANSIENT))
 def test_every_retried_code_is_retriable_in_kafka(code: ErrorCode) -> None:
     assert code.retriable or code is ErrorCode.BROKER_NOT_AVAILABLE
 

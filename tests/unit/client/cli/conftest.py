@@ -12,7 +12,7 @@ from client.cli.acl.command import acl
 from client.cli.cluster.command import cluster
 from client.cli.feature.command import feature
 from client.cli.group.command import group
-from client.cli.options import ENVIRONMENT
+from client.cli.options import SERVERS_VARIABLE
 from client.cli.quota.command import quota
 from client.cli.records.cat import cat
 from client.cli.records.consume import consume
@@ -74,7 +74,7 @@ def fake() -> Iterator[FakeCluster]:
 @pytest.fixture
 def run(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> Run:
     """Return a function that runs a command against `fake`, as in `run("topic", "list")`. `given` is the stdin."""
-    monkeypatch.setenv(ENVIRONMENT, fake.bootstrap_servers)
+    monkeypatch.setenv(SERVERS_VARIABLE, fake.bootstrap_servers)
 
     def invoke(command: str, *arguments: str, given: str | bytes = b"") -> Result:
         quick = ("-X", "retry.backoff.ms=1", "-X", "retry.backoff.max.ms=2")

@@ -91,7 +91,7 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "told"),
     [
-        (["absent"], 3, "UNKNOWN_TOPIC_OR_PARTITION absent: there is no such topic or partition -> see what there is"),
+        (["absent"], 3, "UNKNOWN_TOPIC_OR_PARTITION absent: there is no such topic or partition -> list the topics"),
         (["orders", "-p", "7"], 3, "UNKNOWN_TOPIC_OR_PARTITION orders/7: the topic has 2 partitions, numbered from 0"),
         (
             ["orders", "-p", "0", "--from", "99"],

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from client.admin.groups import GroupDescription, GroupHappening, GroupMember, PartitionLag
-from client.cli.group.view import age, described, group_json, in_words
+from client.admin.groups import GroupDescription, GroupMember, PartitionLag, RebalanceEvent
+from client.cli.group.view import format_age, format_description, group_json, summary_sentences
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from tests.unit.client.cli.conftest import Run
@@ -42,7 +42,7 @@ def member(name: str, *partitions: TopicPartition, target: tuple[TopicPartition,
 
 
 def group(
-    state: str, *members: GroupMember, type: str = "classic", history: tuple[GroupHappening, ...] = ()
+    state: str, *members: GroupMember, type: str = "classic", history: tuple[RebalanceEvent, ...] = ()
 ) -> GroupDescription:
     return GroupDescription(
         group_id="billing",
@@ -57,7 +57,7 @@ def group(
 
 
 def test_a_newline_in_a_name_adds_no_line_to_a_description() -> None:
-    told = described(replace(group("Stable", member("eve\nroot")), group_id="a\nb"), [], 0)
+    told = format_description(replace(group("Stable", member("eve\nroot")), group_id="a\nb"), [], 0)
     assert not {"root", "b"} & {line.split()[0] for line in told.splitlines()}
 
 
@@ -106,7 +106,7 @@ def test_seek_is_rejected_for_a_group_with_members(run: Run, orders: FakeCluster
     orders.groups.groups["billing"].member_id = "m"
     refused = run("group", "seek", "billing", "--to", "beginning")
     assert refused.exit_code == 1
-    assert "NON_EMPTY_GROUP billing: it has 1 member" in refused.output
+    assert "NON_EMPTY_GROUP billing: the group has 1 member" in refused.output
 
 
 def test_groups_are_deleted(run: Run, orders: FakeCluster) -> None:
@@ -201,16 +201,16 @@ def test_a_group_reads_several_topics(run: Run, fake: FakeCluster) -> None:
 
 def test_the_description_explains_which_member_waits_for_which() -> None:
     moving = group("Reconciling", member("m1", A, B, target=(A,)), member("m2", target=(B,)), type="consumer")
-    assert in_words(moving, []) == [
+    assert summary_sentences(moving, []) == [
         "partitions are on their way from one member to another",
         "m1 has still to give up orders/1",
         "m2 is about to get orders/1",
     ]
-    idle = in_words(group("Stable", member("m1", A), member("m2")), [])
+    idle = summary_sentences(group("Stable", member("m1", A), member("m2")), [])
     assert "1 member has nothing to read: there are more members than partitions" in idle
     unread = PartitionLag(partition=B, committed=OffsetAndMetadata(1), end=5, member=None)
     silent = PartitionLag(partition=A, committed=None, end=5, member=member("m1", A))
-    told = described(group("Stable", member("m1", A)), [silent, unread], 0)
+    told = format_description(group("Stable", member("m1", A)), [silent, unread], 0)
     assert "nobody reads orders/1, where records are waiting" in told
     assert "nothing is committed of orders/0" in told
 
@@ -220,16 +220,16 @@ def test_the_description_explains_which_member_waits_for_which() -> None:
     [(850, "850ms"), (8100, "8.1s"), (600_000, "10m"), (4 * 3_600_000, "4h"), (9 * 86_400_000, "9d")],
 )
 def test_ages_are_shown_in_a_suitable_unit(milliseconds: int, told: str) -> None:
-    assert age(milliseconds) == told
+    assert format_age(milliseconds) == told
 
 
 def test_rebalance_reasons_are_listed_newest_last() -> None:
     history = (
-        GroupHappening(timestamp=1_000, generation=3, text="member m1 joined"),
-        GroupHappening(timestamp=60_000, generation=4, text="member m2 did not heartbeat for 10 s"),
+        RebalanceEvent(timestamp=1_000, generation=3, text="member m1 joined"),
+        RebalanceEvent(timestamp=60_000, generation=4, text="member m2 did not heartbeat for 10 s"),
     )
     one = group("Stable", member("m1", A), history=history)
-    assert described(one, [], 61_000).splitlines()[-3:] == [
+    assert format_description(one, [], 61_000).splitlines()[-3:] == [
         "WHEN       GENERATION  WHY",
         "60.0s ago  3           member m1 joined",
         "1.0s ago   4           member m2 did not heartbeat for 10 s",
@@ -238,7 +238,7 @@ def test_rebalance_reasons_are_listed_newest_last() -> None:
 
 
 def test_rebalance_reasons_are_omitted_if_the_cluster_reports_none() -> None:
-    assert "WHY" not in described(group("Stable", member("m1", A)), [], 0)
+    assert "WHY" not in format_description(group("Stable", member("m1", A)), [], 0)
 
 
 def test_an_invalid_state_filter_is_rejected(run: Run) -> None:

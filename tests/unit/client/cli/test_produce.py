@@ -61,8 +61,8 @@ def test_a_missing_topic_is_reported_before_input_is_read(fake: FakeCluster, run
     result = run("produce", "ordres", given=b"one\n")
     assert (result.exit_code, fake.topics) == (3, {})
     assert result.stderr == (
-        "UNKNOWN_TOPIC_OR_PARTITION ordres: there is no such topic or partition -> make it: blumfeld topic create "
-        "ordres; or let the cluster make it: --create-topic\n"
+        "UNKNOWN_TOPIC_OR_PARTITION ordres: there is no such topic or partition -> create it: blumfeld topic create "
+        "ordres; or let the cluster create it: --create-topic\n"
     )
     assert run("produce", "ordres", "--create-topic", given=b"one\n").exit_code == 0
     assert fake.topics["ordres"].logs[0].records() == [(None, b"one")]
@@ -75,7 +75,8 @@ def test_a_rejected_record_fails_the_command_with_the_reason(fake: FakeCluster, 
     assert result.exit_code == 4
     assert result.stderr.splitlines() == [
         "failed: 1 record to orders: 0 acknowledged by every in-sync replica, 1 not",
-        "TOPIC_AUTHORIZATION_FAILED orders/0: this user is not authorized for this operation on the topic -> ask an administrator for "
+        "TOPIC_AUTHORIZATION_FAILED orders/0: this user is not authorized for this operation on the topic -> "
+        "ask an administrator for "
         "the permission, or use other credentials",
     ]
 

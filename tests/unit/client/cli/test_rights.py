@@ -25,7 +25,7 @@ def passwords(fake: FakeCluster, user: str, password: str) -> set[ScramMechanism
 @pytest.mark.parametrize("given", ["s3cret", "s3cret\n", "s3cret\r\n", "\ufeffs3cret\n"])
 def test_a_password_is_read_from_stdin(run: Run, fake: FakeCluster, given: str) -> None:
     told = run("user", "create", "alice", given=given)
-    assert told.output == "created user alice, who logs in by SCRAM-SHA-256 or SCRAM-SHA-512\n"
+    assert told.output == "created user alice, who logs in with SCRAM-SHA-256 or SCRAM-SHA-512\n"
     assert passwords(fake, "alice", "s3cret") == BOTH
 
 
@@ -35,7 +35,7 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
     assert run("user", "create", "alice", "--password-file", str(file)).exit_code == 0
     assert passwords(fake, "alice", " pä ss ") == BOTH
     told = run("user", "create", "alice", "--password", "new", "--mechanism", "scram-sha-256", "--iterations", "8192")
-    assert told.output == "changed the password of alice, who logs in by SCRAM-SHA-256\n"
+    assert told.output == "changed the password of alice, who logs in with SCRAM-SHA-256\n"
     assert passwords(fake, "alice", "new") == {ScramMechanism.SCRAM_SHA_256}
     assert passwords(fake, "alice", " pä ss ") == {ScramMechanism.SCRAM_SHA_512}
 
@@ -49,7 +49,7 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
         ((), b"\xff", "is not UTF-8"),
         ((), "s3cret" * 1000, "is too long for a password"),
         ((), "s3\0cret", "a null character"),
-        (("--password", "s3cret", "--password-file", "-"), "s3cret", "choose one of them"),
+        (("--password", "s3cret", "--password-file", "-"), "s3cret", "cannot be combined"),
         (("--password-file", "/no/such"), "", "/no/such cannot be read"),
         (("--password", "s3cret", "--iterations", "10"), "", "4096<=x<=16384"),
     ],
@@ -75,7 +75,7 @@ def test_user_names_are_escaped_in_output_and_quoted_in_suggested_commands(run: 
 
 
 def test_users_are_listed_and_deleted(run: Run, fake: FakeCluster) -> None:
-    assert run("user", "list").stderr == "no users yet -> make one: blumfeld user create alice\n"
+    assert run("user", "list").stderr == "no users yet -> create one: blumfeld user create alice\n"
     run("user", "create", "alice", given="a")
     run("user", "create", "bob", "--mechanism", "SCRAM-SHA-512", given="b")
     assert run("user", "list").output == (
@@ -182,7 +182,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
     ("options", "told"),
     [
         ("--topic orders", "specify a principal, such as --allow-principal alice"),
-        ("--allow-principal alice", "say what it is about"),
+        ("--allow-principal alice", "specify a resource"),
         (
             "--allow-principal alice --topic orders --operation reed",
             "'reed' is not an operation: choose from all, read",
@@ -192,7 +192,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
         ("--allow-principal alice --consumer --topic orders", "--consumer needs a --group"),
         ("--allow-principal alice --producer --transactional-id t", "--producer needs a --topic"),
         ("--allow-principal alice --producer --topic t --group g", "--producer and --consumer do not apply to a group"),
-        ("--deny-principal alice --producer --topic orders", "--producer and --consumer allow"),
+        ("--deny-principal alice --producer --topic orders", "--producer and --consumer only allow"),
         ("--deny-principal alice --topic orders --deny-host 10.0.0.0/33", "is no range of addresses"),
         ("--deny-principal alice --topic orders --deny-host eve.example", "names are not looked up"),
         ("--allow-principal alice --topic orders --deny-host 10.0.0.7", "--deny-host needs a --deny-principal"),
@@ -206,7 +206,7 @@ def test_invalid_acl_options_are_rejected(run: Run, fake: FakeCluster, options: 
 
 
 def test_acls_are_listed_by_resource(run: Run, fake: FakeCluster) -> None:
-    assert run("acl", "list").stderr == "no such entries -> make one: blumfeld acl add --help\n"
+    assert run("acl", "list").stderr == "no such entries -> create one: blumfeld acl add --help\n"
     fake.rights.acls = {
         entry(AclOperation.READ),
         entry(AclOperation.WRITE, resource_name="ord", principal="User:bob", **PREFIXED),
@@ -266,16 +266,16 @@ def test_quotas_are_set_and_listed(run: Run, fake: FakeCluster) -> None:
 @pytest.mark.parametrize(
     ("options", "told"),
     [
-        ("producer_byte_rate=1M", "say for whom"),
+        ("producer_byte_rate=1M", "specify an entity"),
         ("--user alice", "nothing to change"),
         ("producer_byte_rat=1 --user alice", "did you mean producer_byte_rate?"),
         ("producer_byte_rate --user alice", "is not NAME=VALUE"),
-        ("producer_byte_rate=-1 --user alice", "it takes bytes a second"),
-        ("producer_byte_rate=1T --user alice", "it takes bytes a second"),
-        ("request_percentage=1M --user alice", "it takes a number"),
-        ("request_percentage=nan --user alice", "it takes a number"),
+        ("producer_byte_rate=-1 --user alice", "expected bytes per second"),
+        ("producer_byte_rate=1T --user alice", "expected bytes per second"),
+        ("request_percentage=1M --user alice", "expected a number"),
+        ("request_percentage=nan --user alice", "expected a number"),
         ("producer_byte_rate=1 --unset producer_byte_rate --user alice", "cannot be both set and unset"),
-        ("producer_byte_rate=1 --user alice --user-defaults", "two different quotas"),
+        ("producer_byte_rate=1 --user alice --user-defaults", "are different quotas"),
         ("producer_byte_rate=1 --user alice --ip 10.0.0.1", "an address quota cannot be combined"),
     ],
 )

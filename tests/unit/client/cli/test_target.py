@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from client.cli import options
-from client.cli.local import holds_own_cluster
-from client.cli.options import DEFAULT_SERVER, ENVIRONMENT, duration_ms
+from client.cli.local import has_own_cluster_file
+from client.cli.options import DEFAULT_SERVER, SERVERS_VARIABLE, duration_ms
 from client.cli.topic.command import topic
 from node.runtime import node_lock
 from tests.unit.client.cli.conftest import Run
@@ -19,7 +19,7 @@ from tests.unit.client.fake_cluster import FakeCluster
 
 
 def list_topics(*arguments: str, environment: str | None = None) -> tuple[int, str]:
-    result = CliRunner().invoke(topic, ["list", *arguments], env={ENVIRONMENT: environment})
+    result = CliRunner().invoke(topic, ["list", *arguments], env={SERVERS_VARIABLE: environment})
     return result.exit_code, result.stderr
 
 
@@ -27,8 +27,8 @@ def test_an_unreachable_cluster_is_reported_immediately_with_a_hint() -> None:
     code, told = list_topics("-b", "127.0.0.1:1")
     assert (code, told) == (
         1,
-        "NETWORK_EXCEPTION 127.0.0.1:1: cannot connect: Connection refused -> check that more than half of "
-        "the cluster's nodes run; name another cluster: -b HOST:PORT; or start one: blumfeld up\n",
+        "NETWORK_EXCEPTION 127.0.0.1:1: cannot connect: Connection refused -> check that a majority of "
+        "the nodes is running; choose another cluster: -b HOST:PORT; or start one: blumfeld up\n",
     )
 
 
@@ -94,19 +94,19 @@ def test_the_environment_overrides_a_cluster_in_the_current_directory(
 @pytest.mark.parametrize("content", ['{"nodes": 3}', "[]", "not JSON", "[" * 100_000], ids=range(4))
 def test_another_programs_cluster_file_is_ignored(tmp_path: Path, content: str) -> None:
     (tmp_path / "cluster.json").write_text(content)
-    assert not holds_own_cluster(tmp_path, os.getuid())
+    assert not has_own_cluster_file(tmp_path, os.getuid())
 
 
 def test_another_users_cluster_file_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "cluster.json").write_text('{"bootstrap_servers": "h:1"}')
-    assert holds_own_cluster(tmp_path, os.getuid())
-    assert not holds_own_cluster(tmp_path, os.getuid() + 1)
+    assert has_own_cluster_file(tmp_path, os.getuid())
+    assert not has_own_cluster_file(tmp_path, os.getuid() + 1)
 
 
 def test_a_directory_without_a_cluster_exits_with_3(tmp_path: Path) -> None:
     assert list_topics("--dir", str(tmp_path)) == (
         3,
-        f"there is no cluster in {tmp_path} -> make one: blumfeld up --dir {tmp_path}\n",
+        f"there is no cluster in {tmp_path} -> create one: blumfeld up --dir {tmp_path}\n",
     )
     (tmp_path / "cluster.json").write_text("{}")
     code, told = list_topics("--dir", str(tmp_path))
@@ -169,8 +169,8 @@ def test_a_token_endpoint_failure_is_not_blamed_on_the_cluster(fake: FakeCluster
     ("running", "words"),
     [
         ((), "none of its nodes is running; start them: blumfeld up --dir"),
-        ((1,), "1 of its 3 nodes run, and it takes more than half of them; start another one: blumfeld node start 2"),
-        ((1, 3), "check that more than half"),
+        ((1,), "1 of its 3 nodes are running, but a majority is needed; start another one: blumfeld node start 2"),
+        ((1, 3), "check that a majority"),
     ],
 )
 def test_a_local_cluster_without_a_majority_is_reported(tmp_path, request, running, words) -> None:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from client.cli.topic.view import listed
+from client.cli.topic.view import format_list
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.ids import ZERO_UUID, format_uuid
 from cluster.records.record import NewRecord, build_batch
@@ -88,8 +88,8 @@ def test_topics_are_listed_with_their_state(fake: FakeCluster, run: Run) -> None
         "orders  3           2   ok",
     ]
     assert run("topic", "list", "--internal", "--format", "kafka").stdout == "__internal\nbroken\norders\n"
-    listed = json.loads(run("topic", "list", "--format", "json").stdout)
-    assert [(topic["name"], topic["partitions"], topic["leaderless"]) for topic in listed] == [
+    format_list = json.loads(run("topic", "list", "--format", "json").stdout)
+    assert [(topic["name"], topic["partitions"], topic["leaderless"]) for topic in format_list] == [
         ("broken", 2, 1),
         ("orders", 3, 0),
     ]
@@ -99,7 +99,7 @@ def test_an_empty_cluster_suggests_creating_a_topic(run: Run) -> None:
     for command in ("list", "describe"):
         result = run("topic", command)
         assert (result.exit_code, result.stdout) == (0, "")
-        assert result.stderr == "no topics yet -> make one: blumfeld topic create orders\n"
+        assert result.stderr == "no topics yet -> create one: blumfeld topic create orders\n"
 
 
 def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run: Run) -> None:
@@ -143,7 +143,7 @@ def test_describe_reports_missing_topics_and_still_describes_the_others(fake: Fa
     assert result.exit_code == 3
     assert result.stdout.startswith("orders  id=")
     assert result.stderr == (
-        "UNKNOWN_TOPIC_OR_PARTITION absent: there is no such topic or partition -> see what there is: "
+        "UNKNOWN_TOPIC_OR_PARTITION absent: there is no such topic or partition -> list the topics: "
         "blumfeld topic list\n"
     )
 
@@ -208,8 +208,8 @@ def test_a_full_disk_shows_in_the_list() -> None:
         partition=0, leader_id=1, leader_epoch=0, replicas=(1, 2), isr=(1, 2), offline_replicas=(), error_code=0
     )
     topic = TopicMetadata(name="t", topic_id=ZERO_UUID, is_internal=False, partitions={0: partition})
-    assert listed([topic], dict.fromkeys((2, 3), "disk full on")).endswith("disk full on n2")
-    assert listed([topic], {}).endswith("ok")
+    assert format_list([topic], full_disks=(2, 3)).endswith("disk full on n2")
+    assert format_list([topic]).endswith("ok")
 
 
 def test_the_guarantee_follows_the_controllers_and_the_settings(fake: FakeCluster, run: Run) -> None:

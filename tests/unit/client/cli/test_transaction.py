@@ -6,7 +6,7 @@ import pytest
 
 from client.admin.transactions import TransactionDescription
 from client.cli.failures import EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNHEALTHY, EXIT_USAGE
-from client.cli.transaction.view import described
+from client.cli.transaction.view import format_description
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.wire.messages.produce import PRODUCE
@@ -65,8 +65,8 @@ def test_the_remaining_time_of_an_open_transaction_is_shown() -> None:
         partitions=frozenset(),
         coordinator=1,
     )
-    assert "began 20.0s ago, and is aborted in 40.0s if" in described(transaction, 120_000)
-    assert "is aborted now if" in described(transaction, 200_000)
+    assert "began 20.0s ago, and is aborted in 40.0s if" in format_description(transaction, 120_000)
+    assert "is aborted now if" in format_description(transaction, 200_000)
 
 
 def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, busy: FakeCluster) -> None:

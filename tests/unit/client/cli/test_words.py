@@ -2,12 +2,12 @@
 
 import pytest
 
-from client.cli.failures import describe, exit_code_of
+from client.cli.failures import exit_code_of, format_error
 from client.cli.output import count, table
 from client.cli.position import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
 from client.cli.records.record_format import FormatError, compile_format
 from client.cli.topic.guarantee import Controllers, Durability
-from client.cli.topic.view import state
+from client.cli.topic.view import format_state
 from client.errors import disconnected, failure
 from client.network.metadata import PartitionMetadata
 from cluster.errors import ErrorCode
@@ -28,7 +28,7 @@ from cluster.errors import ErrorCode
 def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
     copies: int, needed: int, told: str
 ) -> None:
-    assert told in Durability(replication_factor=copies, min_insync_replicas=needed).in_words()
+    assert told in Durability(replication_factor=copies, min_insync_replicas=needed).describe()
 
 
 @pytest.mark.parametrize(
@@ -47,15 +47,15 @@ def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
 )
 def test_the_guarantee_takes_the_controllers_into_account(copies, needed, ids, combined, told) -> None:
     controllers = Controllers(ids=ids, combined=combined)
-    assert told in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).in_words()
+    assert told in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).describe()
 
 
 def test_the_guarantee_mentions_the_controllers_even_if_they_are_unknown() -> None:
-    assert "a majority of the controllers" in Durability(replication_factor=5, min_insync_replicas=2).in_words()
+    assert "a majority of the controllers" in Durability(replication_factor=5, min_insync_replicas=2).describe()
 
 
 def test_unclean_elections_void_the_guarantee() -> None:
-    told = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).in_words()
+    told = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).describe()
     assert "nothing acknowledged is lost" not in told
     assert "An unclean election may lose acknowledged records" in told
 
@@ -66,8 +66,8 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
     assert Durability(**base, flush_messages=1).flush == "ack"
     assert Durability(**base, flush_messages=100).flush == "interval"
     assert Durability(**base, flush_ms=100).flush == "interval"
-    assert "Power loss of its broker may" in Durability(replication_factor=1, min_insync_replicas=1).in_words()
-    assert "after the last flush" in Durability(**base, flush_ms=100).in_words()
+    assert "Power loss of its broker may" in Durability(replication_factor=1, min_insync_replicas=1).describe()
+    assert "after the last flush" in Durability(**base, flush_ms=100).describe()
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
     ],
 )
 def test_the_state_of_a_partition_is_described(leader: int, isr: tuple[int, ...], needed: int, told: str) -> None:
-    assert state(PartitionMetadata(0, leader, 0, (1, 2, 3), isr), needed) == told
+    assert format_state(PartitionMetadata(0, leader, 0, (1, 2, 3), isr), needed) == told
 
 
 def test_table_columns_are_aligned_without_trailing_spaces() -> None:
@@ -141,12 +141,12 @@ def test_the_exit_code_says_what_kind_of_failure_it_was(code: ErrorCode, expecte
 
 
 def test_the_cli_replaces_the_library_hint_with_its_own() -> None:
-    assert describe(failure(ErrorCode.NETWORK_EXCEPTION, "broker h:1", "gone")) == (
-        "NETWORK_EXCEPTION broker h:1: gone -> check that more than half of the cluster's nodes run; name another "
+    assert format_error(failure(ErrorCode.NETWORK_EXCEPTION, "broker h:1", "gone")) == (
+        "NETWORK_EXCEPTION broker h:1: gone -> check that a majority of the nodes is running; choose another "
         "cluster: -b HOST:PORT; or start one: blumfeld up"
     )
 
 
 def test_a_specific_hint_is_kept_instead_of_the_generic_one() -> None:
     error = disconnected("broker h:1", "it closed; perhaps it wants a login", "log in")
-    assert describe(error) == "NETWORK_EXCEPTION broker h:1: it closed; perhaps it wants a login -> log in"
+    assert format_error(error) == "NETWORK_EXCEPTION broker h:1: it closed; perhaps it wants a login -> log in"

@@ -255,7 +255,7 @@ def test_a_moved_leader_is_looked_up_with_a_backoff(code: int) -> None:
 def test_a_lost_connection_triggers_a_leader_lookup() -> None:
     made = at(0)
     (effect,) = made.on_failure(ask(made), failure(ErrorCode.NETWORK_EXCEPTION), 0)
-    assert (effect.partition, effect.answer) == (A, None)
+    assert (effect.partition, effect.partition_data) == (A, None)
     assert made.next_event_ms(0) == 100
 
 
@@ -278,7 +278,7 @@ def test_without_a_reset_policy_a_missing_position_raises() -> None:
     assert made.take(1) == []
     fresh = fetcher(reset=None)
     fresh.assign([A])
-    with pytest.raises(ClientError, match="it has none yet"):
+    with pytest.raises(ClientError, match="newly assigned"):
         fresh.take(1)
 
 
@@ -429,8 +429,8 @@ def test_a_response_from_before_a_revocation_is_dropped_after_the_partition_is_r
     for committed in (10, 3):
         made.assign([])
         made.assign([A], from_committed=True)
-        made.starts_due(0)
-        made.on_start(A, OffsetAndMetadata(committed))
+        made.committed_lookups_due(0)
+        made.on_committed_offset(A, OffsetAndMetadata(committed))
         requests.append(ask(made))
     late = PartitionData(partition_index=0, high_watermark=11, records=batch(10, "x"))
     made.on_response(

@@ -18,7 +18,7 @@ from client.group.protocol import (
     encode_subscription,
     partitions_of,
 )
-from client.group.sticky import assign_sticky, hold_back_moved, owners_of
+from client.group.sticky import assign_sticky, owners_of, withhold_moving_partitions
 from cluster.ids import TopicPartition
 from cluster.wire.codec import encode_message
 
@@ -209,7 +209,7 @@ def test_the_later_generation_wins_an_ownership_conflict_and_a_tie_has_no_owner(
 def test_a_partition_claimed_by_a_zombie_is_not_withheld_from_its_owner() -> None:
     members = [member("zombie", "a", parts("a", 0), 3), member("owner", "a", parts("a", 0), 4)]
     wanted = {"zombie": parts("a", 1), "owner": parts("a", 0)}
-    assert hold_back_moved(wanted, members, {"a": 2}) == wanted
+    assert withhold_moving_partitions(wanted, members, {"a": 2}) == wanted
 
 
 @given(

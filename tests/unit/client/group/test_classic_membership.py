@@ -72,7 +72,7 @@ class Member:
         self.now_ms += milliseconds
 
     def answer(self, response: object) -> bool:
-        return self.it.on_answer(response, self.now_ms)  # type: ignore[arg-type]
+        return self.it.on_response(response, self.now_ms)  # type: ignore[arg-type]
 
     def join(self, *assigned: TopicPartition, generation: int = 1) -> None:
         """Join as a follower, stopping before the callbacks run."""
@@ -114,7 +114,7 @@ def test_a_follower_gets_what_the_leader_assigned() -> None:
     member.join(A0, A2)
     assert member.hear() == [Assigned(frozenset({A0, A2}))]
     assert member.it.owned == {A0, A2}
-    assert member.it.is_settled
+    assert member.it.is_stable
 
 
 def test_the_leader_assigns_partitions_to_all_members() -> None:
@@ -129,7 +129,7 @@ def test_the_leader_assigns_partitions_to_all_members() -> None:
     assert task is not None
     assert (task.assignor, task.topics) == ("range", frozenset({"a"}))
     assert member.is_silent()
-    member.it.on_divided({"me": [A0], "you": [A1]}, {"a": 2}, member.now_ms)
+    member.it.on_assignment_computed({"me": [A0], "you": [A1]}, {"a": 2}, member.now_ms)
     sync = member.says(SyncGroupRequest)
     assert {each.member_id: decode_assignment(each.assignment) for each in sync.assignments} == {
         "me": {A0},
@@ -145,12 +145,12 @@ def test_the_leader_rebalances_when_a_topic_of_the_group_grows() -> None:
     member.answer(
         JoinGroupResponse(generation_id=1, protocol_name="range", leader="me", member_id="me", members=members)
     )
-    member.it.on_divided({"me": [], "you": [B0]}, {"b": 1}, member.now_ms)
+    member.it.on_assignment_computed({"me": [], "you": [B0]}, {"b": 1}, member.now_ms)
     member.says(SyncGroupRequest)
     member.answer(SyncGroupResponse())
     member.hear()
     member.it.on_metadata({"b": 1}, {}, member.now_ms)
-    assert member.it.is_settled
+    assert member.it.is_stable
     member.it.on_metadata({"b": 2}, {}, member.now_ms)
     assert "partitions" in (member.says(JoinGroupRequest).reason or "")
 
@@ -179,7 +179,7 @@ def test_an_eager_member_revokes_everything_before_rejoining() -> None:
     assert member.hear() == [Revoked(frozenset({A0}))]
     join = member.says(JoinGroupRequest)
     told = decode_subscription("me", None, join.protocols[0].metadata, "range")
-    assert (join.member_id, join.reason, told.owned) == ("me", "the group rebalances", frozenset())
+    assert (join.member_id, join.reason, told.owned) == ("me", "the group is rebalancing", frozenset())
 
 
 def test_heartbeats_continue_during_the_revoke_callback() -> None:
@@ -256,7 +256,7 @@ def test_a_loss_supersedes_a_callback_in_progress() -> None:
     assert member.is_silent()
     hearing = member.it.next_callback()
     assert hearing == Revoked(frozenset({A0, A1}))
-    member.it.on_commit_refused(ErrorCode.UNKNOWN_MEMBER_ID, member.now_ms)
+    member.it.on_commit_rejected(ErrorCode.UNKNOWN_MEMBER_ID, member.now_ms)
     member.it.on_callback_done(hearing)
     assert member.hear() == []
     assert member.it.owned == frozenset()
@@ -373,10 +373,10 @@ def test_a_rejected_commit_triggers_a_rejoin_or_the_lost_callback() -> None:
     member = Member("cooperative-sticky")
     member.join(A0)
     member.hear()
-    member.it.on_commit_refused(ErrorCode.REBALANCE_IN_PROGRESS, member.now_ms)
+    member.it.on_commit_rejected(ErrorCode.REBALANCE_IN_PROGRESS, member.now_ms)
     member.says(JoinGroupRequest)
     other = Member()
     other.join(A0)
     other.hear()
-    other.it.on_commit_refused(ErrorCode.ILLEGAL_GENERATION, other.now_ms)
+    other.it.on_commit_rejected(ErrorCode.ILLEGAL_GENERATION, other.now_ms)
     assert other.hear() == [Lost(frozenset({A0}))]

@@ -6,7 +6,7 @@ import pytest
 
 from client.errors import failure
 from client.group.membership import Assigned, Lost, MembershipSettings, Revoked
-from client.group.reconciled import ReconciledMembership
+from client.group.reconciled import ConsumerProtocolMembership
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.consumer_groups import (
@@ -27,7 +27,7 @@ class Member:
 
     def __init__(self, *, instance: str | None = None, regex: str | None = None) -> None:
         self.now_ms = 1000
-        self.it = ReconciledMembership(
+        self.it = ConsumerProtocolMembership(
             MembershipSettings(
                 group_id="g",
                 group_instance_id=instance,
@@ -65,7 +65,7 @@ class Member:
         if target is not None:
             topics = [TopicPartitions(topic_id=topic_id, partitions=numbers) for topic_id, numbers in target.items()]
             assignment = Assignment(topic_partitions=topics)
-        self.it.on_answer(
+        self.it.on_response(
             ConsumerGroupHeartbeatResponse(
                 member_id="me", member_epoch=epoch, heartbeat_interval_ms=INTERVAL_MS, assignment=assignment
             ),
@@ -73,7 +73,7 @@ class Member:
         )
 
     def refused(self, code: ErrorCode) -> bool:
-        return self.it.on_answer(ConsumerGroupHeartbeatResponse(error_code=code), self.now_ms)
+        return self.it.on_response(ConsumerGroupHeartbeatResponse(error_code=code), self.now_ms)
 
     def join(self, target: Mapping[Uuid, list[int]]) -> None:
         """Join the group and acknowledge the first assignment."""
@@ -111,7 +111,7 @@ def test_an_assignment_is_taken_and_acknowledged() -> None:
     assert member.hear() == [Assigned(frozenset({A0, A1}))]
     assert owned(member.says()) == {ID_A: [0, 1]}
     assert member.it.identity.generation == 3
-    assert member.it.is_settled
+    assert member.it.is_stable
 
 
 def test_revocation_completes_before_it_is_acknowledged() -> None:
@@ -154,7 +154,7 @@ def test_unknown_topic_ids_are_resolved_and_then_assigned() -> None:
     member = Member()
     member.says()
     member.told(1, {ID_B: [0]})
-    assert member.it.unnamed_topics == {ID_B}
+    assert member.it.unresolved_topic_ids == {ID_B}
     assert member.hear() == []
     member.it.on_metadata({"b": 1}, {ID_B: "b"}, member.now_ms)
     assert member.hear() == [Assigned(frozenset({B0}))]
@@ -187,7 +187,7 @@ def test_a_lost_response_triggers_a_coordinator_lookup_and_a_full_heartbeat() ->
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
     member.says()
-    assert member.it.on_answer(failure(ErrorCode.NETWORK_EXCEPTION), member.now_ms)
+    assert member.it.on_response(failure(ErrorCode.NETWORK_EXCEPTION), member.now_ms)
     member.now_ms += 100
     again = member.says()
     assert (again.member_epoch, again.subscribed_topic_names, owned(again)) == (1, ["a"], {ID_A: [0]})
@@ -257,5 +257,5 @@ def test_a_stale_epoch_on_commit_triggers_an_early_heartbeat() -> None:
     member = Member()
     member.join({ID_A: [0]})
     assert member.is_silent()
-    member.it.on_commit_refused(ErrorCode.STALE_MEMBER_EPOCH, member.now_ms)
+    member.it.on_commit_rejected(ErrorCode.STALE_MEMBER_EPOCH, member.now_ms)
     member.says()

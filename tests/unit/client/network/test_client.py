@@ -65,7 +65,7 @@ def test_the_error_names_every_address_if_none_is_reachable() -> None:
         async with FakeCluster(2) as fake:
             servers = fake.bootstrap_servers
         cluster = cluster_of(servers)
-        with pytest.raises(ClientError, match="Connection refused -> check that the cluster runs") as raised:
+        with pytest.raises(ClientError, match="Connection refused -> check that the cluster is running") as raised:
             await cluster.open(5000)
         assert sorted(raised.value.subject.split(", ")) == sorted(servers.split(","))
         await cluster.close()

@@ -32,7 +32,7 @@ def accumulator(*, idempotent: bool = True, is_known: bool = True, **changes: in
     if idempotent and is_known:
         for partition in (A, B):
             state = made._partitions[partition] = _Partition()
-            state.producer, state.is_known = PRODUCER, True
+            state.producer, state.has_acked_batch = PRODUCER, True
     return made
 
 
@@ -94,7 +94,7 @@ def test_a_record_larger_than_a_batch_gets_one_of_its_own() -> None:
     made = accumulator()
     made.append(A, record(), 0)
     appended = made.append(A, record("x" * 1000), 0)
-    assert (appended.is_new, appended.place) == (True, 0)
+    assert (appended.is_new, appended.record_index) == (True, 0)
     assert [drain(made).record_count, drain(made).record_count] == [1, 1]
 
 
@@ -174,11 +174,11 @@ def test_memory_is_reserved_per_record_and_released_with_the_batch() -> None:
     put_batches(made, 1)
     used = record_size(record("x" * 150))
     assert made.used_bytes == used
-    assert made.has_room(1000 - used)
-    assert not made.has_room(1001 - used)
+    assert made.has_capacity(1000 - used)
+    assert not made.has_capacity(1001 - used)
     made.on_acknowledged(drain(made))
     assert made.is_empty
-    assert made.has_room(5000), "alone, a record of any size goes"
+    assert made.has_capacity(5000), "alone, a record of any size goes"
 
 
 def test_a_batch_awaiting_retry_blocks_later_batches() -> None:
@@ -313,7 +313,7 @@ def test_failing_all_batches_empties_the_accumulator() -> None:
     made = accumulator()
     put_batches(made, 3)
     flying = drain(made)
-    assert len(made.give_up_all()) == 3
+    assert len(made.drop_all()) == 3
     assert made.is_empty
     made.on_acknowledged(flying)
     assert not made.on_failed(flying, ErrorCode.NETWORK_EXCEPTION, 0, 0)

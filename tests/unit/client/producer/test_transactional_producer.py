@@ -151,7 +151,7 @@ def test_a_record_that_waited_for_its_topic_never_joins_the_next_transaction() -
         await producer.abort()
         await producer.begin()
         fake.add_topic("late")
-        with pytest.raises(ClientError, match="ended before"):
+        with pytest.raises(ClientError, match="ended while"):
             await waiting
         await producer.send("late", b"w")
         await producer.commit()
@@ -195,7 +195,9 @@ def test_a_timed_out_commit_can_be_retried() -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
         fake.script(END_TXN, Mishap.SILENCE)
-        with pytest.raises(ClientError, match=r"REQUEST_TIMED_OUT t: it is not known yet .* -> call commit\(\) again"):
+        with pytest.raises(
+            ClientError, match=r"REQUEST_TIMED_OUT t: the outcome .* unknown .* -> call commit\(\) again"
+        ):
             await producer.commit(timeout_ms=100)
         with pytest.raises(ClientError, match="INVALID_TXN_STATE"):
             await producer.begin()

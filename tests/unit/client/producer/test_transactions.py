@@ -78,28 +78,28 @@ class Producer:
     def answer(self, request: Any, fault: Fault = Fault.NONE) -> None:
         match fault:
             case Fault.NONE:
-                self.it.on_answer(self.coordinator.answer(request), self.now_ms)
+                self.it.on_response(self.coordinator.answer(request), self.now_ms)
             case Fault.NEVER_ARRIVED:
-                self.it.on_answer(LOST, self.now_ms)
+                self.it.on_response(LOST, self.now_ms)
             case Fault.ANSWER_LOST:
                 self.coordinator.answer(request)
-                self.it.on_answer(LOST, self.now_ms)
+                self.it.on_response(LOST, self.now_ms)
             case Fault.BUSY:
-                self.it.on_answer(refused(request, ErrorCode.CONCURRENT_TRANSACTIONS), self.now_ms)
+                self.it.on_response(refused(request, ErrorCode.CONCURRENT_TRANSACTIONS), self.now_ms)
             case Fault.MOVED:
-                self.it.on_answer(refused(request, ErrorCode.NOT_COORDINATOR), self.now_ms)
+                self.it.on_response(refused(request, ErrorCode.NOT_COORDINATOR), self.now_ms)
             case Fault.LATE:
                 # A late InitProducerId would fence its own producer, as it would fence any other.
                 if not isinstance(request, InitProducerIdRequest):
                     self.late.append(request)
-                self.it.on_answer(LOST, self.now_ms)
+                self.it.on_response(LOST, self.now_ms)
                 return
         while self.late:
             self.coordinator.answer(self.late.popleft())
 
     def begin(self, faults: deque[Fault] | None = None) -> None:
         if self.it.committed and self.it.committed == self.it.number:
-            self.it.on_committed_told(self.it.number)
+            self.it.on_commit_reported(self.it.number)
         for _ in range(5):
             if self.it.begin(self.version):
                 return
@@ -109,7 +109,7 @@ class Producer:
     def write(self, *partitions: TopicPartition) -> None:
         """Send records, and have them acknowledged."""
         for partition in partitions:
-            self.it.enlist(partition)
+            self.it.add_partition(partition)
         self.settle()
         self.deliver(*partitions)
 
@@ -147,7 +147,7 @@ def test_version_1_adds_partitions_and_groups_before_anything_is_sent_for_them()
     """KIP-98."""
     producer = Producer(1)
     producer.begin()
-    producer.it.enlist(A0)
+    producer.it.add_partition(A0)
     assert not producer.it.may_send(A0)
     producer.write(A0, A1)
     producer.send_offsets(orders=7)
@@ -210,7 +210,7 @@ def test_an_empty_transaction_ends_without_a_request(version: int) -> None:
 def test_a_transaction_with_only_unsent_records_aborts_without_a_request(version: int) -> None:
     producer = Producer(version)
     producer.begin()
-    producer.it.enlist(A0)
+    producer.it.add_partition(A0)
     producer.it.abort()
     producer.settle()
     assert producer.it.phase is Phase.IDLE
@@ -227,8 +227,8 @@ def test_a_new_producer_with_the_same_id_fences_the_old_one(version: int) -> Non
     assert [ended.is_committed for ended in old.coordinator.ended] == [False]
     old.it.commit()
     old.settle()
-    assert old.it.fatal is not None
-    assert old.it.fatal.code is ErrorCode.PRODUCER_FENCED
+    assert old.it.fatal_error is not None
+    assert old.it.fatal_error.code is ErrorCode.PRODUCER_FENCED
     for attempt in (old.it.commit, old.it.abort, old.it.check_open, lambda: old.it.begin(version)):
         with pytest.raises(FatalError):
             attempt()
@@ -242,7 +242,7 @@ def test_failed_in_flight_records_force_an_abort_and_an_epoch_bump(version: int)
     producer.write(A0)
     before = producer.it.producer
     producer.it.on_records_failed(failure(ErrorCode.REQUEST_TIMED_OUT, "a/0"), were_sent=True)
-    for attempt in (producer.it.commit, producer.it.check_open, lambda: producer.it.enlist(A1)):
+    for attempt in (producer.it.commit, producer.it.check_open, lambda: producer.it.add_partition(A1)):
         with pytest.raises(AbortableError, match="a/0"):
             attempt()
     assert producer.ask() is None
@@ -294,7 +294,7 @@ def test_a_new_transaction_cannot_begin_until_the_commit_is_reported_to_the_user
     with pytest.raises(ClientError, match=r"commit\(\) again"):
         producer.it.begin(version)
     producer.it.commit()
-    producer.it.on_committed_told(1)
+    producer.it.on_commit_reported(1)
     assert producer.it.begin(version)
 
 
@@ -306,7 +306,7 @@ def test_an_unsent_commit_can_still_be_aborted(version: int) -> None:
     producer.it.commit()
     producer.ask()
     assert not producer.it.can_abort
-    producer.it.on_answer(LOST, producer.now_ms, was_sent=False)
+    producer.it.on_response(LOST, producer.now_ms, was_sent=False)
     producer.it.abort()
     producer.settle()
     assert [ended.is_committed for ended in producer.coordinator.ended] == [False]
@@ -320,7 +320,7 @@ def test_an_error_after_a_lost_commit_response_leaves_the_outcome_unknown(versio
     producer.write(A0)
     producer.it.commit()
     producer.answer(producer.ask(), Fault.ANSWER_LOST)
-    producer.it.on_answer(refused(producer.ask(), code), producer.now_ms)
+    producer.it.on_response(refused(producer.ask(), code), producer.now_ms)
     with pytest.raises(FatalError, match="it may have succeeded"):
         producer.it.commit()
 
@@ -349,7 +349,7 @@ def test_offset_commits_are_retried_only_for_failed_partitions() -> None:
     request = producer.ask()
     answer: Any = refused(request, ErrorCode.NONE)
     answer.topics[1].partitions[0].error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    producer.it.on_answer(answer, producer.now_ms)
+    producer.it.on_response(answer, producer.now_ms)
     assert [topic.name for topic in producer.ask().topics] == ["b"]
 
 
@@ -361,7 +361,7 @@ def test_a_member_that_lost_its_partitions_cannot_commit_their_offsets(code: Err
     producer = Producer(2)
     producer.begin()
     offsets = producer.send_offsets(a=1)
-    producer.it.on_answer(refused(producer.ask(), code), producer.now_ms)
+    producer.it.on_response(refused(producer.ask(), code), producer.now_ms)
     with pytest.raises(AbortableError) as caught:
         producer.it.commit()
     assert caught.value.code is code
@@ -377,7 +377,7 @@ def test_an_expired_producer_gets_a_new_id_without_sending_end_txn(version: int)
     producer = Producer(version)
     producer.begin()
     producer.send_offsets(a=1)
-    producer.it.on_answer(refused(producer.ask(), ErrorCode.INVALID_PRODUCER_ID_MAPPING), producer.now_ms)
+    producer.it.on_response(refused(producer.ask(), ErrorCode.INVALID_PRODUCER_ID_MAPPING), producer.now_ms)
     producer.coordinator.known.clear()
     producer.it.abort()
     producer.settle()
@@ -408,27 +408,27 @@ def test_any_error_at_any_step_leads_to_a_retry_an_abort_or_a_fatal_error(
         strikes = 1
         it = producer.it
         for _ in range(20):
-            if it.fatal is not None or (it.phase is Phase.IDLE and it.number):
+            if it.fatal_error is not None or (it.phase is Phase.IDLE and it.number):
                 break
             if it.phase is Phase.IDLE:
                 it.begin(version)
                 if it.phase is Phase.OPEN:
-                    it.enlist(A0)
+                    it.add_partition(A0)
                     producer.send_offsets(a=1)
-            elif it.phase is Phase.OPEN and it.may_send(A0) and it.broken is None and not it._offsets:
+            elif it.phase is Phase.OPEN and it.may_send(A0) and it.abortable_error is None and not it._offsets:
                 producer.deliver(A0)
                 (it.commit if commits else it.abort)()
-            elif it.broken is not None:
+            elif it.abortable_error is not None:
                 it.abort()
             request = producer.ask()
             if request is None:
                 continue
             if isinstance(request, step) and strikes and code is not ErrorCode.NONE:
                 strikes -= 1
-                it.on_answer(refused(request, code), producer.now_ms)
+                it.on_response(refused(request, code), producer.now_ms)
             else:
                 producer.answer(request)
-        if it.fatal is not None:
+        if it.fatal_error is not None:
             assert not code.retriable, code
             continue
         assert it.phase is Phase.IDLE, code
@@ -463,7 +463,7 @@ def test_the_outcome_reported_to_the_user_matches_the_coordinator(
         producer.begin(due)
         before = len(producer.coordinator.ended)
         for partition in sorted(partitions):
-            producer.it.enlist(partition)
+            producer.it.add_partition(partition)
         if has_offsets:
             producer.send_offsets(a=number)
         producer.settle(due)

@@ -88,14 +88,14 @@ def test_a_wrong_password_is_not_retried_on_other_brokers(mechanism: str) -> Non
         (
             FakeLogins(PASSWORDS, mechanisms=("GSSAPI", "SCRAM-SHA-512")),
             {"sasl.mechanism": "PLAIN", **ALICE},
-            "it does not take PLAIN, only GSSAPI, SCRAM-SHA-512 -> set sasl.mechanism=SCRAM-SHA-512",
+            "the broker does not support PLAIN, only GSSAPI, SCRAM-SHA-512 -> set sasl.mechanism=SCRAM-SHA-512",
         ),
-        (FakeLogins(PASSWORDS, mechanisms=("GSSAPI",)), {"sasl.mechanism": "PLAIN", **ALICE}, "that both know"),
+        (FakeLogins(PASSWORDS, mechanisms=("GSSAPI",)), {"sasl.mechanism": "PLAIN", **ALICE}, "enable a supported"),
         (None, {"sasl.mechanism": "PLAIN", **ALICE}, "this port does not use SASL -> set security.protocol=PLAINTEXT"),
         (
             FakeLogins(PASSWORDS, lie=b"x" * 32),
             {"sasl.mechanism": "SCRAM-SHA-256", **ALICE},
-            "it could not prove that it knows the password",
+            "could not prove that it knows the password",
         ),
         (
             FakeLogins(PASSWORDS),
@@ -117,7 +117,7 @@ def test_an_authentication_failure_is_raised_immediately_with_its_reason(
 
 
 def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
-    with pytest.raises(ClientError, match=r"perhaps it wants a login .* -> set security.protocol=SASL_PLAINTEXT"):
+    with pytest.raises(ClientError, match=r"may require SASL .* -> set security.protocol=SASL_PLAINTEXT"):
         ask(FakeLogins(PASSWORDS), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
 
@@ -132,7 +132,7 @@ def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
         ({"sasl.mechanism": "PLAIN", "sasl.jaas.config": "s3cret"}, "sasl.jaas.config does not begin with the class"),
         ({"sasl.mechanism": "OAUTHBEARER"}, "needs sasl.oauthbearer.token"),
         ({"sasl.mechanism": "PLAIN", **ALICE, "sasl.login.callback.handler.class": "com.example.Own"}, "a Java class"),
-        ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username is a function"),
+        ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username cannot be a function"),
     ],
 )
 def test_incomplete_credentials_are_rejected_by_the_constructor(settings: dict[str, Any], told: str) -> None:
@@ -259,7 +259,7 @@ def test_a_connection_lost_during_reauthentication_fails_like_any_other() -> Non
     async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
         fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
         clock.now += LIFETIME_MS
-        with pytest.raises(ClientError, match=r"Metadata v\d+ has no response") as lost:
+        with pytest.raises(ClientError, match=r"Metadata v\d+ got no response") as lost:
             await connection.call(question("a"))
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
 
@@ -295,7 +295,7 @@ def test_fetching_a_token_is_retried_until_the_session_expires() -> None:
         assert len(fake.asked(SASL_HANDSHAKE)) == 2
         credentials.failures = 1
         clock.now += LIFETIME_MS
-        with pytest.raises(ClientError, match="could not be renewed: no token server") as lost:
+        with pytest.raises(ClientError, match="re-authentication failed: no token server") as lost:
             await connection.call(question("too late"))
         # The error is retriable, because another connection or a later attempt may succeed.
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION

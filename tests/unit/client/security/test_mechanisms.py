@@ -39,10 +39,10 @@ def test_scram_matches_the_rfc_example() -> None:
         (b"m=extension," + FIRST, "not valid SCRAM"),
         (FIRST.replace(b"r=r", b"r=R"), "nonce does not match"),
         (b"r=" + NONCE.encode() + b",s=QQ==,i=4096", "nonce does not match"),
-        (FIRST.replace(b"W22", b"W2"), "its salt cannot be read"),
+        (FIRST.replace(b"W22", b"W2"), "salt is not valid base64"),
         (FIRST.replace(b"W22ZaJ0SNY7soEsUEjb6gQ==", b""), "the broker's salt or iteration count is invalid"),
-        (FIRST.replace(b"4096", b"4095"), "hashed 4095 times"),
-        (FIRST.replace(b"4096", b"1000001"), "hashed 1000001 times"),
+        (FIRST.replace(b"4096", b"4095"), "requested 4095 iterations"),
+        (FIRST.replace(b"4096", b"1000001"), "requested 1000001 iterations"),
         (FIRST.replace(b"4096", b"9" * 5000), "the broker's salt or iteration count is invalid"),
         (FIRST.replace(b"4096", "4096٣".encode()), "the broker's salt or iteration count is invalid"),
     ],
@@ -57,7 +57,7 @@ def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, told: str) 
     [
         (b"v=" + base64.b64encode(b"guessed" * 4 + b"byte"), "could not prove that it knows the password"),
         (b"", "not valid SCRAM"),
-        (b"e=other-error", "it says other-error"),
+        (b"e=other-error", "reported other-error"),
         (b"v=6rri", "could not prove"),
     ],
 )

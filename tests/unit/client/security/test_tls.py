@@ -67,10 +67,10 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
     (
         lambda: server(AUTHORITY.issue("broker", hosts=["kafka.example.com"])),
         BELIEVING,
-        r"its certificate is not for 127\.0\.0\.1 -> use a name that is in the certificate",
+        r"certificate is not for 127\.0\.0\.1 -> use a name that is in the certificate",
     ),
-    (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "its certificate has expired"),
-    (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "its certificate is not valid yet"),
+    (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "certificate has expired"),
+    (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "certificate is not valid yet"),
     (lambda: None, BELIEVING, "this client uses TLS, but the port does not -> set security.protocol"),
 ]
 
@@ -101,7 +101,7 @@ def test_host_name_verification_can_be_disabled() -> None:
             "the broker does not trust this client's certificate",
         ),
         ("TLSV1_ALERT_UNKNOWN_CA", {"ssl.keystore.key": "x"}, "the broker does not trust this client's certificate"),
-        ("TLSV1_ALERT_PROTOCOL_VERSION", {}, "no version of TLS or no cipher in common"),
+        ("TLSV1_ALERT_PROTOCOL_VERSION", {}, "no TLS version or cipher in common"),
         ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
     ],
 )
@@ -113,7 +113,7 @@ def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str
     error.reason = alert
     refused = explain(client_config({"bootstrap.servers": "a:1", **own}), error, Endpoint("a", 1))
     assert (told is None and refused is None) or (told or "") in str(refused)
-    assert str(refused).count("that it trusts") <= 1
+    assert str(refused).count("trusted certificate") <= 1
 
 
 def test_a_silent_close_after_the_handshake_suggests_a_client_certificate() -> None:
@@ -136,7 +136,7 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
         async with Admin(bootstrap_servers=f"127.0.0.1:{listener.sockets[0].getsockname()[1]}") as admin:
             await admin.list_topics()
 
-    with pytest.raises(AuthenticationError, match=r"it speaks TLS on this port.* -> set security.protocol=SSL"):
+    with pytest.raises(AuthenticationError, match=r"the port uses TLS.* -> set security.protocol=SSL"):
         asyncio.run(main())
 
 
@@ -144,9 +144,9 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
     ("settings", "told"),
     [
         ({"ssl.truststore.location": "/no/such"}, "ssl.truststore.location=/no/such cannot be read"),
-        ({"ssl.ca.location": "/no/such", **BELIEVING}, "two trust stores"),
+        ({"ssl.ca.location": "/no/such", **BELIEVING}, "cannot be combined"),
         ({"ssl.keystore.location": "/no/such"}, "ssl.keystore.location=/no/such cannot be read"),
-        ({"ssl.keystore.location": "a", "ssl.key.location": "b"}, "two private keys"),
+        ({"ssl.keystore.location": "a", "ssl.key.location": "b"}, "cannot be combined"),
         ({"ssl.certificate.location": "a"}, "without its private key"),
         ({"ssl.keystore.key": "s3cret"}, "ssl.keystore.key is not PEM"),
         ({"ssl.keystore.key": ALICE.pem("s3cret").decode()}, "is encrypted, and ssl.key.password does not"),

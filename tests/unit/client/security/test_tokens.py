@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from client.config import client_config
 from client.errors import AuthenticationError, ClientError
 from client.security.login import credentials_of
-from client.security.tokens import GivenToken, TokenEndpoint, TokenFile, token_in
+from client.security.tokens import ConfiguredToken, TokenEndpoint, TokenFile, parse_token_response
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
 from tests.unit.client.manual_clocks import HandClock
@@ -112,15 +112,15 @@ def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> No
     [
         (
             (401, {}, b'{"error": "invalid_client", "error_description": "no such client"}'),
-            r"answered 401 X: invalid_client, no such client -> check the client id",
+            r"responded with 401 X: invalid_client, no such client -> check the client id",
             True,
         ),
-        ((400, {}, b"<html>"), r"answered 400 X -> check the client id", True),
-        ((503, {}, b""), "answered 503", False),
-        ((429, {}, b"[]"), "answered 429", False),
+        ((400, {}, b"<html>"), r"responded with 400 X -> check the client id", True),
+        ((503, {}, b""), "responded with 503", False),
+        ((429, {}, b"[]"), "responded with 429", False),
         # Following the redirect would send the secret to another server.
-        ((307, {"Location": "http://127.0.0.1:1/"}, b""), "answered 307", True),
-        ((302, {"Location": "http://127.0.0.1:1/"}, b""), "answered 302", True),
+        ((307, {"Location": "http://127.0.0.1:1/"}, b""), "responded with 307", True),
+        ((302, {"Location": "http://127.0.0.1:1/"}, b""), "responded with 302", True),
         ((200, {}, b"{}"), "without an access_token", True),
         ((200, {}, b'{"access_token": 5}'), "without an access_token", True),
         ((200, {}, b"[" * 100_000), "without an access_token", True),
@@ -154,7 +154,7 @@ VALUES = st.recursive(
 )
 def test_any_response_yields_a_token_with_a_lifetime_or_an_error(answer: bytes) -> None:
     try:
-        token, life_s = token_in(answer, "https://example.com", 1000)
+        token, life_s = parse_token_response(answer, "https://example.com", 1000)
     except AuthenticationError:
         return
     assert token
@@ -204,7 +204,7 @@ class Provider:
 
 @pytest.mark.parametrize("given", ["t0ken", " t0ken\n", lambda: "t0ken", later, lambda: later(), Provider()])
 def test_a_token_can_be_a_string_or_a_sync_or_async_callable(given: Any) -> None:
-    assert asyncio.run(GivenToken(given).token()) == "t0ken"
+    assert asyncio.run(ConfiguredToken(given).token()) == "t0ken"
 
 
 def test_a_blocking_token_provider_does_not_block_the_event_loop() -> None:
@@ -215,7 +215,7 @@ def test_a_blocking_token_provider_does_not_block_the_event_loop() -> None:
             assert may_end.wait(10)
             return "t0ken"
 
-        asking = asyncio.create_task(GivenToken(slow).token())
+        asking = asyncio.create_task(ConfiguredToken(slow).token())
         await asyncio.sleep(0)
         may_end.set()
         assert await asking == "t0ken"
@@ -240,7 +240,7 @@ def failing(error: Exception) -> Callable[[], str]:
 )
 def test_a_failing_token_provider_is_reported(provider: Any, told: str, is_final: bool) -> None:
     with pytest.raises(ClientError, match=told) as refused:
-        asyncio.run(GivenToken(provider).token())
+        asyncio.run(ConfiguredToken(provider).token())
     assert isinstance(refused.value, AuthenticationError) is is_final
 
 

@@ -7,7 +7,7 @@ import stat
 import pytest
 from click.testing import CliRunner
 
-from client.cli.local import temporary_cluster
+from client.cli.local import find_temporary_cluster
 from client.cli.options import read_client_file
 from client.cli.topic.command import topic
 from client.config import client_config
@@ -100,9 +100,9 @@ def test_commands_read_the_client_config_from_the_cluster_directory(lab):
 
 def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path, request):
     folder = lab.directory.rename(tmp_path / "blumfeld-abc")
-    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
+    assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
     lock = node_lock.take(folder / "node-1/data")
     request.addfinalizer(lambda: os.close(lock))
-    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == folder
-    assert temporary_cluster("127.0.0.1:19094", tmp_path, os.getuid()) is None
-    assert temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid() + 1) is None, "it is somebody else's"
+    assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == folder
+    assert find_temporary_cluster("127.0.0.1:19094", tmp_path, os.getuid()) is None
+    assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid() + 1) is None, "it is somebody else's"
