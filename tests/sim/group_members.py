@@ -320,8 +320,8 @@ class Member:
         return low + (high - low) * self._rng.random()
 
     async def _attend(self) -> None:
-        if self._session.crash is not None:
-            raise self._session.crash
+        if self._session.background_error is not None:
+            raise self._session.background_error
         error = self.membership.error
         if error is not None:
             if error.code not in _COMES_AGAIN_AFTER:

@@ -82,7 +82,7 @@ class GroupLife:
     def is_at_rest(self) -> bool:
         """Whether each partition of the subscribed topics is with one member, and nobody expects a change."""
         memberships = [member.membership for member in self._members.values()]
-        if len(memberships) < self.plan.members or not all(each.is_settled for each in memberships):
+        if len(memberships) < self.plan.members or not all(each.is_stable for each in memberships):
             return False
         owned = [partition for each in memberships for partition in sorted(each.owned)]
         return len(owned) == len(set(owned)) and set(owned) >= self._needed()
@@ -94,7 +94,7 @@ class GroupLife:
     def __str__(self) -> str:
         members = ", ".join(
             f"{member.process} {member.membership.identity.generation} "
-            f"{'settled' if member.membership.is_settled else 'unsettled'} {sorted(map(str, member.membership.owned))}"
+            f"{'settled' if member.membership.is_stable else 'unsettled'} {sorted(map(str, member.membership.owned))}"
             for member in self._members.values()
         )
         return f"{self.plan.group_id} of {len(self._needed())} partitions: {members}"

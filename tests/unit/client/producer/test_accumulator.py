@@ -14,8 +14,8 @@ PRODUCER = ProducerId(7, 0)
 LARGE = 1 << 20
 
 
-def accumulator(*, idempotent: bool = True, is_known: bool = True, **changes: int) -> Accumulator:
-    """Return an accumulator. With `is_known`, both partition leaders have already acknowledged a batch from the
+def accumulator(*, idempotent: bool = True, has_acked_batch: bool = True, **changes: int) -> Accumulator:
+    """Return an accumulator. With `has_acked_batch`, both partition leaders have already acknowledged a batch from the
     producer.
     """
     settings = {
@@ -29,7 +29,7 @@ def accumulator(*, idempotent: bool = True, is_known: bool = True, **changes: in
     made = Accumulator(AccumulatorSettings(compression=CompressionType.NONE, idempotent=idempotent, **settings))
     if idempotent:
         made.set_producer_id(PRODUCER)
-    if idempotent and is_known:
+    if idempotent and has_acked_batch:
         for partition in (A, B):
             state = made._partitions[partition] = _Partition()
             state.producer, state.has_acked_batch = PRODUCER, True
@@ -82,7 +82,7 @@ def test_a_full_batch_does_not_linger() -> None:
     assert made.ready(0) == [A]
 
 
-@pytest.mark.parametrize("reason", ["flushes", "is_starved"])
+@pytest.mark.parametrize("reason", ["flushes", "has_buffer_waiters"])
 def test_batches_do_not_linger_during_a_flush_or_when_memory_is_exhausted(reason: str) -> None:
     made = accumulator()
     made.append(A, record(), 0)
@@ -151,7 +151,7 @@ def test_only_one_batch_is_in_flight_until_the_leader_knows_the_producer() -> No
     """A leader accepts any initial sequence number. If the second batch were written first, the first would be rejected
     forever.
     """
-    made = accumulator(is_known=False)
+    made = accumulator(has_acked_batch=False)
     put_batches(made, 3)
     first = drain(made)
     assert made.ready(0) == []
