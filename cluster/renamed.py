@@ -235,7 +235,7 @@ def _instance_attribute(name: str) -> property:
 def _honor_overrides(base: Any, names: dict[str, str]) -> None:
     """Make a subclass that overrides a method under its former name override the current name too."""
 
-    def init_subclass(subclass: Any, **kwargs: Any) -> None:
+    def init_subclass(subclass: Any, /, **kwargs: Any) -> None:
         super(base, subclass).__init_subclass__(**kwargs)
         for former, current in names.items():
             if former in vars(subclass) and current not in vars(subclass):
