@@ -15,6 +15,7 @@ from client.network.connection import Connection
 from client.network.retry import TRANSIENT, Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.wire.messages import list_offsets as wire
 from cluster.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsPartitionResponse,
@@ -23,14 +24,14 @@ from cluster.wire.messages.list_offsets import (
 )
 
 #: Special timestamps for the end of the log, its start, and the record with the largest timestamp.
-LATEST: Final = -1
-EARLIEST: Final = -2
-MAX_TIMESTAMP: Final = -3
+LATEST: Final = wire.LATEST
+EARLIEST: Final = wire.EARLIEST
+MAX_TIMESTAMP: Final = wire.MAX_TIMESTAMP
 #: Stands for auto.offset.reset=by_duration. It is replaced by a real timestamp before the request is sent.
 BY_DURATION: Final = -1000
 
-READ_UNCOMMITTED: Final = 0
-READ_COMMITTED: Final = 1
+READ_UNCOMMITTED: Final = wire.READ_UNCOMMITTED
+READ_COMMITTED: Final = wire.READ_COMMITTED
 
 #: The errors to retry. An unknown topic name fails immediately.
 _RETRIABLE: Final = TRANSIENT | {ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INCONSISTENT_TOPIC_ID}

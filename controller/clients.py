@@ -6,6 +6,7 @@ these *settled* commands are dropped, and a settled command that arrives late is
 dissertation, section 6.3.
 """
 
+from cluster.eviction import evict_oldest
 from cluster.ids import Uuid
 from cluster.metadata.commands import CLIENT_WINDOW
 from cluster.metadata.snapshot import ClientSnapshot, SettledResult
@@ -50,7 +51,7 @@ class ClientTable:
             state.settled_below = floor
             state.results = {number: result for number, result in state.results.items() if number >= floor}
         if len(self._clients) > CLIENTS_MAX:
-            del self._clients[next(iter(self._clients))]
+            evict_oldest(self._clients)
 
     def store(self, client: Uuid, sequence: int, result: bytes) -> None:
         """Cache the result of a command. `touch` must have been called for it."""

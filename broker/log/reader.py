@@ -16,6 +16,7 @@ from broker.log.scan import LogCorrupt
 from broker.log.segment import Segment
 from broker.log.segments import SegmentList
 from broker.log.tail import BatchTail
+from cluster.eviction import evict_oldest
 from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_OVERHEAD, MAGIC
 from cluster.seams import Buffer, Payload
 
@@ -256,7 +257,7 @@ class LogReader:
     def _add_hint(self, offset: int, segment: Segment, position: int) -> None:
         """Remember the position of `offset`, where the next read is likely to start."""
         if len(self._hints) >= HINTS_MAX:
-            del self._hints[next(iter(self._hints))]
+            evict_oldest(self._hints)
         self._hints[offset] = (segment, position)
 
     @staticmethod

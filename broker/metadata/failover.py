@@ -9,8 +9,10 @@
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
+from broker.metadata.cluster_view import Images
+from cluster.eviction import evict_oldest
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
 
@@ -29,13 +31,6 @@ DELAY_INTERVAL_MS: Final = 1000
 CLIENTS_MAX: Final = 10_000
 #: How long a fenced broker stays in the list of brokers.
 LISTED_MS: Final = 10_000
-
-
-class Images(Protocol):
-    """Provides the newest metadata image."""
-
-    @property
-    def image(self) -> MetadataImage: ...
 
 
 class _ClientState(NamedTuple):
@@ -107,7 +102,7 @@ class FailoverTracker:
             # Delay a second concurrent request too, or it could name the dead leader after the new one.
             return now_ms - waited_ms < DETECTION_MS
         if len(self._clients) >= CLIENTS_MAX and client not in self._clients:
-            del self._clients[next(iter(self._clients))]
+            evict_oldest(self._clients)
         self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - DELAY_INTERVAL_MS, first_ms)
         return is_same
 

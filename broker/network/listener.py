@@ -117,9 +117,9 @@ class Connections:
     def _try_admit(self, client: str, source: ConnectionSource) -> bool:
         """Count one more client against the limits. Returns False if one of them is reached."""
         now_ms = self._clock.now_ms()
-        rejection_reason = self._connection_quotas.rejection_reason(source, now_ms)
-        if rejection_reason:
-            self.complain(f"{client}: connection rejected: {rejection_reason}")
+        reason = self._connection_quotas.rejection_reason(source, now_ms)
+        if reason:
+            self.complain(f"{client}: connection rejected: {reason}")
             return False
         self._connection_quotas.add(source, now_ms)
         return True

@@ -3,11 +3,12 @@
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
+from broker.metadata.cluster_view import Images
 from broker.network.connection import ConnectionLimits
 from broker.network.sasl_session import SaslAuthenticator
 from broker.security.login import Exchange
 from broker.security.login_backoff import LoginBackoff
-from broker.security.mechanisms import Images, MetadataCredentials, build_mechanisms
+from broker.security.mechanisms import MetadataCredentials, build_mechanisms
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
 from cluster.config.sasl import TokenSettings

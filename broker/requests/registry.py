@@ -56,7 +56,7 @@ _SERVED_BY_METHOD: Final[dict[Callable[..., object], ServedApi]] = {}
 
 
 def serves(api: Api, versions: str, *, advertised_from: int | None = None) -> Callable[[MethodT], MethodT]:
-    """Mark a method `(request, context) -> Answer` as the handler of `api` in `versions`, such as "3-11"."""
+    """Mark a method `(request, context)` as the handler of `api` in `versions`, such as "3-11"."""
     served = parse_versions(versions)
     assert served[0] in api.versions, f"{api.name} has no codec for version {served[0]}"
     assert served[-1] in api.versions, f"{api.name} has no codec for version {served[-1]}"

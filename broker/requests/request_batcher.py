@@ -12,7 +12,10 @@ ItemT = TypeVar("ItemT")
 
 
 class RequestBatcher(Generic[ItemT]):
-    """`send` is called with a broker id and its pending items. `name`, followed by the id, names the task."""
+    """Sends queued items to each broker, one request at a time.
+
+    `send` is called with a broker id and its pending items. `name`, followed by the id, names the task.
+    """
 
     def __init__(self, *, spawner: Spawner, name: str, send: Callable[[int, list[ItemT]], Awaitable[None]]) -> None:
         self._spawner = spawner

@@ -63,7 +63,7 @@ class Exchange(Protocol):
     """The server's side of one login with one mechanism."""
 
     def on_token(self, token: bytes, wall_ms: int) -> Challenge | Authenticated | LoginFailure | Undecided:
-        """Process the client's next token. It is not called again after returning Proven or Refused."""
+        """Process the client's next token. The exchange ends with Authenticated or LoginFailure."""
         ...
 
 

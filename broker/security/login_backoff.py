@@ -9,6 +9,8 @@ rejected.
 import ipaddress
 from typing import Final
 
+from cluster.eviction import evict_oldest
+
 #: The failures of an address, in quick succession, that cause no delay.
 FREE_FAILURES: Final = 20
 #: The longest delay, as a multiple of `interval_ms`.
@@ -44,7 +46,7 @@ class LoginBackoff:
         key = _address_key(host)
         until_ms = max(self._until_ms.pop(key, 0), now_ms) + self._interval_ms
         if len(self._until_ms) >= ADDRESSES_MAX:
-            del self._until_ms[next(iter(self._until_ms))]
+            evict_oldest(self._until_ms)
         # Cap the penalty, so that it ends soon after the failures stop.
         self._until_ms[key] = min(until_ms, now_ms + 2 * (FREE_FAILURES + DELAY_INTERVALS_MAX) * self._interval_ms)
 

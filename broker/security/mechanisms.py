@@ -2,22 +2,16 @@
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import Protocol
 
+from broker.metadata.cluster_view import Images
 from broker.security.login import Exchange, Mechanism
 from broker.security.plain import PlainExchange
 from broker.security.scram import CredentialParams, Credentials, ScramExchange
 from cluster.config.sasl import PLAIN, MechanismSettings, SaslSettings, TokenSettings
 from cluster.ids import Uuid
-from cluster.metadata.image import MetadataImage
 from cluster.security.scram import ScramCredential, ScramMechanism
 
 _SCRAM = {mechanism.sasl_name: mechanism for mechanism in ScramMechanism}
-
-
-class Images(Protocol):
-    @property
-    def image(self) -> MetadataImage: ...
 
 
 class MetadataCredentials:

@@ -35,7 +35,7 @@ class UnknownKey(InvalidToken):
 
 class TokenValidator(Protocol):
     def validate(self, token: str, wall_ms: int) -> Authenticated:
-        """Validate a token, and return its user and expiry. Raises TokenRefused."""
+        """Validate a token, and return its user and expiry. Raises InvalidToken."""
         ...
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from typing import assert_never
 
+from cluster.eviction import evict_oldest
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.features import TRANSACTION_VERSION
 from cluster.metadata.records import (
@@ -310,9 +311,9 @@ class _Builder:
         self._removed[topic.name] = highest + 1
         self._removed_ids[topic.topic_id] = None
         while len(self._removed) > REMOVED_TOPICS_MAX:
-            del self._removed[next(iter(self._removed))]
+            evict_oldest(self._removed)
         while len(self._removed_ids) > REMOVED_TOPIC_IDS_MAX:
-            del self._removed_ids[next(iter(self._removed_ids))]
+            evict_oldest(self._removed_ids)
 
     def _apply_register(self, record: RegisterBrokerRecord) -> None:
         brokers = self._writable_brokers()

@@ -57,7 +57,7 @@ class DiskSpace(Protocol):
 
 
 class LogDirsApi:
-    """`log_dir` is the path of the log directory, as shown to clients."""
+    """Handles the log directory APIs. `log_dir` is the path of the log directory, as shown to clients."""
 
     def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace) -> None:
         self._log_dir = log_dir

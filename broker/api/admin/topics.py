@@ -65,7 +65,10 @@ TopicNameOrId = tuple[str | None, Uuid]
 
 
 class TopicsApi:
-    """`deletion_enabled` is delete.topic.enable, `default_partitions` num.partitions."""
+    """Handles CreateTopics, DeleteTopics and CreatePartitions.
+
+    `deletion_enabled` is delete.topic.enable, `default_partitions` num.partitions.
+    """
 
     def __init__(
         self,

@@ -31,7 +31,10 @@ _TOPICS: Final[Mapping[int, str]] = {KeyType.GROUP: CONSUMER_OFFSETS, KeyType.TR
 
 
 class CoordinatorsApi:
-    """`create` maps each internal topic to a function that returns when its creation has succeeded or failed."""
+    """Handles FindCoordinator.
+
+    `create` maps each internal topic to a function that returns when its creation has succeeded or failed.
+    """
 
     def __init__(self, *, images: Images, create: Mapping[str, Callable[[], Awaitable[None]]]) -> None:
         self._images = images

@@ -51,7 +51,7 @@ CacheKey = tuple[int, str, bool, bool, tuple[TopicNameOrId, ...] | None, tuple[i
 
 
 class MetadataApi:
-    """`creator` is None when auto.create.topics.enable is false."""
+    """Handles Metadata. `creator` is None when auto.create.topics.enable is false."""
 
     def __init__(
         self,

@@ -29,7 +29,7 @@ from cluster.wire.messages.topic_partitions import (
 
 
 class TopicPartitionsApi:
-    """`partitions_max` limits the page size, whatever the client requests."""
+    """Handles DescribeTopicPartitions. `partitions_max` limits the page size, whatever the client requests."""
 
     def __init__(self, *, images: Images, partitions_max: int) -> None:
         assert partitions_max > 0

@@ -45,6 +45,7 @@ from cluster.wire.messages.fetch import (
     NodeEndpoint,
     PartitionData,
 )
+from cluster.wire.messages.list_offsets import READ_COMMITTED
 
 #: The upper limit for a request's `max_wait_ms`.
 WAIT_MS_MAX: Final = 300_000
@@ -52,7 +53,6 @@ WAIT_MS_MAX: Final = 300_000
 UNSENT_BYTES_MAX: Final = 256 * 1024 * 1024
 SMALL_RESPONSE_BYTES: Final = 1024 * 1024
 
-_READ_COMMITTED: Final = 1
 _FIRST_VERSION_WITH_ZSTD: Final = 10
 _FIRST_VERSION_FROM_FOLLOWERS: Final = 11
 _FIRST_VERSION_BY_ID: Final = 13
@@ -75,7 +75,7 @@ class Replicas(Protocol):
 
 
 class FetchApi:
-    """`max_bytes` is fetch.max.bytes, which limits a response whatever the client requests.
+    """Handles Fetch. `max_bytes` is fetch.max.bytes, which limits a response whatever the client requests.
 
     `unsent_bytes` returns the bytes buffered for clients that read slowly. With `rack_aware`, consumers are redirected
     to a follower in their rack.
@@ -245,7 +245,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._api = api
         self._context = context
         self._rack = request.rack_id if context.api_version >= _FIRST_VERSION_FROM_FOLLOWERS else ""
-        self._read_committed = request.isolation_level == _READ_COMMITTED
+        self._read_committed = request.isolation_level == READ_COMMITTED
         #: Bytes that may still be read. It is negative after an oversized first batch.
         self._bytes_left = min(max(request.max_bytes, 0), max_bytes)
         self._min_bytes = min(request.min_bytes, self._bytes_left)

@@ -23,8 +23,15 @@ from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.list_offsets import (
+    EARLIEST,
+    EARLIEST_LOCAL,
+    EARLIEST_PENDING_UPLOAD,
+    LATEST,
+    LATEST_TIERED,
     LIST_OFFSETS,
+    MAX_TIMESTAMP,
     OFFSET_FOR_LEADER_EPOCH,
+    READ_COMMITTED,
     EpochEndOffset,
     ListOffsetsPartition,
     ListOffsetsPartitionResponse,
@@ -37,13 +44,6 @@ from cluster.wire.messages.list_offsets import (
     OffsetForLeaderTopicResult,
 )
 
-LATEST: Final = -1
-EARLIEST: Final = -2
-MAX_TIMESTAMP: Final = -3
-EARLIEST_LOCAL: Final = -4
-LATEST_TIERED: Final = -5
-EARLIEST_PENDING_UPLOAD: Final = -6
-
 #: The first version that supports each special timestamp.
 _FIRST_VERSION_BY_TIMESTAMP: Final = {
     LATEST: 1,
@@ -54,7 +54,6 @@ _FIRST_VERSION_BY_TIMESTAMP: Final = {
     EARLIEST_PENDING_UPLOAD: 11,
 }
 _FIRST_VERSION_WITH_NOT_AVAILABLE: Final = 5
-_READ_COMMITTED: Final = 1
 _NOT_FOUND: Final = TimestampOffset(-1)
 
 
@@ -74,7 +73,7 @@ class OffsetsApi:
 
     @serves(LIST_OFFSETS, "1-11")
     def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> ListOffsetsResponse:
-        read_committed = request.isolation_level == _READ_COMMITTED
+        read_committed = request.isolation_level == READ_COMMITTED
         counts = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
         return ListOffsetsResponse(
             topics=[

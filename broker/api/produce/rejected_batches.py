@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from broker.log.producer_state import SEQUENCE_MASK, WINDOW
 from cluster.errors import ErrorCode, KafkaError
+from cluster.eviction import evict_oldest
 from cluster.ids import Uuid
 from cluster.records.batch import BatchHeader
 
@@ -71,7 +72,7 @@ class RejectedBatches:
         self._first.pop(key, None)
         if code in _RETRIED_ERRORS:
             if len(self._first) >= ENTRIES_MAX:
-                del self._first[next(iter(self._first))]
+                evict_oldest(self._first)
             self._first[key] = _RejectedBatch(header.producer_epoch, header.base_sequence, code)
 
     def check(self, key: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:

@@ -49,7 +49,7 @@ _TIMEOUT_MS: Final = 30_000
 
 
 class AclsApi:
-    """`enabled` says whether an authorizer is configured."""
+    """Handles the ACL APIs. `enabled` says whether an authorizer is configured."""
 
     def __init__(self, *, controller: Controller, enabled: bool) -> None:
         self._controller = controller

@@ -75,7 +75,10 @@ class Transactions(Protocol):
 
 
 class TransactionsApi:
-    """`create_offsets_topic` returns when the creation of `__consumer_offsets` has succeeded or failed."""
+    """Handles requests to the transaction coordinator.
+
+    `create_offsets_topic` returns when the creation of `__consumer_offsets` has succeeded or failed.
+    """
 
     def __init__(
         self,

@@ -9,11 +9,11 @@ from typing import Final, cast
 
 from broker.coordinator.effects import Effects, Now, Record, size_bytes
 from broker.coordinator.groups.classic.group import ClassicGroup
+from broker.coordinator.groups.classic.lifecycle import CONSUMER_PROTOCOL
 from broker.coordinator.groups.classic.members import Member
 from broker.coordinator.groups.classic.records import group_record, group_tombstone
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of, union, without
 from broker.coordinator.groups.consumer.classic_members import (
-    CONSUMER_PROTOCOL,
     assignment_bytes,
     owned_partitions,
     read_subscription,

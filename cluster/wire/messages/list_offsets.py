@@ -5,11 +5,25 @@ Source: KIP-79 (by timestamp), KIP-207 (after an election), KIP-320 (leader epoc
 
 from __future__ import annotations
 
+from typing import Final
+
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
 #: v2 isolation_level (KIP-98), v4 leader epochs (KIP-320), v5 OFFSET_NOT_AVAILABLE (KIP-207), v6 flexible, v7 timestamp
 #: -3 (KIP-734), v8 -4 (KIP-405), v9 -5 (KIP-1005), v10 timeout_ms (KIP-1075), v11 -6 (KIP-1023).
 LIST_OFFSETS = Api(2, "ListOffsets", versions="1-11", flexible="6+")
+
+#: Special timestamps, which select a position in the log rather than a time.
+LATEST: Final = -1
+EARLIEST: Final = -2
+MAX_TIMESTAMP: Final = -3
+EARLIEST_LOCAL: Final = -4
+LATEST_TIERED: Final = -5
+EARLIEST_PENDING_UPLOAD: Final = -6
+
+#: The isolation levels of ListOffsets and Fetch.
+READ_UNCOMMITTED: Final = 0
+READ_COMMITTED: Final = 1
 
 
 class ListOffsetsRequest(Request["ListOffsetsResponse"], api=LIST_OFFSETS):

@@ -11,6 +11,7 @@ from typing import Final
 
 from broker.coordinator.effects import Caller, Effects, Now, Reply, Waiter, size_bytes
 from broker.coordinator.groups.classic.conversions import reason_suffix, rebalance_timeout_ms_of
+from broker.coordinator.groups.classic.lifecycle import CONSUMER_PROTOCOL
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of
 from broker.coordinator.groups.consumer.rebalance import Rebalance
 from broker.coordinator.groups.consumer.reconciliation import MemberState
@@ -45,8 +46,6 @@ from cluster.wire.messages.internal_records import (
 )
 from cluster.wire.primitives import DecodeError
 
-#: The protocol type of consumers.
-CONSUMER_PROTOCOL: Final = "consumer"
 #: From this version of JoinGroup on, a member without an id is assigned one and must rejoin with it (KIP-394).
 _FIRST_VERSION_REQUIRING_MEMBER_ID: Final = 4
 #: From this version of LeaveGroup many members may leave at once (KIP-345).
