@@ -320,8 +320,8 @@ def _describe_entry(entry: ConfigEntry, *, synonyms: bool, documentation: bool) 
 
 
 def _operations_known(resource: IncrementalAlterConfigsResource) -> bool:
-    known = frozenset(ConfigOperation)
-    return all(config.config_operation in known for config in resource.configs)
+    operations = frozenset(ConfigOperation)
+    return all(config.config_operation in operations for config in resource.configs)
 
 
 def _resource_key(resource: AlterConfigsResource | IncrementalAlterConfigsResource) -> tuple[int, str]:

@@ -39,11 +39,11 @@ class ApiVersionsApi:
         self._images = images
         #: The image that the cached responses were built from. They stay valid until a feature level changes.
         self._image = MetadataImage(offset=0) if images is None else images.image
-        own = [served.advertised for _, served in served_apis(ApiVersionsApi)]
-        self._api_keys = [_api_version(item) for item in sorted([*others, *own])]
+        own_versions = [served.advertised for _, served in served_apis(ApiVersionsApi)]
+        self._api_keys = [_api_version(item) for item in sorted([*others, *own_versions])]
         self._responses: dict[int, Encoded] = {}
         unsupported = ApiVersionsResponse(
-            error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_api_version(item) for item in own]
+            error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_api_version(item) for item in own_versions]
         )
         self.unsupported_version = encoded(unsupported, 0)
 

@@ -24,13 +24,13 @@ def nearest_replica(
         return None
     best: tuple[int, int, int] | None = None
     for broker_id, progress in role.followers.items():
-        if _serves(image, broker_id, progress, rack, listener) and progress.end_offset >= offset:
+        if _is_eligible(image, broker_id, progress, rack, listener) and progress.end_offset >= offset:
             candidate = (progress.end_offset, progress.caught_up_ms, -broker_id)
             best = candidate if best is None else max(best, candidate)
     return None if best is None else -best[2]
 
 
-def _serves(image: MetadataImage, broker_id: int, progress: FollowerProgress, rack: str, listener: str) -> bool:
+def _is_eligible(image: MetadataImage, broker_id: int, progress: FollowerProgress, rack: str, listener: str) -> bool:
     broker = image.brokers.get(broker_id)
     return (
         broker is not None

@@ -154,18 +154,18 @@ def partitions(
 ) -> HandlerResult[Any]:
     """Filter the topics of a page. The cursor may point to a topic that the client may no longer describe."""
     subject, cursor = access.subject(context), request.cursor
-    named = {item.name for item in request.topics}
-    if cursor is not None and (cursor.partition_index < 0 or (named and cursor.topic_name not in named)):
+    requested = {item.name for item in request.topics}
+    if cursor is not None and (cursor.partition_index < 0 or (requested and cursor.topic_name not in requested)):
         # The handler rejects this cursor as invalid.
         return handle(request, context)
     denied: list[DescribeTopicPartitionsResponseTopic] = []
-    if named:
-        hidden = access.hidden_topics(context, named)
+    if requested:
+        hidden = access.hidden_topics(context, requested)
         denied = [
             DescribeTopicPartitionsResponseTopic(name=name, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
             for name in sorted(hidden)
         ]
-        names = sorted(named - hidden)
+        names = sorted(requested - hidden)
     else:
         names = sorted(_visible_topics(access, subject))
     if cursor is not None:

@@ -152,8 +152,8 @@ class GroupShard:
             group = self._groups[group_id] = ClassicGroup(group_id, self._context)
             group.replay(decode_versioned(GroupMetadataValue, value))
             return
-        known = self._groups.get(group_id)
-        if known is not None and not isinstance(known, ConsumerGroup):
+        existing = self._groups.get(group_id)
+        if existing is not None and not isinstance(existing, ConsumerGroup):
             self._replay_group_tombstone(group_id)
 
     def _replay_consumer(self, key: GroupKey, value: bytes | None) -> None:
@@ -228,8 +228,8 @@ class GroupShard:
         deadline = group.next_deadline_ms
         if deadline is None:
             return
-        known = self._due.get(group.group_id)
-        if known is None or deadline < known:
+        existing = self._due.get(group.group_id)
+        if existing is None or deadline < existing:
             self._due[group.group_id] = deadline
             heapq.heappush(self._timers, (deadline, group.group_id))
             if len(self._timers) > 2 * len(self._due) + 64:
@@ -472,15 +472,15 @@ class GroupShard:
     def _check_offset_limit(self, refs: Iterable[OffsetRef]) -> None:
         """Enforce the limit on stored offsets. Existing offsets can always be overwritten."""
         offsets_max = self._context.config.offsets_max
-        held = self._offsets.count + self._offsets.pending_count
-        count = held + sum(self._offsets.get(ref) is None for ref in refs)
-        if count > max(offsets_max, held):
+        stored = self._offsets.count + self._offsets.pending_count
+        count = stored + sum(self._offsets.get(ref) is None for ref in refs)
+        if count > max(offsets_max, stored):
             raise KafkaError(ErrorCode.POLICY_VIOLATION, f"the limit of {offsets_max} committed offsets is reached")
 
     def _check_partition(self, topic: str, partition: int) -> ErrorCode:
         found = self._context.image.topic(topic)
-        known = found is not None and 0 <= partition < len(found.partitions)
-        return ErrorCode.NONE if known else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        existing = found is not None and 0 <= partition < len(found.partitions)
+        return ErrorCode.NONE if existing else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
     def _name_of(self, topic_id: Uuid) -> str | None:
         topic = self._context.image.topics.get(topic_id)

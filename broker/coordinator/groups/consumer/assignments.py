@@ -35,8 +35,8 @@ def without(one: Assignment, other: Assignment) -> Assignment:
         if taken is None:
             rest[topic_id] = partitions
         elif taken != partitions:
-            gone = set(taken)
-            kept = tuple(partition for partition in partitions if partition not in gone)
+            excluded = set(taken)
+            kept = tuple(partition for partition in partitions if partition not in excluded)
             if kept:
                 rest[topic_id] = kept
     return rest

@@ -125,9 +125,9 @@ def _transition(
     )
 
 
-def assignment_epochs_of(held: Assignment, epoch: int, known: AssignmentEpochs) -> AssignmentEpochs:
-    """Return the assignment epoch of each partition in `held`: the one in `known`, or else `epoch`."""
+def assignment_epochs_of(held: Assignment, epoch: int, previous: AssignmentEpochs) -> AssignmentEpochs:
+    """Return the assignment epoch of each partition in `held`: the one in `previous`, or else `epoch`."""
     return {
-        topic_id: {partition: known.get(topic_id, {}).get(partition, epoch) for partition in partitions}
+        topic_id: {partition: previous.get(topic_id, {}).get(partition, epoch) for partition in partitions}
         for topic_id, partitions in held.items()
     }
