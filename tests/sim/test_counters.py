@@ -15,7 +15,7 @@ SHORT_LIVED = {
     "_missing",
     "_size",
     "_bytes_left",
-    "_refused_requests",
+    "_unmerged_requests",
     "_quick_passes_left",
 }
 
