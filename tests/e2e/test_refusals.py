@@ -449,7 +449,7 @@ def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(
     foreign = "blumfeld.cluster.id=dTnI5FrrTwKOfnQCSas76g"
     refused(serve("node.id=1", foreign, *where), "cluster wMBf8xL2QJ-q1lqGPcNkVA", "dTnI5FrrTwKOfnQCSas76g")
     (tmp_path / "meta.properties").write_text("nonsense")
-    refused(serve("node.id=1", *where), "meta.properties cannot be read", "put the file right")
+    refused(serve("node.id=1", *where), "meta.properties cannot be read", "repair the file")
     assert not (tmp_path / "__cluster_metadata").exists()
 
 
