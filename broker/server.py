@@ -41,7 +41,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.seams import Clock, Disk, Net, Rng, Spawner
-from cluster.storage import ROOM_BYTES
+from cluster.storage import FREE_BYTES_MIN
 
 log = logging.getLogger(__name__)
 
@@ -389,7 +389,7 @@ class BrokerServer:
         assert link is not None, "storage errors occur only after _assemble"
         assert replicas is not None
         while not await link.shut_down(FULL_DISK_SHUTDOWN_MS) or any(replicas.leaders()):
-            if self._disk.has_room(ROOM_BYTES):
+            if self._disk.has_capacity(FREE_BYTES_MIN):
                 break
             await self._clock.sleep_ms(FULL_DISK_RETRY_MS)
         self._await_room("the disk of the log directory is full: free some space, and this broker restarts")

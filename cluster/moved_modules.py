@@ -77,16 +77,16 @@ PACKAGE_PREFIX: Final = __name__.removesuffix("cluster.moved_modules")
 
 
 def install() -> None:
-    """Let `import` find the former names. The packages that have some call this."""
+    """Let `import` find the former names. Each package with moved modules calls this."""
     if _FINDER not in sys.meta_path:
         sys.meta_path.append(_FINDER)
 
 
 def former_attributes(package: str) -> Callable[[str], Any]:
-    """A module `__getattr__` for a package that has taken the name of one of its modules."""
+    """Return a module `__getattr__` for a package that replaced a module of the same name."""
 
     def attribute(name: str) -> Any:
-        # `from package import submodule` asks here first, and must not import anything else.
+        # `from package import submodule` calls this first, so do not import the moved module for it.
         if (name.startswith("__") and name != "__all__") or find_spec(f"{package}.{name}") is not None:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         module = import_module(_new_name(package))
@@ -102,7 +102,7 @@ def _new_name(former: str) -> str:
 
 
 class _Finder:
-    """The finder and loader of the former names. Python asks it after all others."""
+    """The finder and loader of the former names. Python tries it after all other finders."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name.startswith(PACKAGE_PREFIX) and name.removeprefix(PACKAGE_PREFIX) in MOVED:
@@ -116,7 +116,7 @@ class _Finder:
         sys.modules[module.__name__] = import_module(_new_name(module.__name__))
 
     def get_code(self, name: str) -> CodeType | None:
-        """For `python -m`."""
+        """Return the code of the moved module, which `python -m` needs."""
         spec = find_spec(_new_name(name))
         assert spec is not None, "every new name exists"
         code: CodeType | None = getattr(spec.loader, "get_code")(spec.name)  # noqa: B009

@@ -48,14 +48,14 @@ def majority(voters: int) -> int:
     return voters // 2 + 1
 
 
-def describe_outage(voters: Mapping[int, Endpoint], unreached: Mapping[int, str], lasts_ms: int) -> str:
+def describe_outage(voters: Mapping[int, Endpoint], unreached: Mapping[int, str], duration_ms: int) -> str:
     """Return the text of the warning. `unreached` maps each unreachable controller to the reason."""
     reached = [f"{voter}@{endpoint}" for voter, endpoint in voters.items() if voter not in unreached]
     needed = majority(len(voters))
     prefix = NO_MAJORITY if len(reached) < needed else NO_LEADER
     missing = [f"{voter}@{voters[voter]} ({_reason(reason, voters[voter])})" for voter, reason in unreached.items()]
     return (
-        f"{prefix} {lasts_ms // 1000} s: {needed} of {len(voters)} must run and reach each other; "
+        f"{prefix} {duration_ms // 1000} s: {needed} of {len(voters)} must run and reach each other; "
         f"from here {', '.join(reached) or 'none'} can be reached" + (f", not {', '.join(missing)}" if missing else "")
     )
 

@@ -7,10 +7,10 @@ from typing import Final
 from cluster.seams import Clock
 
 #: At most COMPLAINTS_MAX lines are logged in any window of COMPLAINT_SPAN_MS. Further lines are only counted.
-COMPLAINTS_MAX: Final = 10
-COMPLAINT_SPAN_MS: Final = 10_000
+WARNINGS_MAX: Final = 10
+WARNING_WINDOW_MS: Final = 10_000
 #: Maximum length of a line, which may contain text that the peer sent.
-COMPLAINT_CHARS_MAX: Final = 400
+WARNING_CHARS_MAX: Final = 400
 
 
 class RateLimitedLog:
@@ -22,17 +22,17 @@ class RateLimitedLog:
         self._logged_ms: deque[int] = deque()
         self._dropped = 0
 
-    def complain(self, text: str) -> None:
+    def warn(self, text: str) -> None:
         """Log `text` as one printable line, unless the rate limit has been reached."""
         now_ms = self._clock.now_ms()
         logged = self._logged_ms
-        while logged and logged[0] <= now_ms - COMPLAINT_SPAN_MS:
+        while logged and logged[0] <= now_ms - WARNING_WINDOW_MS:
             logged.popleft()
-        if len(logged) >= COMPLAINTS_MAX:
+        if len(logged) >= WARNINGS_MAX:
             self._dropped += 1
             return
         logged.append(now_ms)
-        more = f" ({self._dropped} lines like this were left out)" if self._dropped else ""
+        more = f" ({self._dropped} similar lines were suppressed)" if self._dropped else ""
         self._dropped = 0
-        shown = "".join(char if char.isprintable() else "?" for char in text[:COMPLAINT_CHARS_MAX])
+        shown = "".join(char if char.isprintable() else "?" for char in text[:WARNING_CHARS_MAX])
         self._log.warning("%s%s", shown, more)

@@ -14,15 +14,15 @@ ResultT = TypeVar("ResultT")
 
 
 class SingleFlight(Generic[ResultT]):
-    """Runs `work` as a task named `name`. Callers get `otherwise` if the task is cancelled or fails."""
+    """Runs `work` as a task named `name`. Callers get `fallback` if the task is cancelled or fails."""
 
     def __init__(
-        self, *, spawner: Spawner, name: str, work: Callable[[], Awaitable[ResultT]], otherwise: ResultT
+        self, *, spawner: Spawner, name: str, work: Callable[[], Awaitable[ResultT]], fallback: ResultT
     ) -> None:
         self._spawner = spawner
         self._name = name
         self._work = work
-        self._otherwise = otherwise
+        self._fallback = fallback
         self._in_flight: asyncio.Future[ResultT] | None = None
 
     def begin(self) -> asyncio.Future[ResultT]:
@@ -37,7 +37,7 @@ class SingleFlight(Generic[ResultT]):
         return await await_shared(self.begin())
 
     async def _run(self, outcome: asyncio.Future[ResultT]) -> None:
-        result = self._otherwise
+        result = self._fallback
         try:
             result = await self._work()
         finally:

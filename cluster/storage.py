@@ -14,7 +14,7 @@ FULL: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
 #: Errno values for running out of file descriptors. These errors are transient and do not indicate a disk failure.
 OUT_OF_DESCRIPTORS: Final = frozenset((errno.EMFILE, errno.ENFILE))
 #: Free space that a full disk must regain before it is used again.
-ROOM_BYTES: Final = 8 * 2**20
+FREE_BYTES_MIN: Final = 8 * 2**20
 
 #: Suffix of a file that is still being written. Such a file left by a crash may be removed at any time.
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -54,10 +54,8 @@ def read_file(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
         file.close()
 
 
-def read_derived(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
-    """Like `read_file`, but also return None on a read error. Use this for files that are optional or can be
-    rebuilt.
-    """
+def read_optional_file(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:
+    """Like `read_file`, but also return None on a read error. For files that are optional or can be rebuilt."""
     try:
         return read_file(disk, path, size_bytes_max)
     except Unreadable:

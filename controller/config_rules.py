@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.config.resource_keys import KEYS_OF
+from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
@@ -72,7 +72,7 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
 
     Raises KafkaError if the resource has no such key, or the key is not dynamic.
     """
-    table = KEYS_OF[resource_type]
+    table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
@@ -124,7 +124,7 @@ def check_consistency(rules: int, resource_type: ResourceType, values: Mapping[s
 
 
 def _number(values: Mapping[str, str], name: str) -> int:
-    key = KEYS_OF[ResourceType.TOPIC][name]
+    key = KEYS_BY_RESOURCE_TYPE[ResourceType.TOPIC][name]
     value = key.parse(values.get(name) or key.default or "")
     assert isinstance(value, int), "the key must be an integer with a default"
     return value

@@ -9,7 +9,7 @@ from cluster.ids import format_uuid
 from cluster.metadata.commands import Bootstrap, UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
-from cluster.security.initial_users import first_users
+from cluster.security.initial_users import parse_initial_users
 from controller.liveness import LivenessSettings
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
@@ -105,7 +105,7 @@ class ControllerServer:
 
 def bootstrap_command(config: NodeConfig, rng: Rng) -> Bootstrap:
     """Return the Bootstrap command that creates the cluster if it does not exist yet."""
-    users = first_users(config.properties.string("blumfeld.first.users") or "", rng.uuid)
+    users = parse_initial_users(config.properties.string("blumfeld.first.users") or "", rng.uuid)
     return Bootstrap(
         cluster_id=config.cluster_id or format_uuid(rng.uuid()),
         credentials=tuple(

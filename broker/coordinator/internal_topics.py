@@ -87,7 +87,7 @@ class InternalTopic:
         self._nodes_expected = nodes_expected
         self._startup_deadline_ms = clock.now_ms() + STARTUP_WAIT_MS
         self._creation = SingleFlight(
-            spawner=spawner, name=f"creation of {spec.name}", work=self._create, otherwise=None
+            spawner=spawner, name=f"creation of {spec.name}", work=self._create, fallback=None
         )
 
     async def create(self) -> None:

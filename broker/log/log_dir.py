@@ -29,7 +29,7 @@ from broker.log.scan import LogCorrupt
 from broker.log.summaries import LogSummary, parse_summaries, render_summaries
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.seams import Disk, File
-from cluster.storage import FULL, OUT_OF_DESCRIPTORS, TEMPORARY_SUFFIX, read_derived, read_file, replace_file
+from cluster.storage import FULL, OUT_OF_DESCRIPTORS, TEMPORARY_SUFFIX, read_file, read_optional_file, replace_file
 
 _SMALL_FILE_MAX: Final = 64 * 1024
 _OFFSET_CHECKPOINTS: Final = (
@@ -437,7 +437,7 @@ def _own_meta_properties(disk: Disk, cluster_id: str, node_id: int, new_director
 
 
 def _take_clean_shutdown(disk: Disk) -> int | None:
-    content = read_derived(disk, names.CLEAN_SHUTDOWN, _SMALL_FILE_MAX)
+    content = read_optional_file(disk, names.CLEAN_SHUTDOWN, _SMALL_FILE_MAX)
     if not disk.exists(names.CLEAN_SHUTDOWN):
         return None
     disk.unlink(names.CLEAN_SHUTDOWN)
@@ -450,7 +450,7 @@ def _take_clean_shutdown(disk: Disk) -> int | None:
 
 def _take_summaries(disk: Disk, broker_epoch: int | None) -> dict[TopicPartition, LogSummary]:
     """Return the summaries written by the clean shutdown under `broker_epoch`."""
-    content = read_derived(disk, names.SUMMARIES, CHECKPOINT_SIZE_MAX)
+    content = read_optional_file(disk, names.SUMMARIES, CHECKPOINT_SIZE_MAX)
     if content is None:
         return {}
     disk.unlink(names.SUMMARIES)
@@ -462,7 +462,7 @@ def _take_summaries(disk: Disk, broker_epoch: int | None) -> dict[TopicPartition
 
 def _read_offsets(disk: Disk, name: str) -> dict[TopicPartition, int]:
     """Read an offset checkpoint. An unreadable one is treated as absent."""
-    content = read_derived(disk, name, CHECKPOINT_SIZE_MAX)
+    content = read_optional_file(disk, name, CHECKPOINT_SIZE_MAX)
     try:
         return parse_offsets(content) if content is not None else {}
     except ValueError:

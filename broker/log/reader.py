@@ -140,7 +140,7 @@ class LogReader:
         elif found.end - found.start < SENDFILE_SIZE_MIN:
             read = self._read_range(found)
         else:
-            return RecordsToSend(found.segment.file.unread(found.end - found.start, found.start), found.next_offset)
+            return RecordsToSend(found.segment.file.file_range(found.end - found.start, found.start), found.next_offset)
         return RecordsToSend(read.data, read.next_offset)
 
     def _range(

@@ -17,7 +17,7 @@ from broker.log.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader
 from cluster.records.record import Record, parse_end_txn_marker
 from cluster.seams import Disk
-from cluster.storage import read_derived, replace_file
+from cluster.storage import read_optional_file, replace_file
 
 
 def apply_batch(
@@ -115,7 +115,7 @@ def _newest_snapshot(
 def load_snapshot(disk: Disk, directory: str, offset: int) -> ProducerStates | None:
     """Return the state at `offset`, or None without a valid snapshot. The caller can then replay from an older one."""
     path = snapshot_path(directory, offset)
-    content = read_derived(disk, path, SNAPSHOT_SIZE_MAX)
+    content = read_optional_file(disk, path, SNAPSHOT_SIZE_MAX)
     if content is None:
         return None
     try:

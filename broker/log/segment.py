@@ -25,7 +25,7 @@ from broker.log.summaries import ActiveSummary
 from broker.log.txn_index import TxnIndex
 from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, BatchHeader
 from cluster.seams import Buffer, File
-from cluster.storage import read_derived
+from cluster.storage import read_optional_file
 
 #: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
 RELATIVE_MAX: Final = (1 << 31) - 1
@@ -249,7 +249,7 @@ class Segment:
         while True:
             if uncached_from is not None and must_drop_cache and expected_offset >= uncached_from:
                 if file.size() > self.size:
-                    file.settle(self.size)
+                    file.sync_and_drop_cache(self.size)
                 must_drop_cache = False
             for position, header in scan_batches(
                 file,
@@ -465,7 +465,7 @@ class Segment:
 
     def _read_index(self, suffix: str) -> bytes:
         """Return the contents of an index file, or empty bytes if it is missing."""
-        return read_derived(self._files.disk, self.path(suffix), INDEX_SIZE_MAX) or b""
+        return read_optional_file(self._files.disk, self.path(suffix), INDEX_SIZE_MAX) or b""
 
     def _load_entries(self) -> None:
         self._offsets = MemoryEntries(OFFSET_ENTRY, self._read_index(names.INDEX_SUFFIX))

@@ -7,8 +7,8 @@ KIP-590 (brokers forward to the controller).
 from typing import Final, Protocol, TypeVar
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.commands import SECURITY_COMMANDS, SECURITY_UNKNOWN, CommandOf
-from cluster.metadata.features import SECURITY_KNOWN_FROM
+from cluster.metadata.commands import SECURITY_COMMANDS, SECURITY_UNSUPPORTED, CommandOf
+from cluster.metadata.features import SECURITY_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import CommandFailed
 
@@ -52,9 +52,9 @@ async def submit_and_wait(
     After a timeout, the command may or may not take effect.
     """
     brokers = controller.image.brokers.values()
-    if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < SECURITY_KNOWN_FROM for b in brokers):
+    if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < SECURITY_MIN_LEVEL for b in brokers):
         # The controller may run the same old release as that broker, which cannot decode the command.
-        return CommandFailed(error_code=ErrorCode.UNSUPPORTED_VERSION, message=SECURITY_UNKNOWN)
+        return CommandFailed(error_code=ErrorCode.UNSUPPORTED_VERSION, message=SECURITY_UNSUPPORTED)
     try:
         return await controller.submit(command, min(max(timeout_ms, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX), wait_applied=True)
     except KafkaError as error:

@@ -16,7 +16,7 @@ class LiveProperties(BrokerProperties):
     _dynamic_configs: Callable[[], Mapping[str, str]]
 
     def __init__(self, static: BrokerProperties, dynamic_configs: Callable[[], Mapping[str, str]]) -> None:
-        super().__init__(static.explicit, static.warnings, static._values, static._of_listeners)
+        super().__init__(static.explicit, static.warnings, static._values, static._listener_overrides)
         object.__setattr__(self, "_dynamic_configs", dynamic_configs)
 
     def get(self, name: str) -> Value | None:

@@ -28,7 +28,7 @@ class ProducerIds:
         self._current = range(0)
         self._prefetched = range(0)
         self._allocation = SingleFlight(
-            spawner=spawner, name="allocation of producer ids", work=self._fetch_block, otherwise=None
+            spawner=spawner, name="allocation of producer ids", work=self._fetch_block, fallback=None
         )
 
     def take(self) -> int | None:

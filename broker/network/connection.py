@@ -91,7 +91,7 @@ class ConnectionOwner(Protocol):
         """Add `change` to the bytes that are buffered for clients that are not reading their responses."""
         ...
 
-    def complain(self, text: str) -> None:
+    def warn(self, text: str) -> None:
         """Log a warning about a client, at a limited rate."""
         ...
 
@@ -230,7 +230,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._receive(self, transport)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._received.room()
+        return self._received.free_space()
 
     def buffer_updated(self, nbytes: int) -> None:
         self.last_active_ms = self._clock.now_ms()
@@ -293,9 +293,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         """The client's IP address."""
         return self._host
 
-    def complain(self, reason: str) -> None:
+    def warn(self, reason: str) -> None:
         """Log a warning about this client, at a limited rate."""
-        self._owner.complain(f"{self!r}: {reason}")
+        self._owner.warn(f"{self!r}: {reason}")
 
     @property
     def idle(self) -> bool:
@@ -591,7 +591,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         """Close the connection because of a bad request. Responses that are ready are still sent."""
         if not self._closing:
             self._closing = True
-            self._owner.complain(f"{self!r}: connection closed: {reason}")
+            self._owner.warn(f"{self!r}: connection closed: {reason}")
             self._send_ready()
             if self._transport is not None:
                 self._transport.close()
@@ -659,7 +659,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         try:
             self._files.write(payloads)
         except OSError as error:
-            self._owner.complain(f"{self!r}: connection closed in the middle of a response: {error}")
+            self._owner.warn(f"{self!r}: connection closed in the middle of a response: {error}")
             self.abort()
 
     def _set_unsent(self, size: int) -> None:

@@ -91,7 +91,7 @@ class Connections:
 
     # Callbacks of ports.
 
-    def has_room(self, listener: str, host: str) -> bool:
+    def has_capacity(self, listener: str, host: str) -> bool:
         return not self._connection_quotas.rejection_reason(ConnectionSource(listener, host), self._clock.now_ms())
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
@@ -119,7 +119,7 @@ class Connections:
         now_ms = self._clock.now_ms()
         reason = self._connection_quotas.rejection_reason(source, now_ms)
         if reason:
-            self.complain(f"{client}: connection rejected: {reason}")
+            self.warn(f"{client}: connection rejected: {reason}")
             return False
         self._connection_quotas.add(source, now_ms)
         return True
@@ -141,8 +141,8 @@ class Connections:
     def add_unsent_bytes(self, change: int) -> None:
         self.unsent_bytes += change
 
-    def complain(self, text: str) -> None:
-        self._warnings.complain(text)
+    def warn(self, text: str) -> None:
+        self._warnings.warn(text)
 
     def _sweep(self) -> None:
         idle_since_ms = self._clock.now_ms() - self._limits.max_idle_ms
@@ -230,7 +230,7 @@ class ClientListener:
         assert self._secure_port is not None, "only TLS listeners have client certificates"
         principal = self._secure_port.principal(transport)
         if principal is None:
-            connection.complain("connection rejected: no ssl.principal.mapping.rules entry matches its certificate")
+            connection.warn("connection rejected: no ssl.principal.mapping.rules entry matches its certificate")
             connection.abort()
         else:
             connection.admit(principal)

@@ -38,7 +38,7 @@ class Connection(Protocol):
 
     def abort(self) -> None: ...
 
-    def complain(self, reason: str) -> None: ...
+    def warn(self, reason: str) -> None: ...
 
 
 class SaslAuthenticator:
@@ -141,7 +141,7 @@ class SaslSession:
 
     def _fail(self, failure: LoginFailure, response: Callable[[], Any]) -> DeferredResponse[Any]:
         """Send the failure after the configured delay, and then close the connection."""
-        self._connection.complain(f"login failed: {failure.reason}")
+        self._connection.warn(f"login failed: {failure.reason}")
         return _Delayed(
             self._authenticator.clock, self._authenticator.failure_delay_ms, response, self._connection.finish
         )
@@ -151,11 +151,11 @@ class SaslSession:
         if isinstance(step, Undecided):
             if self._authenticator.clock.now_ms() < deadline_ms:
                 return _RETRY_LATER
-            self._connection.complain(f"connection closed during the login: {step.reason}")
+            self._connection.warn(f"connection closed during the login: {step.reason}")
             self._connection.abort()
             return None
         if isinstance(step, LoginFailure):
-            self._connection.complain(f"login failed: {step.reason}")
+            self._connection.warn(f"login failed: {step.reason}")
             self._connection.finish()
             return self._failure_response(response_to(step))
         return response_to(step)
@@ -175,7 +175,7 @@ class SaslSession:
 
     def _on_login_timeout(self) -> None:
         self._timer = None
-        self._connection.complain(f"connection closed: the client did not log in within {LOGIN_MS_MAX // 1000} s")
+        self._connection.warn(f"connection closed: the client did not log in within {LOGIN_MS_MAX // 1000} s")
         self._connection.finish()
 
     def _on_session_expired(self) -> None:

@@ -78,7 +78,7 @@ class ConnectionQuotas:
 
     def _listener_limit(self, listener: str, key: str) -> int | None:
         """Return the value of `key` that is set for this listener only."""
-        text = self._properties.own_of_listener(listener).get(key)
+        text = self._properties.listener_overrides(listener).get(key)
         return None if text is None else int(text)
 
     def _host_max(self, host: str) -> int:

@@ -40,7 +40,7 @@ class FrameSender:
         except Exception as error:
             self._pending = error
         else:
-            if frame is None or (isinstance(frame, bytes) and self._stream.send_at_once(frame)):
+            if frame is None or (isinstance(frame, bytes) and self._stream.try_send(frame)):
                 return
             self._pending = frame
         self._has_pending.set()

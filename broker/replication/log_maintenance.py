@@ -79,7 +79,7 @@ class LogMaintenance:
             await disk.write_back()
         for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):
             due = [(each, each.flush_plan()) for each in changed[start : start + SHUTDOWN_SYNC_BATCH]]
-            await disk.together([partial(logs.sync, plan) for _, plan in due])
+            await disk.run_concurrently([partial(logs.sync, plan) for _, plan in due])
             if any(names.ROOT in plan.directories for _, plan in due):
                 await disk.fsync_dir_async(names.ROOT)
             for each, plan in due:

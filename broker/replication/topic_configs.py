@@ -7,7 +7,7 @@ from broker.replication.partition import ReplicationConfig
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value
-from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM
+from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
@@ -38,7 +38,7 @@ CACHE_SIZE_MAX = 1000
 
 def batch_bytes_max(image: MetadataImage) -> int:
     """Return the size of the largest batch that every registered broker, including fenced ones, can replicate."""
-    if any(broker.feature_level_max < LARGE_BATCHES_KNOWN_FROM for broker in image.brokers.values()):
+    if any(broker.feature_level_max < LARGE_BATCHES_MIN_LEVEL for broker in image.brokers.values()):
         return LEGACY_BATCH_BYTES_MAX
     return BATCH_BYTES_MAX
 

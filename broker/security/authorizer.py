@@ -20,7 +20,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.ids import Uuid
 from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.hosts import Address, Range, address_of, range_of
-from cluster.security.principals import EVERYBODY, is_node
+from cluster.security.principals import ALL_USERS, is_node
 
 #: The cache limits: the number of subjects, and the number of results for all subjects together.
 SUBJECTS_MAX: Final = 10_000
@@ -94,7 +94,7 @@ class Authorizer:
         if is_node(principal) or principal in self._rules.super_users:
             return Subject(self, (), is_super_user=True)
         address = address_of(host)
-        entries = [self._hosts_of(each).entries_for(host, address) for each in (principal, EVERYBODY)]
+        entries = [self._hosts_of(each).entries_for(host, address) for each in (principal, ALL_USERS)]
         return Subject(self, tuple(each for found in entries for each in found))
 
     def _hosts_of(self, principal: str) -> "_AclsByHost":

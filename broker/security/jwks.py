@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from broker.security.tokens import VerificationKey, read_key_set
-from cluster.config.sasl import KeySetSettings
+from cluster.config.sasl import JwksSettings
 from cluster.seams import Clock
 
 log = logging.getLogger(__name__)
@@ -23,7 +23,7 @@ UNKNOWN_KEY_INTERVAL_MS: Final = 1000
 class KeySet:
     """The cached keys of one JWKS URL. `fetch` returns the content at a URL, or raises OSError or ValueError."""
 
-    def __init__(self, settings: KeySetSettings, fetch: Callable[[str], Awaitable[bytes]], clock: Clock) -> None:
+    def __init__(self, settings: JwksSettings, fetch: Callable[[str], Awaitable[bytes]], clock: Clock) -> None:
         self._settings = settings
         self._fetch = fetch
         self._clock = clock

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
 from broker.security.login import INVALID_CREDENTIALS, Authenticated, Challenge, LoginFailure
-from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, keyed
+from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, hmac_digest
 
 _NONCE: Final = r"r=(?P<nonce>[!-+\--~]+)"
 #: The first message: n or y (no channel binding), an authorization id, the name, the client's nonce, extensions.
@@ -108,7 +108,7 @@ class ScramExchange:
         if match["nonce"] != self._nonce or binding != self._binding:
             return self._failure("the last message belongs to another login")
         auth_message = f"{self._transcript},{match['unproven']}".encode()
-        signature = keyed(self._mechanism, credential.stored_key, auth_message)
+        signature = hmac_digest(self._mechanism, credential.stored_key, auth_message)
         if len(proof) != len(signature):
             return self._failure("the proof has the wrong length")
         client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
@@ -120,14 +120,14 @@ class ScramExchange:
             return self._failure(f"wrong password for user {self._user_name!r}")
         if self._authorization_id not in ("", self._user_name):
             return self._failure(f"user {self._user_name!r} requested another user's authorization id")
-        verifier = keyed(self._mechanism, credential.server_key, auth_message)
+        verifier = hmac_digest(self._mechanism, credential.server_key, auth_message)
         return Authenticated(self._user_name, b"v=" + base64.b64encode(verifier))
 
     def _decoy(self, name: str) -> ScramCredential:
         """Return the fake credential for an unknown user."""
 
         def secret(purpose: str) -> bytes:
-            return keyed(self._mechanism, self._credentials.decoy_key(), f"{purpose} {name}".encode())
+            return hmac_digest(self._mechanism, self._credentials.decoy_key(), f"{purpose} {name}".encode())
 
         params = self._credentials.most_common_params(self._mechanism)
         return ScramCredential(

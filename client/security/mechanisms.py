@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from cluster.renamed import add_former_names
-from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, keyed, salted_password
+from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, hmac_digest, salted_password
 
 #: The highest SCRAM iteration count accepted from a broker. It blocks the event loop for about a second.
 SERVER_ITERATIONS_MAX: Final = 1_000_000
@@ -123,11 +123,11 @@ class ScramExchange:
         # "biws" is the base64 of the GS2 header "n,,", repeated so that the broker can detect tampering.
         final = f"c=biws,r={nonce}".encode()
         auth_message = b",".join((self._client_first_bare(), challenge, final))
-        client_key = keyed(self.mechanism, salted, b"Client Key")
+        client_key = hmac_digest(self.mechanism, salted, b"Client Key")
         stored_key = hashlib.new(self.mechanism.hash_name, client_key).digest()
-        signature = keyed(self.mechanism, stored_key, auth_message)
+        signature = hmac_digest(self.mechanism, stored_key, auth_message)
         proof = bytes(key_byte ^ signature_byte for key_byte, signature_byte in zip(client_key, signature, strict=True))
-        self._signature = keyed(self.mechanism, keyed(self.mechanism, salted, b"Server Key"), auth_message)
+        self._signature = hmac_digest(self.mechanism, hmac_digest(self.mechanism, salted, b"Server Key"), auth_message)
         return final + b",p=" + base64.b64encode(proof)
 
     def _check_signature(self, challenge: bytes) -> None:

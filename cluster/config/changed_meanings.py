@@ -33,11 +33,12 @@ def value_warnings(values: Mapping[str, str]) -> Iterator[str]:
         if key == "blumfeld.first.users" and _FIRST_USERS.search(value):
             yield (
                 f"{key} has quotes, salt or saltedpassword, which are read as kafka-storage --add-scram reads them. "
-                "Releases before 0.3.0 made them part of the name or password, and in a cluster that those founded "
+                "Releases before 0.3.0 made them part of the name or password, and in a cluster that they created "
                 "they still are: correct it with blumfeld user create"
             )
         elif key.endswith("ssl.principal.mapping.rules") and _ANY_LETTER.search(value):
             yield (
-                f"{key} has \\w, \\b or (?i), which know ASCII letters only, as in Java. Releases before 0.3.0 matched "
+                f"{key} has \\w, \\b or (?i), which match only ASCII letters, as in Java. Releases before 0.3.0 "
+                "matched "
                 "all letters: check the users of certificates with other letters in their names"
             )

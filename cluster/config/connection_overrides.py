@@ -10,10 +10,10 @@ from cluster.config.values import ConfigError
 @lru_cache(maxsize=16)
 def connection_overrides(text: str) -> Mapping[str, int]:
     """Return the connection limit for each address in `text`. Raises ConfigError."""
-    found: dict[str, int] = {}
+    limits: dict[str, int] = {}
     for entry in filter(None, map(str.strip, text.split(","))):
         address, separator, count = entry.rpartition(":")
         if not separator or not address or not (count.isascii() and count.isdigit()):
             raise ConfigError(f"max.connections.per.ip.overrides: {entry!r} is not address:number")
-        found[address.strip("[]")] = int(count)
-    return MappingProxyType(found)
+        limits[address.strip("[]")] = int(count)
+    return MappingProxyType(limits)

@@ -11,7 +11,7 @@ from dataclasses import field
 from typing import Final
 
 from cluster.config.environment import read_environment
-from cluster.config.image_security import image_security, without_users
+from cluster.config.image_security import image_security, without_jaas_option
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.node import PROTOCOLS
 from cluster.config.values import ConfigError, did_you_mean
@@ -28,9 +28,9 @@ MOUNTED_FILES: Final = (
     "/etc/kafka/server.properties",
     "/etc/kafka/kafka.properties",
 )
-OWN_FILE: Final = "/etc/blumfeld/server.properties"
+DEFAULT_CONFIG_FILE: Final = "/etc/blumfeld/server.properties"
 #: The content of OWN_FILE as shipped in the image.
-SHIPPED: Final = {
+DEFAULT_SETTINGS: Final = {
     "log.dir": "/var/lib/blumfeld",
     "listeners": "PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:9093",
 }
@@ -60,7 +60,7 @@ class TopicToCreate:
 
 
 @value_class(frozen=True, slots=True)
-class Additions:
+class ContainerSettings:
     """Config keys that a node in a container needs in addition to the ones that the user set."""
 
     values: Mapping[str, str]
@@ -74,75 +74,81 @@ def config_file(present: Collection[str]) -> str | None:
     """Choose the node's config file from the paths in `present`. Raises ConfigError if several files are mounted."""
     found = [file for file in MOUNTED_FILES if file in present]
     if len(found) > 1:
-        raise ConfigError(f"{' and '.join(found)} are {len(found)} configurations of one node: mount one of them")
-    return found[0] if found else OWN_FILE if OWN_FILE in present else None
+        raise ConfigError(f"{' and '.join(found)} are {len(found)} config files for one node: mount only one")
+    return found[0] if found else DEFAULT_CONFIG_FILE if DEFAULT_CONFIG_FILE in present else None
 
 
-def additions(
+def container_settings(
     environment: Mapping[str, str],
     file_values: Mapping[str, str],
     *,
     hostname: str,
     volumes: Collection[str],
     files: Mapping[str, bytes] | None = None,
-) -> Additions:
+) -> ContainerSettings:
     """Return the keys that add to or override those from the config file and the environment.
 
     `volumes` lists the mount points of `VOLUMES` that are in use. `files` holds the content of the files named by
-    `wanted_files`. Raises ConfigError if the container must not start.
+    `files_to_read`. Raises ConfigError if the container must not start.
     """
     from_environment = read_environment(environment)
-    given = {key: value.strip() for key, value in {**file_values, **from_environment.values}.items() if value.strip()}
+    settings = {
+        key: value.strip() for key, value in {**file_values, **from_environment.values}.items() if value.strip()
+    }
     values: dict[str, str] = {}
-    if not given.keys() & {"log.dir", "log.dirs"}:
-        values["log.dir"] = next((VOLUMES[at] for at in VOLUMES if at in volumes), SHIPPED["log.dir"])
+    if not settings.keys() & {"log.dir", "log.dirs"}:
+        values["log.dir"] = next((VOLUMES[at] for at in VOLUMES if at in volumes), DEFAULT_SETTINGS["log.dir"])
     # A config that sets process.roles was written for Kafka. Any other is for a node that serves only local clients.
-    for_kafka = "process.roles" in given
-    listeners = given.get("listeners")
+    is_kafka_config = "process.roles" in settings
+    listeners = settings.get("listeners")
     if listeners is None:
-        derived = for_kafka and not from_environment.variables.get("advertised.listeners", "").startswith("KAFKA_CFG_")
-        listeners = values["listeners"] = _listeners(given, given.get("advertised.listeners") if derived else None)
-    advertised = _advertised(given, listeners, _own_host(given) or hostname, for_kafka)
-    if advertised != given.get("advertised.listeners", ""):
+        derived = is_kafka_config and not from_environment.variables.get("advertised.listeners", "").startswith(
+            "KAFKA_CFG_"
+        )
+        listeners = values["listeners"] = _listeners(
+            settings, settings.get("advertised.listeners") if derived else None
+        )
+    advertised = _advertised(settings, listeners, _own_host(settings) or hostname, is_kafka_config)
+    if advertised != settings.get("advertised.listeners", ""):
         values["advertised.listeners"] = advertised
-    security = image_security(environment, given, *_protocols(given, listeners), files or {})
-    java = sorted(name for name, value in environment.items() if _JAVA.fullmatch(name) and without_users(value))
-    ignored = [f"ignored, as there is no Java here: {', '.join(java)}"] if java else []
-    return Additions(values, security.values, (*ignored, *security.notes))
+    security = image_security(environment, settings, *_protocols(settings, listeners), files or {})
+    java = sorted(name for name, value in environment.items() if _JAVA.fullmatch(name) and without_jaas_option(value))
+    ignored = [f"ignored, because Blumfeld does not run on Java: {', '.join(java)}"] if java else []
+    return ContainerSettings(values, security.values, (*ignored, *security.notes))
 
 
-def _listeners(given: Mapping[str, str], advertised: str | None) -> str:
+def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
     """Return the default for `listeners`: one for each advertised listener, plus one for the controller."""
-    roles = _split_commas(given.get("process.roles", "broker,controller"))
-    names = _split_commas(given.get("controller.listener.names", "CONTROLLER"))
+    roles = _split_commas(settings.get("process.roles", "broker,controller"))
+    names = _split_commas(settings.get("controller.listener.names", "CONTROLLER"))
     found = []
     if "broker" in roles:
         for name, _, port in _split_listeners(advertised or "PLAINTEXT://:9092"):
             found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
-        port = _own_voter(given).rpartition(":")[2] or "9093"
-        is_alone = len(_split_commas(given.get("controller.quorum.voters", ""))) < 2
-        found.append(f"{next(iter(names), 'CONTROLLER')}://{'127.0.0.1' if is_alone else '0.0.0.0'}:{port}")
+        port = _own_voter(settings).rpartition(":")[2] or "9093"
+        is_single_controller = len(_split_commas(settings.get("controller.quorum.voters", ""))) < 2
+        found.append(f"{next(iter(names), 'CONTROLLER')}://{'127.0.0.1' if is_single_controller else '0.0.0.0'}:{port}")
     return ",".join(found)
 
 
-def _own_voter(given: Mapping[str, str]) -> str:
+def _own_voter(settings: Mapping[str, str]) -> str:
     """Return the host:port of this node in controller.quorum.voters, or an empty string if it is not listed."""
-    number = given.get("node.id", given.get("broker.id", BROKER_KEYS["node.id"].default))
-    voters = dict(text.partition("@")[::2] for text in _split_commas(given.get("controller.quorum.voters", "")))
+    number = settings.get("node.id", settings.get("broker.id", BROKER_KEYS["node.id"].default))
+    voters = dict(text.partition("@")[::2] for text in _split_commas(settings.get("controller.quorum.voters", "")))
     return voters.get(number or "", "")
 
 
-def _own_host(given: Mapping[str, str]) -> str | None:
-    host = _own_voter(given).rpartition(":")[0]
+def _own_host(settings: Mapping[str, str]) -> str | None:
+    host = _own_voter(settings).rpartition(":")[0]
     return host if host not in ("", "localhost", "127.0.0.1", "[::1]", *_WILDCARD_HOSTS) else None
 
 
-def _advertised(given: Mapping[str, str], listeners: str, own_host: str, for_kafka: bool) -> str:
+def _advertised(settings: Mapping[str, str], listeners: str, own_host: str, is_kafka_config: bool) -> str:
     """Return advertised.listeners with each empty host replaced by this container's host, as Kafka does."""
-    advertised = given.get("advertised.listeners", "")
-    if not advertised and for_kafka:
-        controllers = {name.upper() for name in _split_commas(given.get("controller.listener.names", "CONTROLLER"))}
+    advertised = settings.get("advertised.listeners", "")
+    if not advertised and is_kafka_config:
+        controllers = {name.upper() for name in _split_commas(settings.get("controller.listener.names", "CONTROLLER"))}
         clients = [each for each in _split_listeners(listeners) if each[0].upper() not in controllers]
         if not any(host == "" for _, host, _ in clients):
             return ""
@@ -150,12 +156,12 @@ def _advertised(given: Mapping[str, str], listeners: str, own_host: str, for_kaf
     return re.sub(r"://(?=:[0-9]+(?:\s*,|\s*$))", f"://{own_host}", advertised)
 
 
-def _protocols(given: Mapping[str, str], listeners: str) -> tuple[dict[str, str], dict[str, str]]:
+def _protocols(settings: Mapping[str, str], listeners: str) -> tuple[dict[str, str], dict[str, str]]:
     """Return the security protocols by listener name: one dict for the client listeners, one for the controller."""
     protocol_map = dict(
-        text.partition(":")[::2] for text in _split_commas(given.get("listener.security.protocol.map", "").upper())
+        text.partition(":")[::2] for text in _split_commas(settings.get("listener.security.protocol.map", "").upper())
     )
-    controllers = _split_commas(given.get("controller.listener.names", "CONTROLLER").upper())
+    controllers = _split_commas(settings.get("controller.listener.names", "CONTROLLER").upper())
     clients = [name.upper() for name, _, _ in _split_listeners(listeners) if name.upper() not in controllers]
 
     def protocols_of(names: list[str]) -> dict[str, str]:
@@ -178,21 +184,21 @@ def _split_commas(text: str) -> list[str]:
     return [word for word in map(str.strip, text.split(",")) if word]
 
 
-def wanted_topics(text: str) -> tuple[TopicToCreate, ...]:
+def parse_topics_to_create(text: str) -> tuple[TopicToCreate, ...]:
     """Parse KAFKA_CREATE_TOPICS: comma-separated entries of the form `name:partitions:replicas:key=value:...`.
 
     A bare `compact` or `delete` instead of `key=value` sets cleanup.policy. Raises ConfigError.
     """
     topics: dict[str, TopicToCreate] = {}
     for entry in _split_commas(text.replace("\n", ",")):
-        topic = _wanted_topic(entry)
+        topic = _parse_topic(entry)
         if topic.name in topics:
             raise ConfigError(f"{CREATE_TOPICS} names {topic.name} twice; remove one of them")
         topics[topic.name] = topic
     return tuple(topics.values())
 
 
-def _wanted_topic(entry: str) -> TopicToCreate:
+def _parse_topic(entry: str) -> TopicToCreate:
     name, *rest = map(str.strip, entry.split(":"))
     if not is_legal_name(name):
         raise ConfigError(
@@ -200,12 +206,12 @@ def _wanted_topic(entry: str) -> TopicToCreate:
             "letters, digits, dots, underscores and dashes in the name, and a comma between topics"
         )
     numbers = [-1, -1]
-    for place, (what, number) in enumerate(zip(("partitions", "replicas"), rest, strict=False)):
+    for index, (label, number) in enumerate(zip(("partitions", "replicas"), rest, strict=False)):
         if number and not (number.isascii() and number.isdigit() and 0 < int(number[:10]) < 2**15):
             raise ConfigError(
-                f"{CREATE_TOPICS}: {number[:80]!r} is not a valid number of {what} for {name}; it must be 1 or more"
+                f"{CREATE_TOPICS}: {number[:80]!r} is not a valid number of {label} for {name}; it must be 1 or more"
             )
-        numbers[place] = int(number or -1)
+        numbers[index] = int(number or -1)
     configs = {}
     for text in filter(None, rest[2:]):
         key, equals, value = text.partition("=")

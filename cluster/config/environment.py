@@ -12,7 +12,7 @@ from typing import Final
 from cluster.config.changed_meanings import escape_warnings
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import parse_value
-from cluster.config.unsupported_keys import is_foreign
+from cluster.config.unsupported_keys import is_unsupported
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.ids import parse_uuid
 from cluster.value_class import value_class
@@ -57,13 +57,13 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
             if prefix == "KAFKA_CFG_":
                 # Bitnami's image has no escape for an underscore, so it special-cases these two listener names.
                 key = key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext")
-            if key not in BROKER_KEYS and not is_foreign(key):
+            if key not in BROKER_KEYS and not is_unsupported(key):
                 hint = did_you_mean(key, BROKER_KEYS)
                 warnings.append(f"{variable} maps to the unknown key {key} and is ignored{hint}")
                 continue
             value = parse_value(text, variable)
             if values.get(key, value) != value:
-                raise ConfigError(f"{variables[key]} and {variable} set {key} to two values; remove one of them")
+                raise ConfigError(f"{variables[key]} and {variable} set {key} to different values; remove one of them")
             values[key], variables[key] = value, variable
             warnings += escape_warnings(variable, text)
             if "\n" in value and "\\n" not in text and not key.endswith(_MULTILINE):

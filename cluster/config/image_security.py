@@ -3,7 +3,7 @@
 At startup, those images derive keys from variables and mounted files; this module derives the same keys. Every setting
 that affects authentication or encryption there either has the same effect here or is rejected, so that a configured
 password is never silently ignored. The images' well-known default passwords are not used. The caller passes in the
-environment and the content of the files named by `wanted_files`.
+environment and the content of the files named by `files_to_read`.
 """
 
 import re
@@ -65,12 +65,12 @@ class ImageSecurity:
     notes: tuple[str, ...]
 
 
-def is_taken(variable: str) -> bool:
+def is_security_variable(variable: str) -> bool:
     """Return whether this module handles `variable`, which then is not a config key."""
     return _HANDLED_VARIABLES.fullmatch(variable) is not None
 
 
-def wanted_files(environment: Mapping[str, str]) -> Sequence[str]:
+def files_to_read(environment: Mapping[str, str]) -> Sequence[str]:
     """Return the files that the caller must read, if they exist, and pass to `image_security`."""
     named = [environment.get(f"{name}_FILE", "") for name in _FILE_VARIABLES]
     named += [f"{_SECRETS}/{environment[name]}" for name in _CREDENTIALS if environment.get(name)]
@@ -78,25 +78,25 @@ def wanted_files(environment: Mapping[str, str]) -> Sequence[str]:
     return [name for name in (*named, _jaas_file(environment)) if name]
 
 
-def without_users(options: str) -> str:
+def without_jaas_option(options: str) -> str:
     """Return the Java `options` without the JAAS file option, which is the only one that is supported."""
     return _JAAS.sub("", options).strip()
 
 
 def image_security(
     environment: Mapping[str, str],
-    given: Mapping[str, str],
+    settings: Mapping[str, str],
     protocols: Mapping[str, str],
     controller_protocols: Mapping[str, str],
     files: Mapping[str, bytes],
 ) -> ImageSecurity:
-    """Return the security keys that add to or override the keys in `given`.
+    """Return the security keys that add to or override the keys in `settings`.
 
     `protocols` maps the name of each client listener to its security protocol. `controller_protocols` does the same for
     the controller listener. Raises ConfigError.
     """
     environment = {**environment, **_from_files(environment, files)}
-    given = {key.lower(): value for key, value in given.items()}
+    settings = {key.lower(): value for key, value in settings.items()}
     sasl_listeners, controller_sasl_listeners = (
         [name.lower() for name, protocol in each.items() if protocol.startswith("SASL_")]
         for each in (protocols, controller_protocols)
@@ -104,15 +104,15 @@ def image_security(
     values: dict[str, str] = {}
     if any(protocol.endswith("SSL") for protocol in (*protocols.values(), *controller_protocols.values())):
         values |= _stores(environment, files)
-        if not any(key.startswith("ssl.keystore.") for key in (*given, *values)):
+        if not any(key.startswith("ssl.keystore.") for key in (*settings, *values)):
             values |= _bitnami_stores(environment, files)
         values |= _client_auth(environment, {**protocols, **controller_protocols})
     broker_login = _node_login(environment, "KAFKA_INTER_BROKER", "user")
-    values |= _sasl_keys(_users(environment, given, sasl_listeners), broker_login, given, sasl_listeners)
+    values |= _sasl_keys(_users(environment, settings, sasl_listeners), broker_login, settings, sasl_listeners)
     if controller_login := _node_login(environment, "KAFKA_CONTROLLER", "controller_user"):
-        values |= _controller_sasl_keys(controller_login, given, controller_sasl_listeners)
+        values |= _controller_sasl_keys(controller_login, settings, controller_sasl_listeners)
     values |= _keys_from_jaas_file(
-        environment, {**given, **values}, [*sasl_listeners, *controller_sasl_listeners], files
+        environment, {**settings, **values}, [*sasl_listeners, *controller_sasl_listeners], files
     )
     return ImageSecurity(
         values, (*_notes(environment, sasl_listeners, controller_sasl_listeners), *_escapes(environment, files))
@@ -123,13 +123,13 @@ def _notes(
     environment: Mapping[str, str], sasl_listeners: Sequence[str], controller_sasl_listeners: Sequence[str]
 ) -> Iterator[str]:
     if environment.get("KAFKA_INTER_BROKER_USER") and not sasl_listeners:
-        yield "KAFKA_INTER_BROKER_USER changes nothing: the listener between brokers asks for no login"
+        yield "KAFKA_INTER_BROKER_USER has no effect: the inter-broker listener does not use SASL"
     if environment.get("KAFKA_CONTROLLER_USER") and not controller_sasl_listeners:
-        yield "KAFKA_CONTROLLER_USER changes nothing: the listener of the controllers asks for no login"
+        yield "KAFKA_CONTROLLER_USER has no effect: the controller listener does not use SASL"
     if environment.get("KAFKA_CLIENT_LISTENER_NAME"):
-        yield "KAFKA_CLIENT_LISTENER_NAME changes nothing: it is for the scripts of another image"
+        yield "KAFKA_CLIENT_LISTENER_NAME has no effect: only the Bitnami image's scripts use it"
     if _jaas_file(environment) and not sasl_listeners and not controller_sasl_listeners:
-        yield "KAFKA_OPTS names a file with users, but no listener authenticates clients"
+        yield "KAFKA_OPTS names a JAAS file, but no listener authenticates clients"
 
 
 def _from_files(environment: Mapping[str, str], files: Mapping[str, bytes]) -> dict[str, str]:
@@ -139,7 +139,7 @@ def _from_files(environment: Mapping[str, str], files: Mapping[str, bytes]) -> d
         path = environment.get(f"{name}_FILE")
         if path:
             if path not in files:
-                raise ConfigError(f"{name}_FILE names {path}, which is not there")
+                raise ConfigError(f"{name}_FILE names {path}, which does not exist")
             values[name] = _text(files[path])
     return values
 
@@ -204,7 +204,9 @@ def _client_auth(environment: Mapping[str, str], protocols: Mapping[str, str]) -
 # Users.
 
 
-def _users(environment: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]) -> dict[str, str]:
+def _users(
+    environment: Mapping[str, str], settings: Mapping[str, str], sasl_listeners: Sequence[str]
+) -> dict[str, str]:
     """Return the password of each user, by name."""
     names, passwords = (_split_list(environment.get(f"KAFKA_CLIENT_{what}", "")) for what in ("USERS", "PASSWORDS"))
     if len(names) != len(passwords):
@@ -218,11 +220,11 @@ def _users(environment: Mapping[str, str], given: Mapping[str, str], sasl_listen
             "write SASL_SSL or SASL_PLAINTEXT for one of them, or remove the variable"
         )
     users = dict(zip(names, passwords, strict=True))
-    own = _node_login(environment, "KAFKA_INTER_BROKER", "user")
-    by_protocol = given.get("security.inter.broker.protocol", "").startswith("SASL_")
-    if own and (by_protocol or given.get("inter.broker.listener.name", "INTERNAL").lower() in sasl_listeners):
+    login = _node_login(environment, "KAFKA_INTER_BROKER", "user")
+    by_protocol = settings.get("security.inter.broker.protocol", "").startswith("SASL_")
+    if login and (by_protocol or settings.get("inter.broker.listener.name", "INTERNAL").lower() in sasl_listeners):
         # Clients may also authenticate as the inter-broker user.
-        users[own["username"]] = own["password"]
+        users[login["username"]] = login["password"]
     return users
 
 
@@ -233,54 +235,57 @@ def _node_login(environment: Mapping[str, str], prefix: str, default_user: str) 
 
 
 def _controller_sasl_keys(
-    own: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]
+    login: Mapping[str, str], settings: Mapping[str, str], sasl_listeners: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield the keys with which nodes authenticate to controllers."""
-    mechanism = given.get("sasl.mechanism.controller.protocol", PLAIN)
+    mechanism = settings.get("sasl.mechanism.controller.protocol", PLAIN)
     for name in sasl_listeners:
         yield "sasl.mechanism.controller.protocol", mechanism
-        if mechanism in _MODULES and _jaas_key(name, mechanism) not in given:
-            yield _jaas_key(name, mechanism), render(LoginModule(_MODULES[mechanism], "required", own))
+        if mechanism in _MODULES and _jaas_key(name, mechanism) not in settings:
+            yield _jaas_key(name, mechanism), render(LoginModule(_MODULES[mechanism], "required", login))
 
 
 def _sasl_keys(
-    users: Mapping[str, str], own: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str]
+    users: Mapping[str, str], login: Mapping[str, str], settings: Mapping[str, str], sasl_listeners: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the keys that let `users` authenticate with PLAIN and SCRAM. `own` holds this broker's credentials."""
+    """Yield the keys that let `users` authenticate with PLAIN and SCRAM. `login` holds this broker's credentials."""
     if not users:
         return
-    mechanisms = given.get("sasl.enabled.mechanisms")
+    mechanisms = settings.get("sasl.enabled.mechanisms")
     if mechanisms is None:
         mechanisms = ",".join(name for name in MECHANISMS if name != OAUTHBEARER)
         yield "sasl.enabled.mechanisms", mechanisms
     enabled = {
-        name: _split_list(given.get(f"listener.name.{name}.sasl.enabled.mechanisms", mechanisms).upper())
+        name: _split_list(settings.get(f"listener.name.{name}.sasl.enabled.mechanisms", mechanisms).upper())
         for name in sasl_listeners
     }
-    options = {PLAIN: {**own, **{f"user_{name}": users[name] for name in users}}}
-    options |= {mechanism: dict(own) for mechanism in MECHANISMS if own and mechanism.startswith("SCRAM-")}
+    options = {PLAIN: {**login, **{f"user_{name}": users[name] for name in users}}}
+    options |= {mechanism: dict(login) for mechanism in MECHANISMS if login and mechanism.startswith("SCRAM-")}
     for name in sasl_listeners:
         for mechanism in options:
-            if mechanism in enabled[name] and _jaas_key(name, mechanism) not in given:
+            if mechanism in enabled[name] and _jaas_key(name, mechanism) not in settings:
                 yield (
                     _jaas_key(name, mechanism),
                     render(LoginModule(_MODULES[mechanism], "required", options[mechanism])),
                 )
     scram_mechanisms = sorted({each for names in enabled.values() for each in names if each.startswith("SCRAM-")})
-    if scram_mechanisms and "blumfeld.first.users" not in given:
+    if scram_mechanisms and "blumfeld.first.users" not in settings:
         first = [f"{each}=[name={name},password={users[name]}]" for each in scram_mechanisms for name in users]
         yield "blumfeld.first.users", ";".join(first)
 
 
 def _keys_from_jaas_file(
-    environment: Mapping[str, str], given: Mapping[str, str], sasl_listeners: Sequence[str], files: Mapping[str, bytes]
+    environment: Mapping[str, str],
+    settings: Mapping[str, str],
+    sasl_listeners: Sequence[str],
+    files: Mapping[str, bytes],
 ) -> Iterator[tuple[str, str]]:
     """Yield `sasl.jaas.config` keys for the login modules in the JAAS file that KAFKA_OPTS names."""
     path = _jaas_file(environment)
     if not path or not sasl_listeners:
         return
     if path not in files:
-        raise ConfigError(f"KAFKA_OPTS names {path}, a file with users that is not there")
+        raise ConfigError(f"KAFKA_OPTS names {path}, but that JAAS file does not exist")
     try:
         sections = parse_file(_text(files[path]))
     except JaasError as error:
@@ -288,10 +293,10 @@ def _keys_from_jaas_file(
     for name in sasl_listeners:
         modules = sections.get(f"{name}.KafkaServer", sections.get("KafkaServer"))
         if modules is None:
-            raise ConfigError(f"{path}, which KAFKA_OPTS names, has no section KafkaServer with the users")
+            raise ConfigError(f"{path}, which KAFKA_OPTS names, has no KafkaServer section")
         for mechanism, class_name in _MODULES.items():
             found = [module for module in modules if module.name == class_name]
-            if found and _jaas_key(name, mechanism) not in given:
+            if found and _jaas_key(name, mechanism) not in settings:
                 yield _jaas_key(name, mechanism), render(found[0])
 
 

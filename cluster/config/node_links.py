@@ -121,7 +121,7 @@ def _respect_listener_trust(link: NodeLink, properties: BrokerProperties, listen
 
     Otherwise the node-wide trust store would admit certificates that the listener's store excludes.
     """
-    own = properties.own_of_listener(listener)
+    own = properties.listener_overrides(listener)
     if protocol != "SSL" or not {"ssl.truststore.location", "ssl.truststore.certificates"} & own.keys():
         return link
     return replace(link, without_node_name=_link(properties, listener, protocol, _BROKER_MECHANISM_KEY))
@@ -137,7 +137,7 @@ def _link(properties: BrokerProperties, listener: str, protocol: str, mechanism_
     return NodeLink(
         protocol=protocol,
         tls=tls,
-        verifies_host=_verifies_host(properties.of_listener(listener)),
+        verifies_host=_verifies_host(properties.for_listener(listener)),
         login=_login(properties, listener, protocol, mechanism_key),
     )
 
@@ -152,22 +152,23 @@ def _login(properties: BrokerProperties, listener: str, protocol: str, mechanism
     configured = properties.string(mechanism_key)
     if configured and (configured not in MECHANISMS or configured == OAUTHBEARER):
         raise ConfigError(
-            f"{mechanism_key}={configured} is refused: nodes log in to each other by PLAIN, SCRAM-SHA-256 or "
+            f"{mechanism_key}={configured} is not supported: nodes authenticate to each other with PLAIN, "
+            "SCRAM-SHA-256 or "
             "SCRAM-SHA-512, or use certificates"
         )
     sasl = sasl_settings(properties, listener, protocol, configured)
     assert sasl is not None, "the protocol has SASL"
     for mechanism, settings in sasl.mechanisms.items():
-        if (login := _login_by(mechanism, settings)) is not None:
+        if (login := _login_for(mechanism, settings)) is not None:
             return login
     mechanism = (configured or next(iter(sasl.mechanisms))).lower()
     raise ConfigError(
-        f'nodes log in to each other on listener {listener}, and this one has no credentials: write username="NAME" '
+        f'nodes use SASL on listener {listener}, but this node has no credentials: set username="NAME" '
         f'password="PASSWORD" in the login module of listener.name.{listener.lower()}.{mechanism}.sasl.jaas.config'
     )
 
 
-def _login_by(mechanism: str, settings: MechanismSettings) -> NodeLogin | None:
+def _login_for(mechanism: str, settings: MechanismSettings) -> NodeLogin | None:
     if mechanism == OAUTHBEARER or not settings.username or not settings.password:
         return None
     return NodeLogin(mechanism=mechanism, username=settings.username, password=settings.password, users=settings.users)

@@ -17,20 +17,23 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
             f"{advertised.host}:{advertised.port}: {_client_access(listener, has_authorizer)}"
         )
     if (shared := config.inter_broker_listener) is not None:
-        place = f"on listener {shared.advertised.name}"
+        location = f"on listener {shared.advertised.name}"
         if config.node_bind is not None:
-            place = f"at {config.node_bind} (blumfeld.node.port{'' if config.node_bind.port else '=0: any free port'})"
+            location = (
+                f"at {config.node_bind} (blumfeld.node.port{'' if config.node_bind.port else '=0: any free port'})"
+            )
         link = config.broker_link
         if link.protocol != "PLAINTEXT":
             protection = _node_security(link)
         elif config.requires_node_key:
             protection = (
-                "not encrypted; callers show a key that they get from the controllers, but while a broker older than "
+                "not encrypted; callers present a key that they get from the controllers, but while a broker older "
+                "than "
                 f"0.3.0 is in service, {_anyone(shared.bind.host)} may act as that broker"
             )
         else:
             protection = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
-        yield f"other nodes reach this broker {place}: {protection}"
+        yield f"other nodes reach this broker {location}: {protection}"
     if config.controller_bind is not None:
         link = config.controller_link
         protection = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
@@ -39,18 +42,18 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
 
 
 def _client_security(listener: BoundListener) -> str:
-    words = "" if listener.tls is None else " by TLS"
+    text = "" if listener.tls is None else " with TLS"
     if listener.tls is not None and listener.tls.client_auth is not ClientAuth.NONE:
-        words += f" with a certificate, which is {listener.tls.client_auth.value}"
-    return words if listener.sasl is None else f"{words} with a login by {' or '.join(listener.sasl.mechanisms)}"
+        text += f" (client certificate {listener.tls.client_auth.value})"
+    return text if listener.sasl is None else f"{text} with SASL {' or '.join(listener.sasl.mechanisms)}"
 
 
 def _client_access(listener: BoundListener, has_authorizer: bool) -> str:
     needs_certificate = listener.tls is not None and listener.tls.client_auth is ClientAuth.REQUIRED
     mechanisms = () if listener.sasl is None else listener.sasl.mechanisms.values()
     if any(each.tokens is not None and each.tokens.keys is None for each in mechanisms):
-        who = "anyone with a trusted certificate" if needs_certificate else _anyone(listener.bind.host)
-        return f"unprotected: tokens need no signature, so {who} may log in as any user"
+        clients = "anyone with a trusted certificate" if needs_certificate else _anyone(listener.bind.host)
+        return f"unprotected: tokens need no signature, so {clients} may log in as any user"
     if listener.sasl is not None or needs_certificate:
         return "ACLs decide what each user may do" if has_authorizer else "every user may do everything"
     anyone = _anyone(listener.bind.host)
@@ -62,8 +65,8 @@ def _client_access(listener: BoundListener, has_authorizer: bool) -> str:
 def _node_security(link: NodeLink) -> str:
     encryption = "not encrypted" if link.tls is None else "TLS"
     if link.login is None:
-        return f"{encryption}; callers show a trusted certificate"
-    return f"{encryption}; callers log in by {link.login.mechanism}, this node as {link.login.username}"
+        return f"{encryption}; callers present a trusted certificate"
+    return f"{encryption}; callers authenticate with {link.login.mechanism}, this node as {link.login.username}"
 
 
 def _anyone(host: str) -> str:

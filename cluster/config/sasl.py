@@ -46,7 +46,7 @@ _USER_OPTION: Final = "user_"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
-class KeySetSettings:
+class JwksSettings:
     """The location of the JWKS (the keys that sign tokens), and its refresh and retry intervals."""
 
     url: str
@@ -60,7 +60,7 @@ class TokenSettings:
     """The settings for validating OAUTHBEARER tokens."""
 
     #: None means that unsigned tokens are accepted, so a client can claim any identity. For development only.
-    keys: KeySetSettings | None
+    keys: JwksSettings | None
     #: The accepted audiences. If empty, a token must not have an audience.
     audiences: tuple[str, ...]
     issuer: str | None
@@ -105,23 +105,23 @@ def sasl_settings(
     """
     if protocol not in ("SASL_PLAINTEXT", "SASL_SSL"):
         return None
-    names = (only,) if only else properties.of_listener(listener).list("sasl.enabled.mechanisms")
+    names = (only,) if only else properties.for_listener(listener).list("sasl.enabled.mechanisms")
     for name in names:
         if name not in MECHANISMS:
-            what = "is Kafka's default and needs Kerberos" if name == "GSSAPI" else "is not supported"
+            problem = "is Kafka's default and needs Kerberos" if name == "GSSAPI" else "is not supported"
             raise ConfigError(
-                f"sasl.enabled.mechanisms of listener {listener}: {name} {what}; write some of {', '.join(MECHANISMS)}"
+                f"sasl.enabled.mechanisms of listener {listener}: {name} {problem}; choose from {', '.join(MECHANISMS)}"
             )
     if not names:
-        raise ConfigError(f"sasl.enabled.mechanisms of listener {listener} is empty: nobody could log in")
+        raise ConfigError(f"sasl.enabled.mechanisms of listener {listener} is empty: no client could authenticate")
     return SaslSettings(
         mechanisms={name: _mechanism(properties, listener, name) for name in names},
-        request_bytes_max=properties.of_listener(listener).integer("sasl.server.max.receive.size"),
+        request_bytes_max=properties.for_listener(listener).integer("sasl.server.max.receive.size"),
     )
 
 
 def _mechanism(properties: BrokerProperties, listener: str, name: str) -> MechanismSettings:
-    scoped = properties.of_listener(listener, name)
+    scoped = properties.for_listener(listener, name)
     check_classes(
         scoped, listener, {"principal.builder.class": f"{_SECURITY}authenticator.DefaultKafkaPrincipalBuilder"}
     )
@@ -132,8 +132,9 @@ def _mechanism(properties: BrokerProperties, listener: str, name: str) -> Mechan
             handler = None
         else:
             raise ConfigError(
-                f"sasl.server.callback.handler.class={handler} is refused, as there is no Java here that could run it: "
-                f"{name} on listener {listener} is checked by this server itself; remove the key"
+                f"sasl.server.callback.handler.class={handler} is not supported, because Java classes cannot be "
+                "loaded: "
+                f"{name} on listener {listener} uses the built-in handler; remove the key"
             )
     module = _login_module(scoped, listener, name)
     options = {} if module is None else module.options
@@ -157,12 +158,12 @@ def _login_module(scoped: BrokerProperties, listener: str, mechanism: str) -> Lo
         raise ConfigError(f"sasl.jaas.config of {mechanism} on listener {listener} {error}") from None
     if module.name not in _MODULES:
         raise ConfigError(
-            f"sasl.jaas.config of {mechanism} on listener {listener} names {module.name[:200]!r}, which cannot run "
-            f"here: there are {', '.join(_MODULES)}"
+            f"sasl.jaas.config of {mechanism} on listener {listener} names {module.name[:200]!r}, which is not "
+            f"supported: use one of {', '.join(_MODULES)}"
         )
     if mechanism in _MODULES[module.name]:
         return module
-    if "sasl.jaas.config" in scoped.own_of_listener(listener, mechanism):
+    if "sasl.jaas.config" in scoped.listener_overrides(listener, mechanism):
         raise ConfigError(
             f"sasl.jaas.config of {mechanism} on listener {listener} names {module.name}, which is for "
             f"{' and '.join(_MODULES[module.name])}"
@@ -189,27 +190,28 @@ def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str],
     validator = scoped.string("sasl.oauthbearer.jwt.validator.class")
     if validator and validator not in _VALIDATORS:
         raise ConfigError(
-            f"sasl.oauthbearer.jwt.validator.class={validator} is refused, as there is no Java here that could run it: "
+            f"sasl.oauthbearer.jwt.validator.class={validator} is not supported, because Java classes cannot be "
+            "loaded: "
             "remove the key"
         )
     url = scoped.string("sasl.oauthbearer.jwks.endpoint.url")
     if handler == _UNSECURED or (not url and any(name.startswith("unsecured") for name in options)):
         if url:
             raise ConfigError(
-                f"listener {listener} has sasl.oauthbearer.jwks.endpoint.url, but takes tokens without a signature by "
+                f"listener {listener} has sasl.oauthbearer.jwks.endpoint.url, but accepts unsigned tokens because of "
                 "sasl.server.callback.handler.class: remove one of them"
             )
         return _unsecured_tokens(listener, options)
     if not url:
         raise ConfigError(
             f"OAUTHBEARER on listener {listener} needs sasl.oauthbearer.jwks.endpoint.url, with the keys that tokens "
-            "are signed with. For development, tokens without a signature are taken with the option "
+            "are signed with. For development, accept unsigned tokens with the option "
             'unsecuredValidatorPrincipalClaimName="sub" of OAuthBearerLoginModule in sasl.jaas.config'
         )
     if not url.startswith(("http://", "https://", "file:")):
         raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url of listener {listener} must use http, https or file")
     return TokenSettings(
-        keys=KeySetSettings(
+        keys=JwksSettings(
             url=url,
             refresh_ms=scoped.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
             retry_ms=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),

@@ -73,20 +73,21 @@ def tls_settings(properties: BrokerProperties, listener: str, protocol: str) -> 
     """Return the TLS settings of a listener, or None if `protocol` does not use TLS. Raises ConfigError."""
     if protocol not in ("SSL", "SASL_SSL"):
         return None
-    scoped = properties.of_listener(listener)
+    scoped = properties.for_listener(listener)
     check_classes(scoped, listener, _DEFAULT_CLASSES)
     if scoped.list("ssl.cipher.suites"):
         raise ConfigError(
-            f"ssl.cipher.suites is refused on listener {listener}: OpenSSL's defaults are always used; remove the key"
+            f"ssl.cipher.suites is not supported on listener {listener}: OpenSSL's defaults are always used; remove "
+            "the key"
         )
     client_auth = ClientAuth(scoped.string("ssl.client.auth"))
-    if protocol == "SASL_SSL" and "ssl.client.auth" not in properties.own_of_listener(listener):
+    if protocol == "SASL_SSL" and "ssl.client.auth" not in properties.listener_overrides(listener):
         # As in Kafka, a SASL listener requests client certificates only if that is set for this specific listener.
         client_auth = ClientAuth.NONE
     stores = certificate_stores(scoped)
     if stores is None:
         raise ConfigError(
-            f"listener {listener} speaks {protocol} and has no certificate: name a file with its private key and "
+            f"listener {listener} uses {protocol} but has no certificate: name a file with its private key and "
             "certificate in ssl.keystore.location"
         )
     if stores.trust_store is None and client_auth is not ClientAuth.NONE:
@@ -111,7 +112,9 @@ def certificate_stores(properties: BrokerProperties) -> CertificateStores | None
     """Return the configured stores, or None if there is no key store. Raises ConfigError if keys conflict."""
     key, chain = properties.string("ssl.keystore.key"), properties.string("ssl.keystore.certificate.chain")
     if bool(key) != bool(chain):
-        raise ConfigError("ssl.keystore.key and ssl.keystore.certificate.chain belong together: set both, or neither")
+        raise ConfigError(
+            "ssl.keystore.key and ssl.keystore.certificate.chain must be used together: set both, or neither"
+        )
     key_store = _store(properties, "ssl.keystore", "key", f"{key}\n{chain}" if key else None)
     trusted = properties.string("ssl.truststore.certificates")
     trust_store = _store(properties, "ssl.truststore", "certificates", trusted or None)
@@ -125,7 +128,7 @@ def certificate_stores(properties: BrokerProperties) -> CertificateStores | None
 def _store(properties: BrokerProperties, prefix: str, part: str, text: str | None) -> Store | None:
     path = properties.string(f"{prefix}.location") or None
     if path and text:
-        raise ConfigError(f"{prefix}.location and {prefix}.{part} are two stores: remove one of them")
+        raise ConfigError(f"{prefix}.location and {prefix}.{part} are both set: remove one of them")
     if text:
         return Store(key=f"{prefix}.{part}", text=text)
     password = properties.string(f"{prefix}.password") or None
@@ -138,6 +141,6 @@ def check_classes(properties: BrokerProperties, listener: str, default_classes: 
         name = properties.string(key)
         if name and name != default:
             raise ConfigError(
-                f"{key}={name} is refused, as there is no Java here that could run it for listener {listener}: "
+                f"{key}={name} is not supported on listener {listener}, because Java classes cannot be loaded: "
                 "remove the key"
             )

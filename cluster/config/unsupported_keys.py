@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from typing import Final
 
 #: Maps each rejected key to the reason and the fix.
-_REFUSED: Final = {
+_REJECTED: Final = {
     "create.topic.policy.class.name": "Java policy classes are not supported; remove the key",
     "alter.config.policy.class.name": "Java policy classes are not supported; remove the key",
     "config.providers": "config providers are not supported; remove the key and set the values directly",
 }
 
 #: Prefixes of Kafka keys that are ignored, because the feature works differently in Blumfeld or does not exist.
-_WITHOUT_EFFECT: Final = (
+_IGNORED_PREFIXES: Final = (
     "add.partitions.to.txn.", "alter.log.dirs.", "background.threads", "client.quota.callback.class", "confluent.",
     "controller.performance.", "controller.quorum.", "controller.quota.", "controller.socket.", "cordoned.log.dirs",
     "delegation.token.", "delete.records.purgatory.", "early.start.listeners", "fetch.purgatory.",
@@ -34,25 +34,25 @@ _WITHOUT_EFFECT: Final = (
 _QUORUM: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 
 
-def refusal(given: Mapping[str, str]) -> str | None:
-    """Return why a node must not start with the config `given`, or None if it contains no rejected key."""
-    for name, reason in _REFUSED.items():
-        value = given.get(name, "").strip()
+def refusal(settings: Mapping[str, str]) -> str | None:
+    """Return why a node must not start with the config `settings`, or None if it contains no rejected key."""
+    for name, reason in _REJECTED.items():
+        value = settings.get(name, "").strip()
         if value:
             return f"{name}={value} is refused: {reason}"
-    if given.get("zookeeper.connect") and not any(given.get(key) for key in _QUORUM):
+    if settings.get("zookeeper.connect") and not any(settings.get(key) for key in _QUORUM):
         return (
-            "zookeeper.connect is refused, as there is no ZooKeeper here and each node would be a cluster of its own: "
+            "zookeeper.connect is refused: ZooKeeper is not supported, so each node would form a separate cluster: "
             "name the controllers instead, as in controller.quorum.voters=1@HOST:9093"
         )
     return None
 
 
-def is_foreign(name: str) -> bool:
+def is_unsupported(name: str) -> bool:
     """Return whether `name` is a Kafka key that Blumfeld ignores or rejects."""
-    return name in _REFUSED or is_without_effect(name)
+    return name in _REJECTED or is_ignored(name)
 
 
-def is_without_effect(name: str) -> bool:
+def is_ignored(name: str) -> bool:
     """Return whether `name` is a Kafka key that Blumfeld ignores."""
-    return name.startswith(_WITHOUT_EFFECT)
+    return name.startswith(_IGNORED_PREFIXES)

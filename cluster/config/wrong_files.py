@@ -17,7 +17,7 @@ _CLIENT_KEYS: Final = frozenset(("bootstrap.servers", "security.protocol"))
 _NODE_KEYS: Final = frozenset(("node.id", "broker.id", "process.roles", "listeners", "log.dir", "log.dirs"))
 
 
-def why_wrong(name: str, text: str, keys: Collection[str]) -> str | None:
+def wrong_file_error(name: str, text: str, keys: Collection[str]) -> str | None:
     """Return an error message if the file does not look like a node's config, otherwise None.
 
     `text` is the content of the file `name`, and `keys` holds the keys found by parsing it as a properties file.
@@ -29,10 +29,12 @@ def why_wrong(name: str, text: str, keys: Collection[str]) -> str | None:
     elif not _CLIENT_KEYS.isdisjoint(keys) and _NODE_KEYS.isdisjoint(keys):
         reason = "is the configuration of a client"
     elif not any(key in BROKER_KEYS or key.startswith("listener.name.") for key in keys):
-        reason = "sets no key of a node"
+        reason = "sets no node keys"
     else:
         return None
-    return f"{name} {reason}: a node takes lines such as node.id=1, with the keys that `blumfeld config keys` lists"
+    return (
+        f"{name} {reason}: a node config has lines such as node.id=1, with the keys that `blumfeld config keys` lists"
+    )
 
 
 def _is_yaml(text: str) -> bool:

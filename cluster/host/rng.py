@@ -17,9 +17,7 @@ class SystemRng:
         return self._random.randint(low, high)
 
     def uuid(self) -> Uuid:
-        """Return a random version 4 UUID whose text does not start with a dash, which tools would parse as an
-        option.
-        """
+        """Return a random version 4 UUID. Its text never starts with a dash, which tools would parse as an option."""
         while True:
             raw = uuid.uuid4().bytes
             if raw != ZERO_UUID and raw[0] >> 2 != 62:

@@ -99,7 +99,7 @@ class RegisterBroker(CommandOf[BrokerRegistered]):
     previous_broker_epoch: int = -1
     #: The id of the broker's log directory (KIP-858). A changed id means that the broker has lost all its data.
     directory_id: Uuid | None = None
-    #: The `ClusterRecord.founding_id` stored in the log directory, or None if none is stored.
+    #: The random id from the cluster's bootstrap that is stored in the log directory, if any; see `ClusterRecord`.
     founding_id: Uuid | None = None
 
 
@@ -362,9 +362,8 @@ class AlterClientQuotas(CommandOf[Outcomes]):
 
 #: Commands that earlier releases do not support, and the error message returned while such a node is in the cluster.
 SECURITY_COMMANDS: Final = (CreateAcls, DeleteAcls, AlterScramCredentials, AlterClientQuotas)
-SECURITY_UNKNOWN: Final = (
-    "a node of an earlier release is left, which knows nothing of users, access control lists and quotas: "
-    "upgrade it first"
+SECURITY_UNSUPPORTED: Final = (
+    "a node still runs an earlier release, which does not support users, ACLs or quotas: upgrade it first"
 )
 
 Command = (

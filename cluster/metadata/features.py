@@ -8,10 +8,10 @@ TRANSACTION_VERSION: Final = "transaction.version"
 #: The highest supported level. New clusters start at this level.
 TRANSACTION_VERSION_MAX: Final = 2
 #: The lowest `feature_level_max` of a broker that supports transaction versions above 0.
-TRANSACTION_VERSION_KNOWN_FROM: Final = 3
+TRANSACTION_VERSION_MIN_LEVEL: Final = 3
 #: The lowest `feature_level_max` of a broker that supports records for users, ACLs and quotas.
-SECURITY_KNOWN_FROM: Final = 4
+SECURITY_MIN_LEVEL: Final = 4
 #: The lowest `feature_level_max` of a broker that replicates batches of up to 100 MiB.
-LARGE_BATCHES_KNOWN_FROM: Final = 5
+LARGE_BATCHES_MIN_LEVEL: Final = 5
 #: The lowest `feature_level_max` of a broker that presents another broker's key when it connects to that broker.
-NODE_KEY_KNOWN_FROM: Final = 5
+NODE_KEY_MIN_LEVEL: Final = 5

@@ -68,7 +68,7 @@ class BrokerImage:
         """Whether the broker is eligible to lead a partition or join an ISR (KIP-841)."""
         return not self.fenced and not self.in_controlled_shutdown
 
-    def lost_its_disk(self, directory_id: Uuid | None) -> bool:
+    def has_lost_disk(self, directory_id: Uuid | None) -> bool:
         """Return whether registering with the log directory `directory_id` means that the broker lost its data."""
         return None not in (self.directory_id, directory_id) and self.directory_id != directory_id
 
@@ -145,7 +145,7 @@ class MetadataImage:
     removed_topics: Mapping[str, int] = field(default_factory=dict)
     #: Ids of recently deleted topics, oldest first. A broker may safely delete the logs of these topics.
     removed_topic_ids: Mapping[Uuid, None] = field(default_factory=dict)
-    #: See `ClusterRecord`.
+    #: A random id chosen when the cluster was bootstrapped; see `ClusterRecord`.
     founding_id: Uuid | None = None
     acls: frozenset[Acl] = frozenset()
     #: SCRAM credentials by user and mechanism.
@@ -319,7 +319,7 @@ class _Builder:
         brokers = self._writable_brokers()
         before = brokers.get(record.broker_id)
         directory_epoch = 0 if before is None else before.directory_epoch
-        if before is not None and before.lost_its_disk(record.directory_id):
+        if before is not None and before.has_lost_disk(record.directory_id):
             directory_epoch = record.broker_epoch
         brokers[record.broker_id] = BrokerImage(
             broker_id=record.broker_id,
@@ -338,7 +338,7 @@ class _Builder:
     def _apply_registration_change(self, record: BrokerRegistrationChangeRecord) -> None:
         brokers = self._writable_brokers()
         broker = brokers[record.broker_id]
-        assert broker.broker_epoch == record.broker_epoch, "a registration change names the current incarnation"
+        assert broker.broker_epoch == record.broker_epoch, "a registration change must have the current broker epoch"
         shutdown = record.in_controlled_shutdown
         brokers[record.broker_id] = replace(
             broker,

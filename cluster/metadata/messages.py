@@ -1,7 +1,7 @@
 """The RPC method names and messages that brokers and controllers exchange over `Net`.
 
-The protocol logic is in `controller/service.py` and `broker/metadata/link/`. Each class here has a message
-with the same name and fields in `controller.proto`.
+The protocol logic is in `controller/service.py` and `broker/metadata/link/`. Each class here has a message with the
+same name and fields in `controller.proto`.
 """
 
 from cluster.ids import Uuid

@@ -47,9 +47,7 @@ class Codec(Generic[T]):
         return message.SerializeToString()
 
     def decode(self, data: bytes) -> T:
-        """Deserialize `data`. Raises ValueError if it is malformed or contains a value that the class does not
-        allow.
-        """
+        """Deserialize `data`. Raises ValueError if it is malformed or has a value that the class does not allow."""
         try:
             message = self._message.FromString(data)
         except DecodeError as error:
@@ -69,7 +67,7 @@ def codec(cls: type[T]) -> Codec[T]:
     return found
 
 
-def part_codec(cls: type[T], whole: type) -> Codec[T]:
+def partial_codec(cls: type[T], whole: type) -> Codec[T]:
     """Return a codec that decodes a `whole` message into `cls`, which has a subset of its fields.
 
     Nested classes may also have a subset of their message's fields. The codec must not be used for encoding.
@@ -207,7 +205,7 @@ def _union(members: tuple[type, ...], descriptor: Descriptor) -> tuple[Fill, Rea
     def read(message: Message) -> Any:
         name = message.WhichOneof(kind)
         if name is None:
-            raise ValueError(f"{full_name} is empty, or of a kind that this version does not know")
+            raise ValueError(f"{full_name} is empty, or has a type that this version does not support")
         return reads[name](getattr(message, name))
 
     return fill, read
@@ -220,7 +218,7 @@ def _check(hint: Any, field: FieldDescriptor) -> Callable[[Any], Any] | None:
 
         def uuid(raw: bytes) -> Uuid:
             if len(raw) != 16:
-                raise ValueError(f"{full_name}: an id has 16 bytes, not {len(raw)}")
+                raise ValueError(f"{full_name}: an id must have 16 bytes, not {len(raw)}")
             return Uuid(raw)
 
         return uuid

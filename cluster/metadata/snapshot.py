@@ -99,12 +99,12 @@ def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
     configs: dict[ConfigKey, dict[str, str]] = {}
     for config in snapshot.configs:
         if config.value is None:
-            raise ValueError(f"a snapshot holds {config.key} of {config.resource_name!r} without a value")
+            raise ValueError(f"config {config.key} of {config.resource_name!r} has no value in the snapshot")
         configs.setdefault((config.resource_type, config.resource_name), {})[config.key] = config.value
     quotas: dict[QuotaEntity, dict[str, float]] = {}
     for quota in snapshot.client_quotas:
         if quota.value is None:
-            raise ValueError(f"a snapshot holds {quota.key} of a client without a value")
+            raise ValueError(f"client quota {quota.key} has no value in the snapshot")
         quotas.setdefault(quota.entity, {})[quota.key] = quota.value
     image = MetadataImage(
         offset=snapshot.offset,
@@ -128,7 +128,7 @@ def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
         client_quotas=quotas,
     )
     if len(image.brokers) < len(snapshot.brokers):
-        raise ValueError("a snapshot holds a broker twice")
+        raise ValueError("the snapshot has a duplicate broker")
     if len(image.topics) < len(snapshot.topics) or len(image.topic_ids) < len(snapshot.topics):
-        raise ValueError("a snapshot holds a topic twice")
+        raise ValueError("the snapshot has a duplicate topic")
     return image

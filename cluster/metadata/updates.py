@@ -7,7 +7,7 @@ earlier releases send are not decoded.
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchUpdate
 from cluster.metadata.records import MetadataEntry, MetadataRecord
-from cluster.metadata.serde import codec, part_codec
+from cluster.metadata.serde import codec, partial_codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
 from cluster.value_class import value_class
 
@@ -28,7 +28,7 @@ class _EntryRecords:
     records: tuple[_RecordOnly, ...]
 
 
-_ENTRY_RECORDS_CODEC = part_codec(_EntryRecords, MetadataEntry)
+_ENTRY_RECORDS_CODEC = partial_codec(_EntryRecords, MetadataEntry)
 
 
 def image_after(image: MetadataImage, data: bytes) -> MetadataImage:

@@ -19,13 +19,13 @@ from cryptography.hazmat.primitives import serialization
 from cluster.config.tls import CertificateStores, Store
 from cluster.config.values import ConfigError
 from cluster.net.identity import CertificateSource, NodeCertificates, node_name
-from cluster.net.key_stores import file_states, read_authorities, read_file, read_key_pair
+from cluster.net.key_stores import file_states, read_ca_certificates, read_file, read_key_pair
 
 log = logging.getLogger(__name__)
 
 #: How long before its expiry a certificate causes warnings, and how often they are repeated.
-NOTICE: Final = timedelta(days=30)
-NOTICE_INTERVAL: Final = timedelta(days=1)
+EXPIRY_WARNING_PERIOD: Final = timedelta(days=30)
+EXPIRY_WARNING_INTERVAL: Final = timedelta(days=1)
 #: How often the files are checked when there are no new connections.
 _WATCH_S: Final = 60.0
 _NODE_NAME: Final = re.compile(r"node-\d+")
@@ -51,7 +51,7 @@ class RenewableCertificates:
         self._node_id = node_id
         self._now = now
         self._lock = threading.Lock()
-        self._seen = self._state()
+        self._last_state = self._state()
         self._current = self._load()
         self._expiries = _expiries(self._current, stores)
         self._warned_at: datetime | None = None
@@ -60,8 +60,8 @@ class RenewableCertificates:
         """Return the certificates, reloading changed files. Invalid files are logged once and ignored."""
         with self._lock:
             state = self._state()
-            if state != self._seen:
-                self._seen = state
+            if state != self._last_state:
+                self._last_state = state
                 self._reload()
             self._warn_of_expiry()
             return self._current
@@ -91,32 +91,32 @@ class RenewableCertificates:
 
     def _warn_of_expiry(self) -> None:
         now = self._now()
-        if self._warned_at is not None and now - self._warned_at < NOTICE_INTERVAL:
+        if self._warned_at is not None and now - self._warned_at < EXPIRY_WARNING_INTERVAL:
             return
-        for end, what in self._expiries:
-            if end - now > NOTICE:
+        for end, description in self._expiries:
+            if end - now > EXPIRY_WARNING_PERIOD:
                 continue
             self._warned_at = now
             if end > now:
-                template = "%s expires at %s UTC: renew it in time; the node takes a new file without a restart"
-                log.warning(template, what, f"{end:%Y-%m-%d %H:%M}")
+                template = "%s expires at %s UTC: renew it in time; the node reloads the file without a restart"
+                log.warning(template, description, f"{end:%Y-%m-%d %H:%M}")
             else:
-                whose = "of clients" if self._node_id is None else "between nodes"
+                connection_kind = "from clients" if self._node_id is None else "between nodes"
                 template = "%s expired at %s UTC: no new connection %s succeeds until it is renewed"
-                log.error(template, what, f"{end:%Y-%m-%d %H:%M}", whose)
+                log.error(template, description, f"{end:%Y-%m-%d %H:%M}", connection_kind)
 
 
 class RenewableContext:
-    """Builds an `SSLContext` with `make`, and rebuilds it when the certificates are renewed. Raises ConfigError."""
+    """Builds an `SSLContext` with `build`, and rebuilds it when the certificates are renewed. Raises ConfigError."""
 
     def __init__(
-        self, source: CertificateSource, make: Callable[[NodeCertificates], ssl.SSLContext], owner: str
+        self, source: CertificateSource, build: Callable[[NodeCertificates], ssl.SSLContext], owner: str
     ) -> None:
         self._source = source
-        self._make = make
+        self._build = build
         self._owner = owner
         self._certificates = source.current()
-        self._context = make(self._certificates)
+        self._context = build(self._certificates)
 
     def current(self) -> ssl.SSLContext:
         """Return the context for a new connection. If OpenSSL rejects renewed certificates, keep the old context."""
@@ -124,7 +124,7 @@ class RenewableContext:
         if certificates is not self._certificates:
             self._certificates = certificates
             try:
-                self._context = self._make(certificates)
+                self._context = self._build(certificates)
             except ConfigError as error:
                 log.error("the renewed certificates of %s cannot be used: %s", self._owner, error)
         return self._context
@@ -141,7 +141,7 @@ def _expiries(certificates: NodeCertificates, stores: CertificateStores) -> list
     """Return the expiry time and a description of each certificate."""
     return [
         (certificate.not_valid_after_utc, f"the certificate of {_owner(certificate)} in {store}")
-        for pem, store in ((certificates.chain, stores.key_store), (certificates.authorities, stores.trust_store))
+        for pem, store in ((certificates.chain, stores.key_store), (certificates.ca_certificates, stores.trust_store))
         if pem
         for certificate in x509.load_pem_x509_certificates(pem)
     ]
@@ -165,14 +165,16 @@ def read_stores(stores: CertificateStores) -> NodeCertificates:
             serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         ),
         chain=pair.chain,
-        authorities=b"" if trusted is None else read_authorities(_content(trusted), trusted.source, trusted.password),
+        ca_certificates=b""
+        if trusted is None
+        else read_ca_certificates(_content(trusted), trusted.source, trusted.password),
     )
 
 
 def _content(store: Store) -> bytes:
     if store.text is not None:
         return store.text.encode()
-    assert store.path is not None, "a store is a file or a text"
+    assert store.path is not None, "a store has either a path or inline text"
     return read_file(store.path, store.key)
 
 
@@ -180,19 +182,19 @@ def load_certificates(
     stores: CertificateStores, node_id: int, now: Callable[[], datetime] = _utc_now
 ) -> NodeCertificates:
     """Read a node's stores. Raises CertificateRefused if other nodes would reject them, and ConfigError."""
-    found = read_stores(stores)
-    own = x509.load_pem_x509_certificates(found.chain)[0]
+    certificates = read_stores(stores)
+    own = x509.load_pem_x509_certificates(certificates.chain)[0]
     if not own.not_valid_before_utc <= now() <= own.not_valid_after_utc:
         raise CertificateRefused(
             f"the certificate in {stores.key_store} is valid from {own.not_valid_before_utc:%Y-%m-%d %H:%M} to "
-            f"{own.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and it is {now():%Y-%m-%d %H:%M}: renew it"
+            f"{own.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, but it is now {now():%Y-%m-%d %H:%M}: renew it"
         )
     if node_name(node_id) not in dns_names(own) and any(map(_NODE_NAME.fullmatch, dns_names(own))):
         raise CertificateRefused(
             f"the certificate in {stores.key_store} is for {', '.join(dns_names(own))}: node {node_id} needs "
             f"one with the alternative name DNS:{node_name(node_id)}"
         )
-    return found
+    return certificates
 
 
 def dns_names(certificate: x509.Certificate) -> list[str]:

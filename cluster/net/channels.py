@@ -29,7 +29,7 @@ class Channels:
         #: The least recently used first.
         self._channels: OrderedDict[Endpoint, grpc.aio.Channel] = OrderedDict()
         #: The creation time of each channel, on the event loop's clock.
-        self._made_s: dict[Endpoint, float] = {}
+        self._created_s: dict[Endpoint, float] = {}
         #: The number of active calls and streams per endpoint. Idle endpoints are omitted.
         self._uses: dict[Endpoint, int] = {}
         #: Channels that were replaced while in use, with their number of active calls and streams.
@@ -39,30 +39,30 @@ class Channels:
     def __len__(self) -> int:
         return len(self._channels)
 
-    def take(self, peer: Endpoint) -> grpc.aio.Channel:
-        """Acquire the channel to `peer` for one call or stream. The caller must call `give_back` afterwards."""
+    def acquire(self, peer: Endpoint) -> grpc.aio.Channel:
+        """Acquire the channel to `peer` for one call or stream. The caller must call `release` afterwards."""
         if self._has_failed(peer):
             self._replace(peer)
         channel = self._channels.get(peer)
         if channel is None:
             self._evict_idle()
             channel = self._channels[peer] = self._dial(str(peer))
-            self._made_s[peer] = asyncio.get_running_loop().time()
+            self._created_s[peer] = asyncio.get_running_loop().time()
         self._channels.move_to_end(peer)
         self._uses[peer] = self._uses.get(peer, 0) + 1
         return channel
 
-    def give_back(self, peer: Endpoint, channel: grpc.aio.Channel | None = None) -> None:
-        """Release `channel`, as returned by `take`. It defaults to the current channel to `peer`."""
+    def release(self, peer: Endpoint, channel: grpc.aio.Channel | None = None) -> None:
+        """Release `channel`, as returned by `acquire`. It defaults to the current channel to `peer`."""
         if channel is not None and channel in self._replaced:
             self._replaced[channel] -= 1
             if not self._replaced[channel]:
                 del self._replaced[channel]
                 self._close(channel)
             return
-        left = self._uses[peer] - 1
-        if left:
-            self._uses[peer] = left
+        remaining = self._uses[peer] - 1
+        if remaining:
+            self._uses[peer] = remaining
         else:
             del self._uses[peer]
 
@@ -84,7 +84,7 @@ class Channels:
         return (
             channel is not None
             and peer not in self._uses
-            and asyncio.get_running_loop().time() - self._made_s[peer] >= FAILED_AGE_S
+            and asyncio.get_running_loop().time() - self._created_s[peer] >= FAILED_AGE_S
             and channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE
         )
 
@@ -97,7 +97,7 @@ class Channels:
     def _replace(self, peer: Endpoint) -> None:
         """Remove the channel to `peer` from the pool, and close it once it is idle."""
         channel = self._channels.pop(peer)
-        del self._made_s[peer]
+        del self._created_s[peer]
         uses = self._uses.pop(peer, 0)
         if uses:
             self._replaced[channel] = uses

@@ -33,9 +33,7 @@ Prepare = Callable[[Http2Connection], Awaitable[None]]
 
 
 class Dialer:
-    """Opens and caches connections. `new_connection` creates their protocol objects, which the owner must abort at
-    exit.
-    """
+    """Opens and caches connections. `new_connection` creates their protocols, which the owner must abort at exit."""
 
     def __init__(self, new_connection: Callable[[], Http2Connection]) -> None:
         self._new_connection = new_connection
@@ -70,7 +68,7 @@ class Dialer:
         self, key: _Key, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
     ) -> "asyncio.Task[Http2Connection]":
         attempt = self._attempts.get(key)
-        if attempt is None or (attempt.done() and (_has_failed(attempt) or not attempt.result().takes_streams)):
+        if attempt is None or (attempt.done() and (_has_failed(attempt) or not attempt.result().can_open_streams)):
             attempt = self._attempts[key] = asyncio.ensure_future(self._connect(key[0], tls, prepare))
             attempt.add_done_callback(lambda done: self._on_done(key, done))
         return attempt
@@ -87,8 +85,8 @@ class Dialer:
             self._forget(key, attempt)
             connection.close("it was idle")
         else:
-            later = asyncio.get_running_loop().call_later
-            later(IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id)
+            call_later = asyncio.get_running_loop().call_later
+            call_later(IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id)
 
     def _forget(self, key: _Key, attempt: "asyncio.Task[Http2Connection]") -> None:
         if self._attempts.get(key) is attempt:

@@ -34,7 +34,7 @@ STREAMS_MAX: Final = 1000
 #: The keepalive interval, and the number of consecutive silent intervals that closes a connection. Intervals are
 #: counted, not timed, so that a process that was paused reads pending data before it declares its peer dead.
 KEEPALIVE_S: Final = 0.5
-SILENCE_MAX: Final = 4
+SILENT_INTERVALS_MAX: Final = 4
 
 #: The transport pauses writing above this buffer size.
 _WRITE_BUFFER_HIGH: Final = 1024 * 1024
@@ -45,8 +45,8 @@ _FRAME_SIZE_MAX: Final = 2**24 - 1
 _WINDOW_MAX: Final = 2**31 - 1
 #: A client makes a new connection well before the stream ids run out.
 _STREAM_ID_LAST: Final = 2**30
-_FIRST_WINDOW: Final = 65535
-_FIRST_FRAME_SIZE: Final = 16384
+_DEFAULT_WINDOW: Final = 65535
+_DEFAULT_FRAME_SIZE: Final = 16384
 
 _DATA: Final = 0
 _HEADERS, _PRIORITY, _RST_STREAM, _SETTINGS, _PUSH_PROMISE, _PING, _GOAWAY, _WINDOW_UPDATE, _CONTINUATION = range(1, 10)
@@ -61,16 +61,16 @@ _NO_ERROR, _PROTOCOL_ERROR, _REFUSED_STREAM, _CANCEL = 0x0, 0x1, 0x7, 0x8
 #: Length (24 bits) and type, flags, stream.
 _FRAME: Final = Struct(">IBI")
 _FRAME_HEAD_SIZE: Final = 9
-#: A frame of data, and the prefix of the message in it: whether it is compressed, and its length.
+#: A DATA frame header, followed by the gRPC message prefix: compressed flag and length.
 _MESSAGE: Final = Struct(">IBIBI")
 _PREFIX_SIZE: Final = 5
 _SETTING: Final = Struct(">HI")
-_NUMBER: Final = Struct(">I")
+_UINT32: Final = Struct(">I")
 
 Headers = Mapping[str, str]
 HeaderList = Iterable[tuple[str, str]]
 #: A message callback. The buffer is valid only during the call.
-Take = Callable[[Buffer], None]
+OnMessage = Callable[[Buffer], None]
 
 
 class ProtocolError(Exception):
@@ -91,9 +91,9 @@ class Http2Stream:
         "_bytes_needed",
         "_connection",
         "_inbox",
+        "_on_message",
         "_receiver",
         "_sender",
-        "_take",
         "_unread",
         "id",
         "is_half_closed",
@@ -122,16 +122,16 @@ class Http2Stream:
         #: A partially received message, and the number of bytes needed before parsing can continue.
         self._assembled = bytearray()
         self._bytes_needed = 0
-        self._take: Take | None = None
+        self._on_message: OnMessage | None = None
         self._receiver: asyncio.Future[None] | None = None
         self._sender: asyncio.Future[None] | None = None
 
-    def send_at_once(self, message: bytes) -> bool:
+    def try_send(self, message: bytes) -> bool:
         return self.reason is None and self._connection.send_message(self, message)
 
     async def send(self, message: bytes) -> None:
         """See `cluster.seams.Stream` for this and the following methods."""
-        if len(message) > MAX_MESSAGE_BYTES or not self.send_at_once(message):
+        if len(message) > MAX_MESSAGE_BYTES or not self.try_send(message):
             await self._send_in_frames((message,), len(message))
 
     async def send_pieces(self, pieces: Sequence[Payload]) -> None:
@@ -139,7 +139,7 @@ class Http2Stream:
         while self.reason is None and connection.is_full:
             await self._wait_for_capacity(is_in_message=False)
         size = sum(map(len, pieces))
-        if self.reason is None and connection.room(self) >= size + _PREFIX_SIZE:
+        if self.reason is None and connection.send_capacity(self) >= size + _PREFIX_SIZE:
             connection.send_pieces(self, pieces, size)
         else:
             await self._send_in_frames(pieces, size)
@@ -149,16 +149,20 @@ class Http2Stream:
         if size > MAX_MESSAGE_BYTES:
             raise ValueError(f"a message of {size} bytes is longer than {MAX_MESSAGE_BYTES}")
         is_in_message = False
-        for piece in (_NUMBER.pack(size).rjust(_PREFIX_SIZE, b"\0"), *pieces):
+        for piece in (_UINT32.pack(size).rjust(_PREFIX_SIZE, b"\0"), *pieces):
             sent, length = 0, len(piece)
             while sent < length:
                 if self.reason is not None:
                     raise StreamBroken(self.reason)
-                room = min(self._connection.room(self), _WRITE_BUFFER_HIGH)
-                if room <= 0:
+                capacity = min(self._connection.send_capacity(self), _WRITE_BUFFER_HIGH)
+                if capacity <= 0:
                     await self._wait_for_capacity(is_in_message)
                     continue
-                data = memoryview(piece)[sent : sent + room] if isinstance(piece, Buffer) else self._read(piece, room)
+                data = (
+                    memoryview(piece)[sent : sent + capacity]
+                    if isinstance(piece, Buffer)
+                    else self._read(piece, capacity)
+                )
                 self._connection.send_data(self, data)
                 sent += len(data)
                 is_in_message = True
@@ -168,14 +172,14 @@ class Http2Stream:
         try:
             data = piece.read(length)
             if not data:
-                raise OSError("a file ends before the message does")
+                raise OSError("the file is shorter than the message")
         except OSError:
             self.abort()
             raise
         return memoryview(data)
 
     async def _wait_for_capacity(self, is_in_message: bool) -> None:
-        assert self._sender is None, "one task sends"
+        assert self._sender is None, "only one task may send at a time"
         self._sender = asyncio.get_running_loop().create_future()
         try:
             await self._sender
@@ -196,17 +200,17 @@ class Http2Stream:
         self._update_window()
         return message
 
-    async def consume(self, take: Take) -> None:
+    async def consume(self, on_message: OnMessage) -> None:
         while self._inbox:
-            take(memoryview(await self.recv()))
+            on_message(memoryview(await self.recv()))
         self._check_open()
-        self._take = take
+        self._on_message = on_message
         try:
             await self._wait()
         finally:
-            self._take = None
+            self._on_message = None
         self._check_open()
-        raise AssertionError("woken by the end alone")
+        raise AssertionError("only the end of the stream wakes this task")
 
     def _check_open(self) -> None:
         """Raise StreamBroken if no more messages can arrive."""
@@ -214,7 +218,7 @@ class Http2Stream:
             raise StreamBroken(self.reason or "the other side ended it")
 
     async def _wait(self) -> None:
-        assert self._receiver is None, "one task receives"
+        assert self._receiver is None, "only one task may receive at a time"
         self._receiver = asyncio.get_running_loop().create_future()
         try:
             await self._receiver
@@ -272,9 +276,9 @@ class Http2Stream:
         position, end = 0, len(data)
         self._bytes_needed = _PREFIX_SIZE
         while end - position >= _PREFIX_SIZE:
-            size: int = _NUMBER.unpack_from(data, position + 1)[0]
+            size: int = _UINT32.unpack_from(data, position + 1)[0]
             if data[position] or size > MAX_MESSAGE_BYTES:
-                raise ProtocolError(f"a message of {size} bytes, compressed: {data[position]}")
+                raise ProtocolError(f"message too large or compressed: {size} bytes, flag {data[position]}")
             start = position + _PREFIX_SIZE
             if end - start < size:
                 self._bytes_needed = _PREFIX_SIZE + size
@@ -286,16 +290,16 @@ class Http2Stream:
         self._update_window()
 
     def _deliver(self, message: memoryview) -> None:
-        take = self._take
-        if take is None:
+        on_message = self._on_message
+        if on_message is None:
             self._inbox.append(bytes(message))
             self._unread += len(message)
             self._wake(self._receiver)
             return
         try:
-            take(message)
+            on_message(message)
         except Exception as error:
-            self._take = None
+            self._on_message = None
             if self._receiver is not None and not self._receiver.done():
                 self._receiver.set_exception(error)
 
@@ -327,19 +331,19 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._decoder = Decoder(max_header_list_size=_HEADERS_SIZE_MAX)
         self._encoder = Encoder()
         #: The peer's limits: connection window, initial stream window and maximum frame size.
-        self._window = _FIRST_WINDOW
-        self._stream_window = _FIRST_WINDOW
-        self._frame_size = _FIRST_FRAME_SIZE
+        self._window = _DEFAULT_WINDOW
+        self._stream_window = _DEFAULT_WINDOW
+        self._frame_size = _DEFAULT_FRAME_SIZE
         #: Bytes received since the last connection-level WINDOW_UPDATE.
         self._unacknowledged = 0
         self._is_paused = False
         #: The writer for file ranges, created on first use, and the data not yet passed to the transport.
-        self._files: PayloadWriter | None = None
-        self._waiting: deque[Payload] = deque()
+        self._payload_writer: PayloadWriter | None = None
+        self._backlog: deque[Payload] = deque()
         #: Whether any data was received, and sent, in this keepalive interval.
         self._has_received = True
         self._has_sent = False
-        self._silence = 0
+        self._silent_intervals = 0
         self._is_going_away = False
         self._end_reason = "the other side is going away"
         #: How many more bytes the peer may send; None for no limit.
@@ -363,31 +367,31 @@ class Http2Connection(asyncio.BufferedProtocol):
         else:
             self._write(PREFACE)
         self._send_frame(_SETTINGS, 0, 0, b"".join(_SETTING.pack(*setting) for setting in settings.items()))
-        self.send_window(0, _WINDOW_MAX - _FIRST_WINDOW)
+        self.send_window(0, _WINDOW_MAX - _DEFAULT_WINDOW)
         self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._received.room()
+        return self._received.free_space()
 
     def buffer_updated(self, nbytes: int) -> None:
         self._has_received = True
         self._received.end += nbytes
         try:
-            self._take_frames()
+            self._process_frames()
         except (ProtocolError, HPACKError) as error:
-            self._send_frame(_GOAWAY, 0, 0, _NUMBER.pack(self._last_id) + _NUMBER.pack(_PROTOCOL_ERROR))
-            self.close(f"it broke the protocol: {error}")
+            self._send_frame(_GOAWAY, 0, 0, _UINT32.pack(self._last_id) + _UINT32.pack(_PROTOCOL_ERROR))
+            self.close(f"protocol violation: {error}")
         if self.receive_budget is not None:
             self.receive_budget -= nbytes
             if self.receive_budget < 0:
-                self.abort("it sent too much before it proved itself")
+                self.abort("it sent too much data before authenticating")
 
     def pause_writing(self) -> None:
         self._is_paused = True
 
     def resume_writing(self) -> None:
         self._is_paused = False
-        self._write_waiting()
+        self._write_backlog()
         if not self.is_full:
             self._wake_senders()
 
@@ -412,7 +416,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         return bool(self._streams)
 
     @property
-    def takes_streams(self) -> bool:
+    def can_open_streams(self) -> bool:
         """Whether a client can open another stream."""
         return not self._is_lost and not self._is_going_away and self._last_id < _STREAM_ID_LAST
 
@@ -440,9 +444,9 @@ class Http2Connection(asyncio.BufferedProtocol):
     @property
     def is_full(self) -> bool:
         """Whether the transport is paused, has a backlog, or is closed."""
-        return self._is_paused or self._transport is None or bool(self._waiting)
+        return self._is_paused or self._transport is None or bool(self._backlog)
 
-    def room(self, stream: Http2Stream) -> int:
+    def send_capacity(self, stream: Http2Stream) -> int:
         """Return how many bytes can be sent on `stream` in one frame right now."""
         return 0 if self.is_full else min(self._window, stream.window, self._frame_size)
 
@@ -450,7 +454,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         """Send `message` in one frame. If it does not fit now, send nothing and return False."""
         size = len(message)
         length = size + _PREFIX_SIZE
-        if self._transport is None or length > self.room(stream):
+        if self._transport is None or length > self.send_capacity(stream):
             return False
         self._window -= length
         stream.window -= length
@@ -463,30 +467,30 @@ class Http2Connection(asyncio.BufferedProtocol):
         return True
 
     def send_pieces(self, stream: Http2Stream, pieces: Iterable[Payload], size: int) -> None:
-        """Send `pieces`, `size` bytes in total, as one message. With its prefix, it must fit in `room`."""
+        """Send `pieces`, `size` bytes in total, as one message. With its prefix, it must fit in `send_capacity`."""
         assert self._transport is not None, "a stream has a connection until it ends"
-        if self._files is None:
-            self._files = PayloadWriter(self._transport)
+        if self._payload_writer is None:
+            self._payload_writer = PayloadWriter(self._transport)
         length = size + _PREFIX_SIZE
         self._window -= length
         stream.window -= length
         self._has_sent = True
-        self._waiting.append(_MESSAGE.pack(length << 8, 0, stream.id, 0, size))
-        self._waiting += pieces
-        self._write_waiting()
+        self._backlog.append(_MESSAGE.pack(length << 8, 0, stream.id, 0, size))
+        self._backlog += pieces
+        self._write_backlog()
 
     def send_data(self, stream: Http2Stream, data: memoryview) -> None:
-        """Send one DATA frame, which must fit in `room`."""
+        """Send one DATA frame, which must fit in `send_capacity`."""
         self._window -= len(data)
         stream.window -= len(data)
         self._send_frame(_DATA, 0, stream.id, data)
 
     def send_window(self, stream_id: int, size: int) -> None:
         """Send a WINDOW_UPDATE that lets the peer send `size` more bytes."""
-        self._send_frame(_WINDOW_UPDATE, 0, stream_id, _NUMBER.pack(size))
+        self._send_frame(_WINDOW_UPDATE, 0, stream_id, _UINT32.pack(size))
 
     def reset(self, stream: Http2Stream, code: int) -> None:
-        self._send_frame(_RST_STREAM, 0, stream.id, _NUMBER.pack(code))
+        self._send_frame(_RST_STREAM, 0, stream.id, _UINT32.pack(code))
         self._streams.pop(stream.id, None)
 
     def close(self, reason: str) -> None:
@@ -503,9 +507,9 @@ class Http2Connection(asyncio.BufferedProtocol):
         transport, self._transport = self._transport, None
         if transport is not None:
             transport.abort()
-        if self._files is not None:
-            self._files.close()
-        self._waiting.clear()
+        if self._payload_writer is not None:
+            self._payload_writer.close()
+        self._backlog.clear()
         if self._timer is not None:
             self._timer.cancel()
         self._end_streams(reason)
@@ -523,13 +527,13 @@ class Http2Connection(asyncio.BufferedProtocol):
             stream.wake_sender()
 
     def _keep_alive(self) -> None:
-        self._silence = 0 if self._has_received else self._silence + 1
+        self._silent_intervals = 0 if self._has_received else self._silent_intervals + 1
         self._has_received = False
-        if self._silence >= SILENCE_MAX:
-            self.abort(f"nothing was heard for {SILENCE_MAX * KEEPALIVE_S:g} s")
+        if self._silent_intervals >= SILENT_INTERVALS_MAX:
+            self.abort(f"no data received for {SILENT_INTERVALS_MAX * KEEPALIVE_S:g} s")
             return
         # On a slow link, the peer's own PING queues behind its data. So a side that only receives sends PINGs too.
-        if self._silence or not self._has_sent:
+        if self._silent_intervals or not self._has_sent:
             self._send_frame(_PING, 0, 0, bytes(8))
         self._has_sent = False
         self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
@@ -538,50 +542,50 @@ class Http2Connection(asyncio.BufferedProtocol):
 
     def _write(self, data: Buffer) -> None:
         self._has_sent = True
-        if self._waiting:
-            self._waiting.append(data)
+        if self._backlog:
+            self._backlog.append(data)
         elif self._transport is not None:
             self._transport.write(data)
 
-    def _write_waiting(self) -> None:
-        if self._files is not None and self._waiting:
+    def _write_backlog(self) -> None:
+        if self._payload_writer is not None and self._backlog:
             try:
-                self._files.write(self._waiting)
+                self._payload_writer.write(self._backlog)
             except OSError as error:
-                self.abort(f"a message cannot be sent to its end: {error}")
+                self.abort(f"a message could not be sent completely: {error}")
 
     def _send_frame(self, kind: int, flags: int, stream_id: int, payload: Buffer) -> None:
         self._write(_FRAME.pack(len(payload) << 8 | kind, flags, stream_id) + payload)
 
-    def _take_frames(self) -> None:
+    def _process_frames(self) -> None:
         """Process all complete frames in the receive buffer. Raises ProtocolError and HPACKError."""
         view, position, end = self._received.view, 0, self._received.end
         if self._expects_preface:
             if not PREFACE.startswith(bytes(view[: min(end, len(PREFACE))])):
-                raise ProtocolError(f"it begins with {bytes(view[:16])!r}")
+                raise ProtocolError(f"invalid connection preface {bytes(view[:16])!r}")
             if end < len(PREFACE):
                 return
             self._expects_preface = False
             position = len(PREFACE)
-        need = 0
+        bytes_needed = 0
         while end - position >= _FRAME_HEAD_SIZE:
             fields: tuple[int, int, int] = _FRAME.unpack_from(view, position)
             head, flags, stream_id = fields
             start = position + _FRAME_HEAD_SIZE
             if end - start < head >> 8:
-                need = (head >> 8) + _FRAME_HEAD_SIZE
+                bytes_needed = (head >> 8) + _FRAME_HEAD_SIZE
                 break
             position = start + (head >> 8)
             self._on_frame(head & 0xFF, flags, stream_id & _WINDOW_MAX, view[start:position])
-        self._received.keep(position, need)
+        self._received.keep(position, bytes_needed)
 
     def _on_frame(self, kind: int, flags: int, stream_id: int, payload: memoryview) -> None:
         if self._headers is not None and kind != _CONTINUATION:
-            raise ProtocolError("headers that are interrupted")
+            raise ProtocolError("a header block is interrupted by another frame")
         if kind == _DATA:
             self._on_data(flags, stream_id, payload)
         elif kind == _WINDOW_UPDATE:
-            self._on_window(stream_id, _number(payload))
+            self._on_window(stream_id, _uint32(payload))
         elif kind == _PING:
             if not flags & _ACK:
                 self._send_frame(_PING, _ACK, 0, payload)
@@ -592,15 +596,15 @@ class Http2Connection(asyncio.BufferedProtocol):
             self._on_headers(stream_id, flags, bytearray(_without_padding(flags, payload, flags & _WITH_PRIORITY)))
         elif kind == _CONTINUATION:
             if self._headers is None or self._headers[0] != stream_id:
-                raise ProtocolError("headers that continue nothing")
+                raise ProtocolError("unexpected CONTINUATION frame")
             _, first_flags, block = self._headers
             self._headers = None
             self._on_headers(stream_id, first_flags | flags, block + payload)
         elif kind == _RST_STREAM:
             if stream := self._streams.pop(stream_id, None):
-                stream.end(f"the other side ended it (HTTP/2 code {_number(payload)})")
+                stream.end(f"the other side ended it (HTTP/2 code {_uint32(payload)})")
         elif kind == _GOAWAY:
-            self._on_goaway(_number(payload) & _WINDOW_MAX)
+            self._on_goaway(_uint32(payload) & _WINDOW_MAX)
 
     def _on_data(self, flags: int, stream_id: int, payload: memoryview) -> None:
         self._unacknowledged += len(payload)
@@ -627,7 +631,7 @@ class Http2Connection(asyncio.BufferedProtocol):
     def _on_headers(self, stream_id: int, flags: int, block: bytearray) -> None:
         if not flags & _END_HEADERS:
             if len(block) > _HEADERS_SIZE_MAX:
-                raise ProtocolError("headers without an end")
+                raise ProtocolError("the header block is too large")
             self._headers = (stream_id, flags, block)
             return
         headers = dict(cast("Iterable[tuple[str, str]]", self._decoder.decode(bytes(block))))
@@ -640,14 +644,14 @@ class Http2Connection(asyncio.BufferedProtocol):
                 return
             self._streams[stream_id] = stream
             self._server.on_open(stream, headers)
-        elif stream is not None and (refusal := _error_in(headers)):
-            stream.end(refusal)
+        elif stream is not None and (error := _error_in(headers)):
+            stream.end(error)
         if stream is not None and flags & _END_STREAM:
             self._on_end(stream)
 
     def _on_settings(self, payload: memoryview) -> None:
         if len(payload) % _SETTING.size:
-            raise ProtocolError("settings that are no pairs")
+            raise ProtocolError("invalid SETTINGS frame length")
         for name, value in _SETTING.iter_unpack(payload):
             if name == _INITIAL_WINDOW_SIZE:
                 for stream in self._streams.values():
@@ -684,10 +688,10 @@ def _error_in(headers: Headers) -> str:
     return "" if status == "0" else unquote(headers.get("grpc-message", "")) or f"gRPC status {status}"
 
 
-def _number(payload: memoryview) -> int:
-    if len(payload) < _NUMBER.size:
-        raise ProtocolError("a frame without its number")
-    (number,) = _NUMBER.unpack_from(payload)
+def _uint32(payload: memoryview) -> int:
+    if len(payload) < _UINT32.size:
+        raise ProtocolError("the frame payload is too short")
+    (number,) = _UINT32.unpack_from(payload)
     return cast(int, number)
 
 
@@ -695,10 +699,10 @@ def _without_padding(flags: int, payload: memoryview, skip_priority: int = 0) ->
     start, end = 0, len(payload)
     if flags & _PADDED:
         if not payload:
-            raise ProtocolError("padding without a length")
+            raise ProtocolError("the pad length is missing")
         start, end = 1, end - payload[0]
     if skip_priority:
         start += 5
     if start > end:
-        raise ProtocolError("more padding than there is")
+        raise ProtocolError("the padding exceeds the frame")
     return payload[start:end]

@@ -20,7 +20,7 @@ class NodeCertificates:
 
     private_key: bytes = field(repr=False)
     chain: bytes = field(repr=False)
-    authorities: bytes = field(repr=False)
+    ca_certificates: bytes = field(repr=False)
 
 
 class CertificateSource(Protocol):
@@ -36,7 +36,7 @@ def node_name(node_id: int) -> str:
     return f"node-{node_id}"
 
 
-def proves(names: Iterable[str], role: str) -> bool:
+def authenticates(names: Iterable[str], role: str) -> bool:
     """Return whether a certificate with the alternative names `names` authenticates the process name `role`."""
     claimed = _ROLE.fullmatch(role)
     return claimed is not None and node_name(int(claimed[1])) in names

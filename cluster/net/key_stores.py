@@ -50,16 +50,16 @@ class KeyPair:
 
 def file_states(paths: Iterable[str]) -> list[tuple[int, int, int] | None]:
     """Return a fingerprint of each file that changes when the file does, or None for a missing file."""
-    found: list[tuple[int, int, int] | None] = []
+    states: list[tuple[int, int, int] | None] = []
     for path in paths:
         try:
             status = os.stat(path)
         except OSError:
-            found.append(None)
+            states.append(None)
         else:
             # Use ctime, because `cp -p` and reproducible builds may preserve mtime.
-            found.append((status.st_ino, status.st_ctime_ns, status.st_size))
-    return found
+            states.append((status.st_ino, status.st_ctime_ns, status.st_size))
+    return states
 
 
 def read_file(path: str, key: str) -> bytes:
@@ -70,7 +70,7 @@ def read_file(path: str, key: str) -> bytes:
     except OSError as error:
         raise ConfigError(f"{key}={path} cannot be read: {error.strerror}") from None
     if len(content) > SIZE_MAX:
-        raise ConfigError(f"{key}={path} is larger than any list of certificates")
+        raise ConfigError(f"{key}={path} is too large for a key store or trust store")
     return content
 
 
@@ -112,7 +112,7 @@ def read_key_pair(
     )
 
 
-def read_authorities(content: bytes, source: str, store_password: str | None = None) -> bytes:
+def read_ca_certificates(content: bytes, source: str, store_password: str | None = None) -> bytes:
     """Return the certificates of a store in any format as PEM. Raises ConfigError if there are none."""
     if is_pem(content):
         blocks = [block for label, block in _blocks(content, source) if label in _CERTIFICATE_LABELS]
@@ -131,9 +131,9 @@ def trust(context: ssl.SSLContext, content: bytes, source: str, store_password: 
     """Add the certificates of a store in any format to the trusted CAs of `context`. Raises ConfigError."""
     # As in Java, trust non-root certificates too, so that a server's own certificate can be pinned.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    authorities = read_authorities(content, source, store_password)
+    ca_certificates = read_ca_certificates(content, source, store_password)
     try:
-        context.load_verify_locations(cadata=authorities.decode())
+        context.load_verify_locations(cadata=ca_certificates.decode())
     except ssl.SSLError as error:
         raise ConfigError(f"{source} holds a certificate that cannot be read: {_reason(error)}") from None
 
@@ -147,7 +147,7 @@ def _private_key(content: bytes, source: str, password: str | None) -> "PrivateK
         raise ConfigError(f"{source} holds no private key")
     is_encrypted = b"ENCRYPTED" in block
     if is_encrypted and not password:
-        raise ConfigError(f"{source}: the private key is encrypted, and ssl.key.password does not say its password")
+        raise ConfigError(f"{source}: the private key is encrypted, and ssl.key.password is not set")
     try:
         return load_pem_private_key(block, (password or "").encode() if is_encrypted else None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
@@ -193,7 +193,7 @@ def _key_from_jks(
         if key_password:
             raise ConfigError(f"{source}: ssl.key.password is not the password of the private key")
         missing = "ssl.key.password" if store_password else "ssl.keystore.password"
-        raise ConfigError(f"{source}: the private key is encrypted, and {missing} does not say its password")
+        raise ConfigError(f"{source}: the private key is encrypted, and {missing} is not set")
     return None, []
 
 
@@ -205,7 +205,7 @@ def _from_pkcs12(
 
     if content.startswith(_JCEKS_MAGIC):
         raise ConfigError(
-            f"{source} is a JCEKS file, which is not read here; convert it: keytool -importkeystore -srckeystore OLD "
+            f"{source} is a JCEKS file, which is not supported; convert it: keytool -importkeystore -srckeystore OLD "
             "-destkeystore NEW.p12 -deststoretype PKCS12"
         )
     try:
@@ -214,7 +214,7 @@ def _from_pkcs12(
         if content[:1] != b"\x30":
             raise ConfigError(f"{source} is neither PEM nor PKCS#12 nor JKS") from None
         problem = "is missing" if password is None else "is wrong"
-        raise ConfigError(f"{source} cannot be opened, perhaps as its password {problem}: {error}") from None
+        raise ConfigError(f"{source} cannot be opened, perhaps because its password {problem}: {error}") from None
     certificates = [store.cert, *store.additional_certs]
     return store.key, [each.certificate for each in certificates if each is not None]
 
@@ -236,17 +236,17 @@ def _blocks(content: bytes, source: str) -> Iterator[tuple[str, bytes]]:
         start = begin + len(_BEGIN)
         label_end = text.find(_DASHES, start)
         label = text[start:label_end]
-        ending = f"-----END {label}-----"
-        end = text.find(ending, label_end)
+        end_line = f"-----END {label}-----"
+        end = text.find(end_line, label_end)
         if label_end < 0 or end < 0:
-            raise ConfigError(f"{source} is cut off: a part that begins has no end")
-        position = end + len(ending)
+            raise ConfigError(f"{source} is truncated: a PEM block has no END line")
+        position = end + len(end_line)
         body = text[label_end + len(_DASHES) : end]
         if ":" not in body:
             # Rewrap the lines. A body with a colon has headers, so its line breaks must be kept.
             joined = "".join(body.split())
             body = "\n".join(["", *(joined[at : at + _LINE] for at in range(0, len(joined), _LINE)), ""])
-        yield label, f"{_BEGIN}{label}{_DASHES}{body}{ending}\n".encode()
+        yield label, f"{_BEGIN}{label}{_DASHES}{body}{end_line}\n".encode()
 
 
 @contextmanager

@@ -35,9 +35,9 @@ log = logging.getLogger(__name__)
 ResultT = TypeVar("ResultT")
 
 #: Limits on unauthenticated incoming connections: their number, their lifetime, and the bytes that each may send.
-UNPROVEN_MAX: Final = 256
-UNPROVEN_S: Final = 15.0
-UNPROVEN_BYTES_MAX: Final = 64 * 1024
+UNAUTHENTICATED_MAX: Final = 256
+UNAUTHENTICATED_TIMEOUT_S: Final = 15.0
+UNAUTHENTICATED_BYTES_MAX: Final = 64 * 1024
 
 _BACKLOG: Final = 1024
 _ANY_ADDRESS: Final = ("0.0.0.0", "::")
@@ -45,8 +45,8 @@ _ANY_ADDRESS: Final = ("0.0.0.0", "::")
 _HANDLER_END_S: Final = 5.0
 _REASON_CHARS_MAX: Final = 500
 _CONTENT_TYPE: Final = ("content-type", "application/grpc")
-_BEGIN: Final = ((":status", "200"), _CONTENT_TYPE)
-_DONE: Final = (("grpc-status", "0"),)
+_RESPONSE_HEADERS: Final = ((":status", "200"), _CONTENT_TYPE)
+_OK_TRAILERS: Final = (("grpc-status", "0"),)
 #: gRPC's status codes.
 _UNKNOWN: Final = 2
 _UNIMPLEMENTED: Final = 12
@@ -56,21 +56,21 @@ _UNAUTHENTICATED: Final = 16
 KafkaClientProtocol = Callable[[Callable[[str], None]], asyncio.BaseProtocol]
 
 
-class _Closing(asyncio.Protocol):
+class _CloseWithWarning(asyncio.Protocol):
     """The default `KafkaClientProtocol`, which logs a warning and closes the connection."""
 
-    def __init__(self, complain: Callable[[str], None]) -> None:
-        self._complain = complain
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn = warn
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
-        self._timer = asyncio.get_running_loop().call_later(UNPROVEN_S, transport.close)
+        self._timer = asyncio.get_running_loop().call_later(UNAUTHENTICATED_TIMEOUT_S, transport.close)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._timer.cancel()
 
     def data_received(self, data: bytes) -> None:
-        self._complain(f"this port is for other nodes, and the client is none: its first bytes are {data[:8]!r}")
+        self._warn(f"this port is for other nodes, but a client connected: its first bytes are {data[:8]!r}")
         self._transport.close()
 
     def eof_received(self) -> bool:
@@ -88,7 +88,7 @@ class LoopNet:
         methods: Collection[str],
         calls: GrpcNet,
         security: NodeSecurity | None = None,
-        kafka_clients: KafkaClientProtocol = _Closing,
+        kafka_clients: KafkaClientProtocol = _CloseWithWarning,
     ) -> None:
         self._name = name
         self._methods = frozenset(methods)
@@ -99,7 +99,7 @@ class LoopNet:
         self._handlers: dict[str, StreamHandler] = {}
         self._port: Port | None = None
         self._dialer = Dialer(self._connection)
-        self._complaints = RateLimitedLog(log, SystemClock())
+        self._warnings = RateLimitedLog(log, SystemClock())
         #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
         #: Unauthenticated incoming connections with their timeouts, oldest first.
@@ -180,8 +180,8 @@ class LoopNet:
         port = self._port = self._security.port(self)
         # As in Java, either wildcard address means both IPv4 and IPv6.
         number = await port.bind(Endpoint("" if listen.host in _ANY_ADDRESS else listen.host, listen.port), _BACKLOG)
-        complain = self._complaints.complain
-        port.start(lambda: self._kafka_clients(complain), _Unlimited(complain))
+        warn = self._warnings.warn
+        port.start(lambda: self._kafka_clients(warn), _NoConnectionLimits(warn))
         return Endpoint(listen.host, number)
 
     async def stop(self) -> None:
@@ -190,7 +190,7 @@ class LoopNet:
             self._port = None
         self._dialer.stop()
         for connection in tuple(self._connections):
-            connection.abort("this node stops")
+            connection.abort("this node is stopping")
         for task in tuple(self._tasks):
             task.cancel()
         await self._net.stop()
@@ -209,7 +209,7 @@ class LoopNet:
 
     async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
         """Serve a socket that a port has accepted from another node."""
-        if len(self._handshakes) >= UNPROVEN_MAX:
+        if len(self._handshakes) >= UNAUTHENTICATED_MAX:
             # Drop the oldest: if the newest were refused, stalled handshakes would lock all nodes out.
             oldest = next(iter(self._handshakes))
             del self._handshakes[oldest]
@@ -222,10 +222,12 @@ class LoopNet:
         self._handshakes[task] = None
         try:
             if is_tls:
-                complain = partial(self._complain, address)
-                is_connected = await self._security.accept_tls(connection, lambda: self._limited(protocol), complain)
+                warn = partial(self._warn, address)
+                is_connected = await self._security.accept_tls(connection, lambda: self._apply_limits(protocol), warn)
             else:
-                await asyncio.get_running_loop().connect_accepted_socket(lambda: self._limited(protocol), connection)
+                await asyncio.get_running_loop().connect_accepted_socket(
+                    lambda: self._apply_limits(protocol), connection
+                )
                 is_connected = True
         except OSError:
             connection.close()
@@ -234,14 +236,14 @@ class LoopNet:
             if not is_connected:
                 protocol.abort("it could not be set up")
 
-    def _limited(self, connection: Http2Connection) -> Http2Connection:
+    def _apply_limits(self, connection: Http2Connection) -> Http2Connection:
         """Apply the limits for unauthenticated connections, which last until the first request is accepted."""
-        if len(self._unauthenticated) >= UNPROVEN_MAX:
-            next(iter(self._unauthenticated)).abort("too many connections have not proven themselves")
-        connection.receive_budget = UNPROVEN_BYTES_MAX
+        if len(self._unauthenticated) >= UNAUTHENTICATED_MAX:
+            next(iter(self._unauthenticated)).abort("too many connections are unauthenticated")
+        connection.receive_budget = UNAUTHENTICATED_BYTES_MAX
         loop = asyncio.get_running_loop()
         self._unauthenticated[connection] = loop.call_later(
-            UNPROVEN_S, connection.abort, "it did not prove itself in time"
+            UNAUTHENTICATED_TIMEOUT_S, connection.abort, "it did not authenticate in time"
         )
         return connection
 
@@ -250,8 +252,8 @@ class LoopNet:
             timer.cancel()
             connection.receive_budget = None
 
-    def _complain(self, address: Endpoint, reason: str) -> None:
-        self._complaints.complain(f"a node at {address} is refused: {reason}")
+    def _warn(self, address: Endpoint, reason: str) -> None:
+        self._warnings.warn(f"a node at {address} is refused: {reason}")
 
     def on_open(self, stream: Http2Stream, headers: Headers, incoming: "_Incoming") -> None:
         """Authorize a request and start its handler, or reject it."""
@@ -265,8 +267,8 @@ class LoopNet:
             return
         refusal = incoming.caller.refusal(peer, method, headers.get(KEY_HEADER))
         if refusal is not None:
-            self._complain(incoming.address, f"{method[:60]} as {peer[:40]}: {refusal}")
-            stream.finish((*_BEGIN, *_failed(_UNAUTHENTICATED, refusal)))
+            self._warn(incoming.address, f"{method[:60]} as {peer[:40]}: {refusal}")
+            stream.finish((*_RESPONSE_HEADERS, *_error_trailers(_UNAUTHENTICATED, refusal)))
             return
         self._lift_limits(incoming.connection)
         if (call := self._calls.get(method)) is not None:
@@ -274,7 +276,7 @@ class LoopNet:
         elif (handler := self._handlers.get(method)) is not None:
             self._run(self._serve_stream(handler, peer, stream))
         else:
-            stream.finish((*_BEGIN, *_failed(_UNIMPLEMENTED, f"/{method} is not served here")))
+            stream.finish((*_RESPONSE_HEADERS, *_error_trailers(_UNIMPLEMENTED, f"/{method} is not served here")))
 
     def _run(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.ensure_future(work)
@@ -282,16 +284,16 @@ class LoopNet:
         task.add_done_callback(self._tasks.discard)
 
     async def _serve_login(self, caller: Caller, address: Endpoint, stream: Http2Stream) -> None:
-        stream.begin(_BEGIN)
+        stream.begin(_RESPONSE_HEADERS)
         try:
             await caller.serve_login(stream)
         except StreamBroken:
             return
         except LoginFailed as error:
-            self._complain(address, f"its login failed: {error.__cause__ or error}")
-            stream.finish(_failed(_UNAUTHENTICATED, str(error)))
+            self._warn(address, f"its login failed: {error.__cause__ or error}")
+            stream.finish(_error_trailers(_UNAUTHENTICATED, str(error)))
         else:
-            stream.finish(_DONE)
+            stream.finish(_OK_TRAILERS)
 
     async def _serve_call(self, handler: CallHandler, peer: str, stream: Http2Stream) -> None:
         task = asyncio.current_task()
@@ -299,47 +301,47 @@ class LoopNet:
         # Cancel the handler if the caller gives up.
         stream.on_end = lambda: _cancel(task)
         #: The response headers, until they are sent.
-        pending_headers: HeaderList = _BEGIN
+        pending_headers: HeaderList = _RESPONSE_HEADERS
         try:
-            answer = await handler(peer, await stream.recv())
+            response = await handler(peer, await stream.recv())
             stream.begin(pending_headers)
             pending_headers = ()
-            await stream.send(answer)
-            trailers: HeaderList = _DONE
+            await stream.send(response)
+            trailers: HeaderList = _OK_TRAILERS
         except StreamBroken:
             stream.on_end = None
             stream.abort()
             return
         except Exception as error:
             if not isinstance(error, Unavailable):
-                log.exception("a request of %s failed unexpectedly", peer)
-            trailers = (*pending_headers, *_failed(_UNKNOWN, str(error)))
+                log.exception("a request from %s failed unexpectedly", peer)
+            trailers = (*pending_headers, *_error_trailers(_UNKNOWN, str(error)))
         stream.on_end = None
         stream.finish(trailers)
 
     async def _serve_stream(self, handler: StreamHandler, peer: str, stream: Http2Stream) -> None:
-        stream.begin(_BEGIN)
+        stream.begin(_RESPONSE_HEADERS)
         try:
             await stream.send(b"")
         except StreamBroken:
             return
         running = asyncio.ensure_future(handler(peer, stream))
-        stream.on_end = lambda: self._end_soon(running)
-        trailers: HeaderList = _DONE
+        stream.on_end = lambda: self._cancel_soon(running)
+        trailers: HeaderList = _OK_TRAILERS
         try:
             await running
         except StreamBroken:
             pass
         except Exception as error:
-            log.exception("a stream of %s failed unexpectedly", peer)
-            trailers = _failed(_UNKNOWN, str(error))
+            log.exception("a stream from %s failed unexpectedly", peer)
+            trailers = _error_trailers(_UNKNOWN, str(error))
         finally:
             running.cancel()
         stream.on_end = None
         stream.finish(trailers)
 
     @staticmethod
-    def _end_soon(handler: "asyncio.Future[None]") -> None:
+    def _cancel_soon(handler: "asyncio.Future[None]") -> None:
         """Cancel a handler that does not return soon after its stream broke."""
         timer = asyncio.get_running_loop().call_later(_HANDLER_END_S, handler.cancel)
         handler.add_done_callback(lambda _: timer.cancel())
@@ -363,13 +365,13 @@ class _Incoming:
         self._net.on_open(stream, headers, self)
 
 
-class _Unlimited:
+class _NoConnectionLimits:
     """The `HandshakeObserver` of a dedicated node port, which has no client connection limits."""
 
-    def __init__(self, complain: Callable[[str], None]) -> None:
-        self._complain = complain
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn = warn
 
-    def has_room(self, listener: str, host: str) -> bool:
+    def has_capacity(self, listener: str, host: str) -> bool:
         return True
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
@@ -378,24 +380,24 @@ class _Unlimited:
     def on_handshake_failure(self, listener: str, host: str) -> None:
         pass
 
-    def complain(self, text: str) -> None:
-        self._complain(text)
+    def warn(self, text: str) -> None:
+        self._warn(text)
 
 
-async def _with_timeout(timeout_ms: int, what: str, work: Awaitable[ResultT]) -> ResultT:
-    """Await `work` with a timeout. Raises Unavailable with `what` and the reason for the failure."""
+async def _with_timeout(timeout_ms: int, description: str, work: Awaitable[ResultT]) -> ResultT:
+    """Await `work` with a timeout. Raises Unavailable with `description` and the reason for the failure."""
     try:
         async with asyncio.timeout(timeout_ms / 1000):
             return await work
     except TimeoutError:
-        raise Unavailable(f"{what}: no answer in {timeout_ms} ms") from None
+        raise Unavailable(f"{description}: no response in {timeout_ms} ms") from None
     except (OSError, StreamBroken) as error:
-        raise Unavailable(f"{what}: {error}") from None
+        raise Unavailable(f"{description}: {error}") from None
 
 
 def _cancel(task: "asyncio.Task[None]") -> None:
     task.cancel()
 
 
-def _failed(status: int, message: str) -> HeaderList:
+def _error_trailers(status: int, message: str) -> HeaderList:
     return (("grpc-status", str(status)), ("grpc-message", quote(message[:_REASON_CHARS_MAX])))

@@ -56,7 +56,7 @@ class NodeSecurity(Protocol):
         """Create the state for a new connection from `host`. `tls` is its transport if it is encrypted."""
         ...
 
-    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def accept_tls(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         """Do the TLS handshake and pass the socket to `connect`'s protocol. On failure, close it and return False."""
         ...
 
@@ -74,8 +74,8 @@ class NoSecurity:
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
         return self
 
-    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
-        complain("it uses TLS, and this node expects none from other nodes: give all nodes the same security settings")
+    async def accept_tls(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
+        warn("it uses TLS, but this node expects plaintext from other nodes: give all nodes the same security settings")
         connection.close()
         return False
 

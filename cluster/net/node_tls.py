@@ -14,7 +14,13 @@ from cluster.net.identity import NodeCertificates, node_name
 from cluster.net.key_stores import trust
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.net.tls_port import TlsPort
-from cluster.net.tls_server import accept_tls, certificate_principal, load_own_side, peer_certificate, server_context
+from cluster.net.tls_server import (
+    accept_tls,
+    certificate_principal,
+    load_key_pair_and_versions,
+    peer_certificate,
+    server_context,
+)
 
 _ALPN = ["h2"]
 
@@ -34,9 +40,9 @@ class NodeTls:
     def client_context(self) -> ssl.SSLContext:
         return self._client.current()
 
-    async def accept(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def accept(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         """See `accept_tls`."""
-        return await accept_tls(connection, connect, self._server.current(), complain)
+        return await accept_tls(connection, connect, self._server.current(), warn)
 
     def port(self, name: str, nodes: NodeServer) -> Port:
         """Create the TLS port that serves `nodes`.
@@ -49,7 +55,7 @@ class NodeTls:
         await watch_expiry(self._source)
 
     @property
-    def names_nodes(self) -> bool:
+    def has_node_name(self) -> bool:
         """Whether this node's certificate has the name `node-N`. If so, other nodes must have such names too."""
         return node_name(self._node_id) in dns_names(self._own_certificate())
 
@@ -78,9 +84,9 @@ class NodeTls:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = self._link.verifies_host
         context.set_alpn_protocols(_ALPN)
-        load_own_side(context, certificates, self._settings)
-        if certificates.authorities:
-            trust(context, certificates.authorities, str(self._settings.stores.trust_store))
+        load_key_pair_and_versions(context, certificates, self._settings)
+        if certificates.ca_certificates:
+            trust(context, certificates.ca_certificates, str(self._settings.stores.trust_store))
         else:
             context.load_default_certs()
         return context

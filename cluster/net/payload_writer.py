@@ -33,17 +33,17 @@ class PayloadWriter:
 
         Raises OSError if a file cannot be read completely, in which case the peer has received a partial message.
         """
-        transport, direct = self._transport, self._socket
-        if direct is not None:
+        transport, raw_socket = self._transport, self._socket
+        if raw_socket is not None:
             # Avoid waking the peer for a small packet.
-            _cork(direct, True)
+            _cork(raw_socket, True)
         while payloads and not transport.get_write_buffer_size() and not transport.is_closing():
             payload, data = payloads[0], None
             if isinstance(payload, Buffer):
                 data = payload
-            elif direct is None:
+            elif raw_socket is None:
                 data = payload.read(_STEP_TLS)
-            elif not payload.send(direct.fileno()):
+            elif not payload.send(raw_socket.fileno()):
                 # The socket is full. Give the transport some data, so that it waits for writability.
                 data = payload.read(_STEP)
             if data is payload or not len(payload):
@@ -75,6 +75,6 @@ def _plain_socket(transport: asyncio.Transport) -> socket.socket | None:
         return None
 
 
-def _cork(direct: socket.socket, corked: bool) -> None:
+def _cork(raw_socket: socket.socket, corked: bool) -> None:
     if _CORK is not None:
-        direct.setsockopt(socket.IPPROTO_TCP, _CORK, corked)
+        raw_socket.setsockopt(socket.IPPROTO_TCP, _CORK, corked)

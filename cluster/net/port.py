@@ -34,7 +34,7 @@ Connect = Callable[[], asyncio.BaseProtocol]
 class HandshakeObserver(Protocol):
     """Counts client connections from the moment they are accepted, and logs their failures."""
 
-    def has_room(self, listener: str, host: str) -> bool:
+    def has_capacity(self, listener: str, host: str) -> bool:
         """Return whether `on_handshake` would admit a client now."""
         ...
 
@@ -44,7 +44,7 @@ class HandshakeObserver(Protocol):
 
     def on_handshake_failure(self, listener: str, host: str) -> None: ...
 
-    def complain(self, text: str) -> None:
+    def warn(self, text: str) -> None:
         """Log a rate-limited warning."""
         ...
 
@@ -93,7 +93,7 @@ class Port:
         """Return the principal of a client that does not use SASL."""
         return ANONYMOUS
 
-    async def _connect_client(self, client: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def _connect_client(self, client: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         """Hand the socket to its protocol, or close it. Returns whether it was handed over."""
         try:
             await asyncio.get_running_loop().connect_accepted_socket(connect, client)
@@ -125,22 +125,24 @@ class Port:
         self, client: socket.socket, address: Endpoint, connect: Connect, observer: HandshakeObserver
     ) -> None:
         name, host = f"client {address} on {self._name}", address.host
-        if not observer.has_room(self._name, host) and await self._take_node(client, address, _FIRST_BYTES_WHEN_FULL_S):
+        if not observer.has_capacity(self._name, host) and await self._hand_over_if_node(
+            client, address, _FIRST_BYTES_WHEN_FULL_S
+        ):
             return
         if not observer.on_handshake(name, self._name, host):
             client.close()
             return
         is_connected = False
         try:
-            if not await self._take_node(client, address, FIRST_BYTES_S):
+            if not await self._hand_over_if_node(client, address, FIRST_BYTES_S):
                 is_connected = await self._connect_client(
-                    client, connect, lambda reason: observer.complain(f"{name}: {reason}")
+                    client, connect, lambda reason: observer.warn(f"{name}: {reason}")
                 )
         finally:
             if not is_connected:
                 observer.on_handshake_failure(self._name, host)
 
-    async def _take_node(self, client: socket.socket, address: Endpoint, timeout_s: float) -> bool:
+    async def _hand_over_if_node(self, client: socket.socket, address: Endpoint, timeout_s: float) -> bool:
         """If the first bytes are those of a node, hand the socket over and return True."""
         if self._nodes is None:
             return False

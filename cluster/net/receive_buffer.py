@@ -22,14 +22,12 @@ class ReceiveBuffer:
         self.end = 0
         self._limit = size
 
-    def room(self) -> memoryview:
+    def free_space(self) -> memoryview:
         """Return the part of the buffer into which the next bytes are received."""
         return self.view[self.end : self._limit]
 
     def keep(self, position: int, need: int) -> None:
-        """Move the bytes from `position` on to the front, and prepare for the frame of `need` bytes that starts
-        there.
-        """
+        """Move the bytes from `position` on to the front, and prepare for a frame of `need` bytes there."""
         if position == self.end < self._limit <= RECEIVE_SIZE and need <= self._limit:
             # The common case: all bytes were consumed.
             self.end = 0

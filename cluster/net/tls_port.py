@@ -67,7 +67,7 @@ class TlsPort(Port):
         certificate = peer_certificate(transport)
         return ANONYMOUS if certificate is None else certificate_principal(certificate, self._settings.principal_rules)
 
-    async def _connect_client(self, client: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def _connect_client(self, client: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         is_tls = False
         try:
             async with asyncio.timeout(HANDSHAKE_S):
@@ -75,16 +75,16 @@ class TlsPort(Port):
             is_tls = first.startswith(TLS_HANDSHAKE)
             # A peer that closes without a byte only checked whether the port is open.
             if first and not is_tls:
-                complain(
+                warn(
                     f"a client without TLS on a port with TLS: it needs security.protocol={self._protocol}; the first "
                     f"bytes are {first[:8]!r}"
                 )
                 await send_alert(client, _NOT_TLS_ALERT)
         except TimeoutError:
-            complain(f"no TLS connection: no handshake within {HANDSHAKE_S:g} s")
+            warn(f"no TLS connection: no handshake within {HANDSHAKE_S:g} s")
         except OSError:
             pass
         finally:
             if not is_tls:
                 client.close()
-        return is_tls and await accept_tls(client, connect, self._context.current(), complain)
+        return is_tls and await accept_tls(client, connect, self._context.current(), warn)

@@ -30,8 +30,8 @@ _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion
 _NOT_TRUSTED: Final = "it does not trust the certificate of this node, or the host name does not match"
 #: Readable explanations of OpenSSL's error reasons.
 _REASONS: Final = {
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it shows no certificate, and ssl.client.auth=required",
-    "UNSUPPORTED_PROTOCOL": "it speaks no version of TLS that ssl.enabled.protocols has",
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it presented no certificate, but ssl.client.auth=required",
+    "UNSUPPORTED_PROTOCOL": "it supports none of the TLS versions in ssl.enabled.protocols",
     "NO_SHARED_CIPHER": "it has no cipher that fits the certificate of this node",
     "TLSV1_ALERT_UNKNOWN_CA": _NOT_TRUSTED,
     "SSLV3_ALERT_BAD_CERTIFICATE": _NOT_TRUSTED,
@@ -68,15 +68,15 @@ class _AlertKeepingContext(ssl.SSLContext):
 def server_context(certificates: NodeCertificates, settings: TlsSettings) -> ssl.SSLContext:
     """Create a context for `accept_tls`. Raises ConfigError."""
     context = _AlertKeepingContext(ssl.PROTOCOL_TLS_SERVER)
-    load_own_side(context, certificates, settings)
+    load_key_pair_and_versions(context, certificates, settings)
     if settings.client_auth is not ClientAuth.NONE:
         is_required = settings.client_auth is ClientAuth.REQUIRED
         context.verify_mode = ssl.CERT_REQUIRED if is_required else ssl.CERT_OPTIONAL
-        trust(context, certificates.authorities, str(settings.stores.trust_store))
+        trust(context, certificates.ca_certificates, str(settings.stores.trust_store))
     return context
 
 
-def load_own_side(context: ssl.SSLContext, certificates: NodeCertificates, settings: TlsSettings) -> None:
+def load_key_pair_and_versions(context: ssl.SSLContext, certificates: NodeCertificates, settings: TlsSettings) -> None:
     """Give `context` this node's TLS versions, key and certificate. Raises ConfigError."""
     versions = [_VERSIONS[version] for version in sorted(settings.versions)]
     context.minimum_version, context.maximum_version = versions[0], versions[-1]
@@ -87,7 +87,7 @@ async def accept_tls(
     client: socket.socket,
     connect: Callable[[], asyncio.BaseProtocol],
     context: ssl.SSLContext,
-    complain: Callable[[str], None],
+    warn: Callable[[str], None],
 ) -> bool:
     """Do the TLS handshake and pass the socket to `connect`'s protocol. On failure, close it and return False."""
     try:
@@ -99,11 +99,11 @@ async def accept_tls(
                 )
                 return True
             except OSError as error:
-                complain(f"no TLS connection: {_explain(error)}")
+                warn(f"no TLS connection: {_explain(error)}")
                 if alert := vars(error).get("unsent"):
                     await send_alert(spare, alert)
     except OSError as error:
-        complain(f"no TLS connection: {error.strerror}")
+        warn(f"no TLS connection: {error.strerror}")
         client.close()
     return False
 
@@ -142,4 +142,4 @@ def _explain(error: OSError) -> str:
         return f"its certificate is not trusted: {error.verify_message}"
     if isinstance(error, ssl.SSLError) and error.reason:
         return _REASONS.get(error.reason, error.reason.replace("_", " ").lower())
-    return f"it went away in the middle of the handshake, perhaps as {_NOT_TRUSTED}"
+    return f"it disconnected during the handshake, perhaps because {_NOT_TRUSTED}"

@@ -25,7 +25,7 @@ def _fetch(url: str) -> bytes:
         with urlopen(Request(url, headers={"User-Agent": "blumfeld"}), timeout=TIMEOUT_S) as response:
             content = response.read(SIZE_MAX + 1)
     except HTTPException as error:
-        raise OSError(f"no answer in HTTP: {error!r}") from None
+        raise OSError(f"invalid HTTP response: {error!r}") from None
     assert isinstance(content, bytes), "responses are read as bytes"
     if len(content) > SIZE_MAX:
         raise ValueError(f"it is larger than {SIZE_MAX} bytes")

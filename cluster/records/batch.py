@@ -147,7 +147,9 @@ def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         # Messages of the old formats can be shorter. Recognize them by their magic, which is always at byte 16.
         if remaining > 16 and buffer[position + 16] != MAGIC:
             raise _wrong_magic(position, buffer[position + 16])
-        raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"{remaining} bytes at byte {position} hold no batch header")
+        raise KafkaError(
+            ErrorCode.CORRUPT_MESSAGE, f"{remaining} bytes at byte {position} are too few for a batch header"
+        )
     header = _make_header(_unpack_header(buffer, position))
     if header.magic != MAGIC:
         raise _wrong_magic(position, header.magic)

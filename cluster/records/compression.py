@@ -182,7 +182,7 @@ def _snappy_block(block: Buffer, size_before: int, size_bytes_max: int) -> bytea
             raise _too_large(CompressionType.SNAPPY, size_bytes_max)
         content = bytearray(length)
         if length and cramjam.snappy.decompress_raw_into(block, content) != length:
-            raise _corrupt(CompressionType.SNAPPY, "a block is shorter than it says")
+            raise _corrupt(CompressionType.SNAPPY, "a block is shorter than its declared size")
     except cramjam.DecompressionError as error:
         raise _corrupt(CompressionType.SNAPPY, error) from error
     return content
@@ -216,11 +216,11 @@ def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
         raise _corrupt(CompressionType.LZ4, "it does not start with a frame")
     flags = data[4]
     if flags & _LZ4_VERSION_MASK != _LZ4_VERSION_1 or flags & _LZ4_UNPORTABLE:
-        raise _corrupt(CompressionType.LZ4, f"a frame with the flags {flags:#04x}")
+        raise _corrupt(CompressionType.LZ4, f"unsupported frame flags {flags:#04x}")
     if not flags & _LZ4_INDEPENDENT:
         raise _corrupt(CompressionType.LZ4, "its blocks are linked, which Java's clients cannot read")
     position = len(_LZ4_FRAME_HEADER) + (8 if flags & _LZ4_CONTENT_SIZE else 0)
-    behind_block = 4 if flags & _LZ4_BLOCK_CHECKSUMS else 0
+    block_checksum_size = 4 if flags & _LZ4_BLOCK_CHECKSUMS else 0
     guess = 0
     while position + 4 <= len(data):
         length = int.from_bytes(data[position : position + 4], "little") & ~_LZ4_STORED
@@ -228,7 +228,7 @@ def _independent_lz4_frame(data: Buffer) -> tuple[int, int]:
         if length == 0:
             return position + (4 if flags & _LZ4_CONTENT_CHECKSUM else 0), guess
         guess += min(_LZ4_BLOCK_SIZE, _LZ4_RATIO_MAX * length)
-        position += length + behind_block
+        position += length + block_checksum_size
     raise _corrupt(CompressionType.LZ4, "it ends too early")
 
 

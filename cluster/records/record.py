@@ -106,7 +106,7 @@ def iterate_shapes(payload: Buffer, record_count: int) -> Iterator[RecordShape]:
             position = _skip(position, value_length, end, "value")
             header_count, position = decode_varint(payload, position)
             if not 0 <= header_count <= end - position:
-                raise _invalid(f"{header_count} headers in {end - position} bytes")
+                raise _invalid(f"{header_count} headers do not fit in {end - position} bytes")
             for _ in range(header_count):
                 name_length, position = decode_varint(payload, position)
                 if name_length < 0:
@@ -117,7 +117,7 @@ def iterate_shapes(payload: Buffer, record_count: int) -> Iterator[RecordShape]:
         except IndexError as error:
             raise _invalid(f"the record at byte {start} ends too early") from error
         if position != end:
-            raise _invalid(f"the record at byte {start} is {position - start} bytes long and says {end - start}")
+            raise _invalid(f"the record at byte {start} is {position - start} bytes long but declares {end - start}")
         yield RecordShape(offset_delta, timestamp_delta, key_length >= 0)
 
 
@@ -145,7 +145,7 @@ def decode_records(
         except IndexError as error:
             raise _invalid(f"the record at byte {start} ends too early") from error
         if at != end:
-            raise _invalid(f"the record at byte {start} is {at - start} bytes long and says {end - start}")
+            raise _invalid(f"the record at byte {start} is {at - start} bytes long but declares {end - start}")
         timestamp = header.base_timestamp + timestamp_delta if append_time is None else append_time
         records.append(Record(header.base_offset + offset_delta, timestamp, key, value, headers))
     return records
@@ -155,7 +155,7 @@ def _iterate_spans(payload: Buffer, record_count: int) -> Iterator[tuple[int, in
     """Yield (start, end) of each record's body, which follows its length prefix."""
     size = len(payload)
     if not 0 <= record_count * RECORD_SIZE_MIN <= size:
-        raise _invalid(f"{record_count} records in {size} bytes")
+        raise _invalid(f"{record_count} records do not fit in {size} bytes")
     position = 0
     for _ in range(record_count):
         try:
@@ -164,10 +164,10 @@ def _iterate_spans(payload: Buffer, record_count: int) -> Iterator[tuple[int, in
             raise _invalid(f"the payload ends inside the record at byte {position}") from error
         position = start + length
         if length < RECORD_SIZE_MIN - 1 or position > size:
-            raise _invalid(f"the record at byte {start} says {length} bytes, {size - start} are left")
+            raise _invalid(f"the record at byte {start} declares {length} bytes, but {size - start} remain")
         yield start, position
     if position != size:
-        raise _invalid(f"{size - position} bytes behind the last record")
+        raise _invalid(f"{size - position} bytes after the last record")
 
 
 def _invalid(reason: str) -> KafkaError:
@@ -195,7 +195,7 @@ def _headers(payload: Buffer, position: int, end: int) -> tuple[Headers, int]:
     count, position = decode_varint(payload, position)
     # A header takes at least two bytes.
     if not 0 <= 2 * count <= end - position:
-        raise _invalid(f"{count} headers in {end - position} bytes")
+        raise _invalid(f"{count} headers do not fit in {end - position} bytes")
     headers = []
     for _ in range(count):
         name, position = _nullable_bytes(payload, position, end, "header key")
@@ -240,13 +240,13 @@ class BatchBuilder:
     def append(self, record: NewRecord) -> None:
         """Append a record. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
-        place = self.record_count
-        if place == 0:
+        index = self.record_count
+        if index == 0:
             self._base_timestamp = timestamp
         if timestamp > self._max_timestamp:
             self._max_timestamp = timestamp
         # The first byte holds the record's attributes, which are unused.
-        head = b"\0" + encode_varint(timestamp - self._base_timestamp) + encode_varint(place)
+        head = b"\0" + encode_varint(timestamp - self._base_timestamp) + encode_varint(index)
         head += _NULL if key is None else encode_varint(len(key)) + key
         head += _NULL if value is None else encode_varint(len(value))
         tail = _encode_headers(headers) if headers else _NO_HEADERS
@@ -256,7 +256,7 @@ class BatchBuilder:
         payload += encode_varint(len(head) + len(value) + len(tail)) + head
         payload += value
         payload += tail
-        self.record_count = place + 1
+        self.record_count = index + 1
 
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
         """Return the finished batch with its checksum. At least one record must have been appended."""
@@ -354,7 +354,7 @@ def parse_end_txn_marker(records: Sequence[Record]) -> EndTxnMarker | None:
     if not records:
         return None
     if len(records) != 1 or records[0].key is None or len(records[0].key) < _CONTROL_KEY.size:
-        raise _invalid("a control batch without exactly one control record")
+        raise _invalid("a control batch must have exactly one control record")
     _version, kind = _CONTROL_KEY.unpack_from(records[0].key)
     if kind not in (ControlType.ABORT, ControlType.COMMIT):
         return None

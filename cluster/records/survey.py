@@ -46,7 +46,7 @@ def walk_in_python(payload: Buffer, record_count: int) -> RecordsSummary:
     """See `survey_records`."""
     size = len(payload)
     if not 0 < record_count * RECORD_SIZE_MIN <= size:
-        raise _invalid(f"{record_count} records in {size} bytes")
+        raise _invalid(f"{record_count} records do not fit in {size} bytes")
     # Copy first, because indexing bytes is faster than indexing a memoryview.
     data = bytes(payload)
     lowest, highest = 1 << 63, -1 << 63
@@ -116,11 +116,11 @@ def walk_in_python(payload: Buffer, record_count: int) -> RecordsSummary:
 
             position = headers_at + 1 if data[headers_at] == 0 else _skip_headers(data, headers_at, end)
             if position != end:
-                raise _invalid(f"record {index} says that it ends at byte {end}, and ends at {position}")
+                raise _invalid(f"record {index} declares its end at byte {end}, but ends at {position}")
     except IndexError as error:
         raise _invalid(f"record {index} ends too early") from error
     if position != size:
-        raise _invalid(f"{size - position} bytes behind the last record")
+        raise _invalid(f"{size - position} bytes after the last record")
     return RecordsSummary(lowest, highest, all_keyed)
 
 
@@ -136,7 +136,7 @@ def _skip_headers(data: bytes, position: int, end: int) -> int:
     count, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
     # A header takes at least two bytes.
     if not 0 <= 2 * count <= end - position:
-        raise _invalid(f"{count} headers in {end - position} bytes")
+        raise _invalid(f"{count} headers do not fit in {end - position} bytes")
     for _ in range(count):
         number = data[position]
         length, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)

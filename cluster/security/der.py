@@ -9,7 +9,7 @@ def elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
     while position < len(data):
         start, position = position, position + 2
         if position > len(data):
-            raise ValueError("it ends within a length")
+            raise ValueError("truncated DER length")
         size = data[start + 1]
         if size >= 0x80:
             digits = size & 0x7F
@@ -17,6 +17,6 @@ def elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
             position += digits
         end = position + size
         if end > len(data):
-            raise ValueError("it ends within a value")
+            raise ValueError("truncated DER value")
         yield data[start], data[start:end], data[position:end]
         position = end

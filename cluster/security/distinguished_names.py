@@ -43,14 +43,14 @@ def _attribute(pair: bytes) -> str:
 
 
 def _escaped(text: str) -> str:
-    found = ["\\" + letter if letter in _ESCAPED else "\\00" if letter == "\0" else letter for letter in text]
+    characters = ["\\" + letter if letter in _ESCAPED else "\\00" if letter == "\0" else letter for letter in text]
     # Escape leading and trailing whitespace.
-    for order in (range(len(found)), reversed(range(len(found)))):
+    for order in (range(len(characters)), reversed(range(len(characters)))):
         for index in order:
-            if found[index] not in " \r":
+            if characters[index] not in " \r":
                 break
-            found[index] = "\\" + found[index]
-    return "".join(found)
+            characters[index] = "\\" + characters[index]
+    return "".join(characters)
 
 
 def _object_identifier(content: bytes) -> str:

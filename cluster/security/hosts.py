@@ -38,15 +38,15 @@ def range_of(host: str) -> Range | None:
         return None
 
 
-def problem_of_range(host: str) -> str:
+def range_error(host: str) -> str:
     """Return an error message if `host` contains a slash but is not a valid range, otherwise an empty string."""
     if "/" in host and range_of(host) is None:
-        return f"host {host!r} is no range of addresses: it is written 10.0.0.0/8 or 2001:db8::/32"
+        return f"host {host!r} is not a valid address range: use the form 10.0.0.0/8 or 2001:db8::/32"
     return ""
 
 
-def problem_of_host(host: str) -> str:
+def host_error(host: str) -> str:
     """Return an error message if `host` can never match an address, otherwise an empty string."""
     if host == WILDCARD or address_of(host) is not None or range_of(host) is not None:
         return ""
-    return problem_of_range(host) or f"host {host!r} is no address, and names are not looked up"
+    return range_error(host) or f"host {host!r} is not an IP address, and host names are not resolved"

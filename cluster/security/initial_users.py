@@ -31,31 +31,31 @@ _NAMES: Final = "name|password|iterations|salt|saltedpassword"
 _FIELD: Final = re.compile(rf'({_NAMES})=("[^"]*"|.*?)(?:,(?=(?:{_NAMES})=)|\Z)', re.DOTALL)
 
 
-class FirstUser(NamedTuple):
+class InitialUser(NamedTuple):
     name: str
     mechanism: ScramMechanism
     credential: ScramCredential
 
 
-def first_users(text: str, fresh_salt: Callable[[], bytes]) -> tuple[FirstUser, ...]:
+def parse_initial_users(text: str, new_salt: Callable[[], bytes]) -> tuple[InitialUser, ...]:
     """Parse the value of `blumfeld.first.users`. Raises ConfigError, whose message never contains a password."""
-    users: list[FirstUser] = []
+    users: list[InitialUser] = []
     position = 0
     while text[position:].strip():
-        found = _ENTRY.match(text, position)
-        if found is None:
+        match = _ENTRY.match(text, position)
+        if match is None:
             raise _entry_error(len(users), "is not MECHANISM=[name=NAME,password=PASSWORD]")
-        position = found.end()
-        users.append(_user(len(users), found[1], found[2], fresh_salt()))
+        position = match.end()
+        users.append(_user(len(users), match[1], match[2], new_salt()))
     if len({(user.name, user.mechanism) for user in users}) < len(users):
-        raise _entry_error(len(users) - 1, "names a user for the second time")
+        raise _entry_error(len(users) - 1, "repeats a user")
     return tuple(users)
 
 
-def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> FirstUser:
+def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> InitialUser:
     mechanism = _MECHANISMS.get(mechanism_name.upper())
     if mechanism is None:
-        raise _entry_error(index, f"has the mechanism {mechanism_name}: there are {' and '.join(_MECHANISMS)}")
+        raise _entry_error(index, f"has the unknown mechanism {mechanism_name}: use {' or '.join(_MECHANISMS)}")
     values = {name: _unquoted(value) for name, value in _FIELD.findall(fields)}
     if not values.get("name") or not (values.get("password") or values.get("saltedpassword")):
         raise _entry_error(index, "has no name or no password")
@@ -73,7 +73,7 @@ def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> FirstUse
         salted = _decoded(index, "saltedpassword", values["saltedpassword"])
         if len(salted) != hashlib.new(mechanism.hash_name).digest_size:
             raise _entry_error(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
-    return FirstUser(values["name"], mechanism, credential(mechanism, salted, salt, iterations))
+    return InitialUser(values["name"], mechanism, credential(mechanism, salted, salt, iterations))
 
 
 def _unquoted(value: str) -> str:

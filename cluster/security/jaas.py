@@ -62,7 +62,7 @@ def parse_file(text: str) -> Mapping[str, tuple[LoginModule, ...]]:
     sections: dict[str, tuple[LoginModule, ...]] = {}
     tokens = _tokens(text)
     while tokens:
-        (kind, name), braces = tokens[0], [place for place, token in enumerate(tokens) if token == ("mark", "}")]
+        (kind, name), braces = tokens[0], [index for index, token in enumerate(tokens) if token == ("mark", "}")]
         if kind == "mark" or tokens[1:2] != [("mark", "{")] or not braces:
             raise JaasError(f"has a section that is not NAME {{ {_EXAMPLE} }};")
         inside, tokens = tokens[2 : braces[0]], tokens[braces[0] + 1 :]
@@ -96,13 +96,13 @@ def _module(tokens: list[tuple[str, str]]) -> LoginModule:
     for token in rest:
         if token == ("mark", ";"):
             if next(rest, None) is not None:
-                raise JaasError("goes on behind its semicolon: one login module is all that there can be")
+                raise JaasError("has text after its semicolon: only one login module is allowed")
             return LoginModule(name, flag, options)
         equals, value = next(rest, None), next(rest, None)
         if token[0] == "mark" or equals != ("mark", "=") or value is None or value[0] == "mark":
             # Do not show the token: it may be part of an unquoted password.
-            behind = f"behind option {len(options)}" if options else f"behind {flag}"
-            raise JaasError(f'has something {behind} that is not name="value": values stand in quotes')
+            location = f"after option {len(options)}" if options else f"after {flag}"
+            raise JaasError(f'has text {location} that is not name="value": put values in quotes')
         options[token[1]] = value[1]
     raise JaasError("does not end with a semicolon")
 
@@ -119,7 +119,7 @@ def _scan(text: str) -> Iterator[tuple[str, str]]:
         if match is None:
             if text[position] in "\"'":
                 raise JaasError(f"has a quote at character {position + 1} that is not closed in its line")
-            raise JaasError(f"cannot be read from character {position + 1} on: values stand in double quotes")
+            raise JaasError(f"cannot be read from character {position + 1} on: put values in double quotes")
         position = match.end()
         kind, value = match.lastgroup or "", match[0]
         if kind == "quoted":

@@ -36,7 +36,7 @@ def read_entries(content: bytes, password: str | None) -> list[Entry]:
     reader = _Reader(body)
     magic, version = reader.take(len(MAGIC)), reader.number(4)
     if magic != MAGIC or version not in (1, 2):
-        raise JksError("is no JKS file of a known version")
+        raise JksError("is not a JKS file of a known version")
     entries = [_entry(reader, version) for _ in range(reader.number(4))]
     if password is not None and not hmac.compare_digest(checksum, _sha1(password, _CHECKSUM_CONSTANT + body)):
         raise JksError("cannot be opened: its password is wrong, or the file is damaged")
@@ -69,7 +69,7 @@ class _Reader:
     def take(self, size: int) -> bytes:
         start, self._position = self._position, self._position + size
         if self._position > len(self._data):
-            raise JksError("is a JKS file that is cut off or damaged")
+            raise JksError("is a JKS file that is truncated or damaged")
         return self._data[start : self._position]
 
     def number(self, size: int) -> int:

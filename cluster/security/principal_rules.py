@@ -103,7 +103,7 @@ def _parse(text: str) -> list[_Rule]:
             pattern, replacement = _pattern(match["pattern"]), match["replacement"]
             for piece in _REPLACEMENT_TOKEN.finditer(replacement):
                 if piece["bad"]:
-                    raise RuleError(f"has {replacement!r}: behind a $ stands the number of a group")
+                    raise RuleError(f"has {replacement!r}: a $ must be followed by a group number")
                 if piece["name"] and piece["name"] not in pattern.groupindex:
                     raise RuleError(f"has {replacement!r}, but no group of that name in {match['pattern']!r}")
                 if piece["group"] and not pattern.groups and int(piece["group"]):
@@ -131,4 +131,4 @@ def _pattern(text: str) -> "re.Pattern[str]":
             # In Java, \w, \d, \s and (?i) apply to ASCII only.
             return re.compile(pattern, re.ASCII)
     except (re.error, ValueError, FutureWarning) as error:
-        raise RuleError(f"has the pattern {text!r}, which is not understood here: {error}") from None
+        raise RuleError(f"has the pattern {text!r}, which is invalid or unsupported: {error}") from None

@@ -8,7 +8,7 @@ from typing import Final
 
 USER: Final = "User"
 #: The wildcard principal of an ACL, which matches all users.
-EVERYBODY: Final = "User:*"
+ALL_USERS: Final = "User:*"
 #: The principal of an unauthenticated client.
 ANONYMOUS: Final = "User:ANONYMOUS"
 _NODE: Final = "Node:"

@@ -50,9 +50,7 @@ class QuotaMatch(IntEnum):
 
 
 def is_address(text: str) -> bool:
-    """Return whether `text` is an IP address. Host names are not resolved, because controllers must be
-    deterministic.
-    """
+    """Return whether `text` is an IP address. Names are not resolved, as controllers must be deterministic."""
     try:
         ip_address(text)
     except ValueError:

@@ -45,15 +45,15 @@ def salted_password(mechanism: ScramMechanism, password: str, salt: bytes, itera
 
 def credential(mechanism: ScramMechanism, salted: bytes, salt: bytes, iterations: int) -> ScramCredential:
     """Derive the stored credential from a salted password."""
-    client_key = keyed(mechanism, salted, b"Client Key")
+    client_key = hmac_digest(mechanism, salted, b"Client Key")
     return ScramCredential(
         salt=salt,
         stored_key=hashlib.new(mechanism.hash_name, client_key).digest(),
-        server_key=keyed(mechanism, salted, b"Server Key"),
+        server_key=hmac_digest(mechanism, salted, b"Server Key"),
         iterations=iterations,
     )
 
 
-def keyed(mechanism: ScramMechanism, key: bytes, text: bytes) -> bytes:
+def hmac_digest(mechanism: ScramMechanism, key: bytes, text: bytes) -> bytes:
     """Return the HMAC of `text`, using the mechanism's hash function."""
     return hmac.digest(key, text, mechanism.hash_name)

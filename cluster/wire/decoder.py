@@ -91,9 +91,9 @@ class _Generator:
                 case [_RunField(fixed=Fixed(code="B"), target=target)]:
                     self._source.line(f"{target} = buffer[position]; position += 1")
                 case _:
-                    unpack = self._source.unpacker("".join(due.fixed.code for due in run))
-                    targets = "".join(f"{due.target}, " for due in run)
-                    size = sum(due.fixed.size for due in run)
+                    unpack = self._source.unpacker("".join(pending.fixed.code for pending in run))
+                    targets = "".join(f"{pending.target}, " for pending in run)
+                    size = sum(pending.fixed.size for pending in run)
                     self._source.line(f"{targets}= {unpack}(buffer, position); position += {size}")
 
     def _add_pending(self, fixed: Fixed, target: str) -> None:
@@ -197,7 +197,7 @@ class _Generator:
         size_min = self._size_min(element)
         source.line(
             f"if {length}{f' * {size_min}' if size_min > 1 else ''} > end - position: "
-            f'raise ValueError(f"{{{length}}} elements cannot follow")'
+            f'raise ValueError(f"{{{length}}} elements exceed the remaining bytes")'
         )
         if isinstance(element, Fixed) and len(element.code) == 1:
             array = f"array_{element.code}" if element.code != "?" else "array_t"

@@ -68,10 +68,10 @@ def find_frame(buffer: Buffer, position: int, end: int, size_max: int, size_min:
     return Frame(start, start + size)
 
 
-def _explain(seen: bytes, size: int, size_max: int) -> str:
+def _explain(first_bytes: bytes, size: int, size_max: int) -> str:
     for prefix, description in _OTHER_PROTOCOLS:
-        if seen.startswith(prefix):
-            return f"this is {description}: the first bytes are {seen!r}"
+        if first_bytes.startswith(prefix):
+            return f"this is {description}: the first bytes are {first_bytes!r}"
     if size > size_max:
         return f"a frame of {size} bytes is larger than the limit of {size_max}"
     return f"a frame of {size} bytes is impossible"

@@ -85,24 +85,24 @@ class Column(NamedTuple):
     default: object
 
 
-class _Row(NamedTuple):
+class _FieldDeclaration(NamedTuple):
     versions: str
     nullable: str
     tag: int | None
     default: object
 
 
-_OF_TYPE: Final = object()
+_DEFAULT_FOR_TYPE: Final = object()
 
 
-def field(versions: str, *, nullable: str = "none", tag: int | None = None, default: object = _OF_TYPE) -> Any:
+def field(versions: str, *, nullable: str = "none", tag: int | None = None, default: object = _DEFAULT_FOR_TYPE) -> Any:
     """Declare a field that exists in `versions`: "3+", "0-7" or "2". In other versions it has its default value.
 
     `nullable` lists the versions in which it may be None. A field with a `tag` is omitted if it equals its default; a
     tagged struct defaults to None. Without `default`, a field defaults to None if its annotation allows that, and
     otherwise to zero, empty, or a struct of defaults.
     """
-    return _Row(versions, nullable, tag, default)
+    return _FieldDeclaration(versions, nullable, tag, default)
 
 
 def parse_versions(text: str) -> range:
@@ -120,7 +120,7 @@ class StructMeta(type):
     """Turns the field declarations of a class body into `__slots__`."""
 
     def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any], **options: Any) -> "StructMeta":
-        rows = {key: value for key, value in namespace.items() if isinstance(value, _Row)}
+        rows = {key: value for key, value in namespace.items() if isinstance(value, _FieldDeclaration)}
         for key in rows:
             del namespace[key]
         namespace["__slots__"] = tuple(rows)
@@ -227,7 +227,7 @@ def columns(cls: type[Struct]) -> tuple[Column, ...]:
     return tuple(_resolve(name, row, eval(cls.__annotations__[name], scope)) for name, row in cls.rows.items())
 
 
-def _resolve(name: str, row: _Row, annotation: object) -> Column:
+def _resolve(name: str, row: _FieldDeclaration, annotation: object) -> Column:
     optional = False
     if type_origin(annotation) in (Union, types.UnionType):
         (annotation,) = (part for part in type_arguments(annotation) if part is not type(None))
@@ -237,7 +237,7 @@ def _resolve(name: str, row: _Row, annotation: object) -> Column:
     is_tagged_struct = row.tag is not None and isinstance(wire_type, type)
     assert optional == (row.nullable != "none" or is_tagged_struct), f"{name}: annotation and nullable disagree"
     default = row.default
-    if default is _OF_TYPE:
+    if default is _DEFAULT_FOR_TYPE:
         default = None if optional else _zero(wire_type)
     return Column(name, wire_type, parse_versions(row.versions), nullable, row.tag, default)
 
@@ -283,9 +283,7 @@ def default_expression(column: Column, scope: dict[str, Any]) -> str:
 
 
 def class_name(cls: type, scope: dict[str, Any]) -> str:
-    """Add `cls` to `scope` if necessary and return its unique name there. Classes of different modules may share a
-    name.
-    """
+    """Add `cls` to `scope` and return its unique name there. Classes of different modules may share a name."""
     name = base = f"{cls.__module__}.{cls.__qualname__}".replace(".", "_").replace("<locals>", "")
     number = 1
     while scope.setdefault(name, cls) is not cls:

@@ -12,16 +12,16 @@ from typing import Final
 
 from cluster.config.container import (
     CREATE_TOPICS,
+    DEFAULT_CONFIG_FILE,
+    DEFAULT_SETTINGS,
     MOUNTED_FILES,
-    OWN_FILE,
-    SHIPPED,
     VOLUMES,
     TopicToCreate,
-    additions,
     config_file,
-    wanted_topics,
+    container_settings,
+    parse_topics_to_create,
 )
-from cluster.config.image_security import is_taken, wanted_files
+from cluster.config.image_security import files_to_read, is_security_variable
 from cluster.config.node import NodeConfig
 from cluster.config.properties import parse_properties
 from cluster.ids import Endpoint
@@ -41,21 +41,27 @@ class ContainerSettings:
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
     """Read the settings from the environment and the file system under `root`. Raises ConfigError."""
-    topics = wanted_topics(environment.get(CREATE_TOPICS, ""))
+    topics = parse_topics_to_create(environment.get(CREATE_TOPICS, ""))
     environment = {name: value for name, value in environment.items() if name != CREATE_TOPICS}
-    name = config_file([name for name in (*MOUNTED_FILES, OWN_FILE) if _under_root(root, name).is_file()])
+    name = config_file([name for name in (*MOUNTED_FILES, DEFAULT_CONFIG_FILE) if _under_root(root, name).is_file()])
     file = None if name is None else _under_root(root, name)
-    if name == OWN_FILE and file is not None and parse_properties(file.read_bytes(), name) == SHIPPED:
+    if (
+        name == DEFAULT_CONFIG_FILE
+        and file is not None
+        and parse_properties(file.read_bytes(), name) == DEFAULT_SETTINGS
+    ):
         file = None
-    settings = read_settings(file, (), {name: environment[name] for name in environment if not is_taken(name)})
-    added = additions(
+    settings = read_settings(
+        file, (), {name: environment[name] for name in environment if not is_security_variable(name)}
+    )
+    added = container_settings(
         environment,
         settings.values,
         hostname=socket.gethostname(),
         volumes=[name for name in VOLUMES if os.path.ismount(_under_root(root, name))],
         files={
             name: _under_root(root, name).read_bytes()
-            for name in wanted_files(environment)
+            for name in files_to_read(environment)
             if _under_root(root, name).is_file()
         },
     )

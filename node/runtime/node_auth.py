@@ -26,10 +26,10 @@ from broker.security.authorizer import CLUSTER, Authorizer, access_rules
 from cluster.config.node import NodeConfig
 from cluster.config.node_links import NodeLink, probe_link
 from cluster.ids import Endpoint
-from cluster.metadata.features import NODE_KEY_KNOWN_FROM
+from cluster.metadata.features import NODE_KEY_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
-from cluster.net.identity import proves
+from cluster.net.identity import authenticates
 from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
@@ -45,7 +45,7 @@ class _Link:
 
     def __init__(self, settings: NodeLink, config: NodeConfig) -> None:
         self.tls = _load_tls(settings, config.node_id)
-        if self.tls is not None and settings.without_node_name is not None and not self.tls.names_nodes:
+        if self.tls is not None and settings.without_node_name is not None and not self.tls.has_node_name:
             settings = settings.without_node_name
             self.tls = _load_tls(settings, config.node_id)
         self.protocol = settings.protocol
@@ -103,9 +103,9 @@ class NodeAuth:
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
         return _Caller(self, self._inbound_link, host, tls)
 
-    async def accept_tls(self, connection: socket.socket, connect: Connect, complain: Callable[[str], None]) -> bool:
+    async def accept_tls(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         accept = NoSecurity().accept_tls if self._inbound_link.tls is None else self._inbound_link.tls.accept
-        return await accept(connection, connect, complain)
+        return await accept(connection, connect, warn)
 
     def port(self, nodes: NodeServer) -> Port:
         name = "blumfeld.node.port" if self._is_broker else "the controller's listener"
@@ -142,7 +142,7 @@ class NodeAuth:
             return True
         return any(
             not broker.fenced
-            and broker.feature_level_max < NODE_KEY_KNOWN_FROM
+            and broker.feature_level_max < NODE_KEY_MIN_LEVEL
             and (method == PROBE or name == f"broker-{broker.broker_id}")
             for broker in self.image().brokers.values()
         )
@@ -162,7 +162,7 @@ class _Caller:
         self._lacks_tls = link.tls is not None and tls is None
         if link.tls is not None and tls is not None and link.sasl is None:
             principal, names = link.tls.peer(tls)
-            if link.tls.names_nodes:
+            if link.tls.has_node_name:
                 self._node_names = names
             elif principal is None:
                 self._rejection = "no rule of ssl.principal.mapping.rules matches the name in its certificate"
@@ -174,7 +174,7 @@ class _Caller:
         if self._rejection is None or (method == PROBE and auth.is_own_key(key)):
             return None
         if self._node_names is not None:
-            if proves(self._node_names, name):
+            if authenticates(self._node_names, name):
                 return None
             return f"the certificate of {', '.join(self._node_names) or 'no node'} does not belong to {name}"
         if self._link.protocol != "PLAINTEXT":

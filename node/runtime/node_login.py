@@ -19,7 +19,7 @@ from cluster.host.clock import SystemClock
 from cluster.metadata.image import MetadataImage
 from cluster.net.node_security import LoginFailed
 from cluster.seams import Stream
-from cluster.security.initial_users import first_users
+from cluster.security.initial_users import parse_initial_users
 from cluster.security.principals import user
 from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, credential, salted_password
 
@@ -98,7 +98,7 @@ class _Scram:
         self._mechanism = mechanism = next(each for each in ScramMechanism if each.sasl_name == login.mechanism)
         self._passwords = mechanisms.SaltedPasswords(mechanism, login.password)
         self._decoy_key = secrets.token_bytes(_SALT_SIZE)
-        initial_users = first_users(
+        initial_users = parse_initial_users(
             properties.string("blumfeld.first.users") or "", lambda: secrets.token_bytes(_SALT_SIZE)
         )
         salt = secrets.token_bytes(_SALT_SIZE)

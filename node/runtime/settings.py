@@ -8,7 +8,7 @@ from cluster.config.environment import read_environment
 from cluster.config.properties import parse_assignments, parse_properties
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
-from cluster.config.wrong_files import why_wrong
+from cluster.config.wrong_files import wrong_file_error
 from cluster.value_class import value_class
 from node.runtime.paths import absolute
 
@@ -38,7 +38,7 @@ def read_settings(file: Path | None, assignments: Sequence[str], environment: Ma
         except OSError as error:
             raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
         values = absolute(parse_properties(text, str(file)), file)
-        file_error = why_wrong(str(file), text, values)
+        file_error = wrong_file_error(str(file), text, values)
     origins = [
         f"from {source}: {', '.join(keys)}"
         for source, keys in (

@@ -13,7 +13,7 @@ from time import monotonic, sleep
 
 from cluster.config.node import NodeConfig
 from cluster.host.disk import HostDisk
-from cluster.storage import ROOM_BYTES
+from cluster.storage import FREE_BYTES_MIN
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, SignalQueue, describe_exit, fork, reap
 
 log = logging.getLogger(__name__)
@@ -61,7 +61,7 @@ class Supervisor:
                 log.critical("node %d is stopping: %s", self._config.node_id, failures[0])
                 self._stop()
                 return 1
-            if self._waiting_for_space and HostDisk(self._config.log_dir).has_room(ROOM_BYTES):
+            if self._waiting_for_space and HostDisk(self._config.log_dir).has_capacity(FREE_BYTES_MIN):
                 log.info("node %d: the disk has free space again", self._config.node_id)
                 starts, self._waiting_for_space = self._waiting_for_space, []
                 for start in starts:
@@ -107,7 +107,7 @@ class Supervisor:
         return None
 
     def _wait_for_space(self, start: Callable[[], None], role: str) -> None:
-        required_mib = ROOM_BYTES >> 20
+        required_mib = FREE_BYTES_MIN >> 20
         log.error(
             "the %s of node %d is waiting until %d MiB can be written to its disk; check free space, quotas and inodes",
             role,

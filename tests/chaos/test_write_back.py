@@ -31,7 +31,7 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
         room.make_room()
         file.sync()
         assert file.pread(SIZE, 0) == b"x" * SIZE, "the system shows what no disk holds"
-        file.settle()
+        file.sync_and_drop_cache()
         try:
             found = file.pread(SIZE, 0)
         except OSError as error:

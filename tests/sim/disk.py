@@ -71,7 +71,7 @@ class Inode:
         for _, offset, data in self.pending:
             self.given_up = _without(self.given_up, offset, data)
 
-    def settle(self) -> None:
+    def sync_and_drop_cache(self) -> None:
         """Show what the medium holds."""
         assert not self.pending
         self._show_medium()
@@ -300,7 +300,7 @@ class SimFile:
     def pread(self, length: int, offset: int) -> bytes:
         return self._used().read(self.path, offset, length)
 
-    def unread(self, length: int, offset: int) -> bytes:
+    def file_range(self, length: int, offset: int) -> bytes:
         return self.pread(length, offset)
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> int:
@@ -328,9 +328,9 @@ class SimFile:
         self._disk.on_change()
         self._sync(inode, inode.changes)
 
-    def settle(self, start: int = 0) -> None:
+    def sync_and_drop_cache(self, start: int = 0) -> None:
         self.sync()
-        self._inode.settle()
+        self._inode.sync_and_drop_cache()
 
     async def sync_async(self) -> None:
         inode = self._used()
@@ -466,7 +466,7 @@ class SimDisk:
         self.on_change()
         folder.sync(folder.made)
 
-    async def together(self, work: Sequence[Callable[[], None]]) -> None:
+    async def run_concurrently(self, work: Sequence[Callable[[], None]]) -> None:
         for each in work:
             await asyncio.sleep(self.medium.sync_delay_s())
             self.check_alive()
@@ -489,7 +489,7 @@ class SimDisk:
     def free_bytes(self) -> int:
         return 0 if self.medium.health.full else self.size_bytes()
 
-    def has_room(self, size: int) -> bool:
+    def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
 
     def size_bytes(self) -> int:

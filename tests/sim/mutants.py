@@ -84,7 +84,7 @@ def syncs_do_nothing(patch: Patch) -> None:
 
 
 def a_start_believes_what_is_in_memory(patch: Patch) -> None:
-    patch.setattr(SimFile, "settle", lambda self, _start=0: self.sync())
+    patch.setattr(SimFile, "sync_and_drop_cache", lambda self, _start=0: self.sync())
 
 
 def the_journal_is_not_synced(patch: Patch) -> None:

@@ -46,7 +46,7 @@ class SimStream(Stream):
             raise StreamBroken(self._reason)
         self._end.send(message, len(message))
 
-    def send_at_once(self, message: bytes) -> bool:
+    def try_send(self, message: bytes) -> bool:
         is_full = self._end.outstanding >= WINDOW_BYTES or self._network.chance(0.1)
         if self._reason is not None or is_full or len(message) > SimNet.max_message_bytes:
             return False

@@ -16,7 +16,7 @@ from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import UpdateFeature
-from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_KNOWN_FROM, TRANSACTION_VERSION_MAX
+from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_MAX, TRANSACTION_VERSION_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.results import CommandFailed
 from cluster.wire.messages.features import (
@@ -97,7 +97,7 @@ class FeaturesApi:
         if update.feature == TRANSACTION_VERSION:
             brokers = self._controller.image.brokers.values()
             unsupported_brokers = [
-                broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_KNOWN_FROM
+                broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_MIN_LEVEL
             ]
             return " ".join(map(_lacks_feature, sorted(unsupported_brokers, key=lambda broker: broker.broker_id)))
         fixed = _FIXED.get(update.feature)

@@ -29,11 +29,11 @@ def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None],
         if match is None or value is None:
             continue
         # A store's type is detected from its content, so setting the type changes nothing.
-        if name.endswith(".type") or value.strip() == properties.of_listener(match["listener"]).string(match["key"]):
+        if name.endswith(".type") or value.strip() == properties.for_listener(match["listener"]).string(match["key"]):
             listeners[name] = match["listener"]
     for listener in sorted(set(listeners.values())):
         try:
-            stores = certificate_stores(properties.of_listener(listener))
+            stores = certificate_stores(properties.for_listener(listener))
             if stores is not None:
                 read_stores(stores)
         except ConfigError as error:

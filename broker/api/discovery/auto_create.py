@@ -41,7 +41,7 @@ class TopicCreator:
                 spawner=self._spawner,
                 name=f"creation of {len(new)} topics",
                 work=partial(self._create, new),
-                otherwise=dict.fromkeys(new, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+                fallback=dict.fromkeys(new, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
             )
             self._in_flight |= dict.fromkeys(new, creation.begin())
         creations = {name: self._in_flight[name] for name in requested if name in self._in_flight}

@@ -23,7 +23,7 @@ from cluster.security.acls import (
     Permission,
     pattern_of,
 )
-from cluster.security.hosts import problem_of_range
+from cluster.security.hosts import range_error
 from cluster.wire.messages.acls import (
     CREATE_ACLS,
     DELETE_ACLS,
@@ -138,7 +138,7 @@ class AclsApi:
 def _acl(creation: AclCreation) -> Acl | str:
     """Return the ACL to create, or the reason why it is invalid."""
     try:
-        return problem_of_range(creation.host) or Acl(
+        return range_error(creation.host) or Acl(
             resource_type=AclResourceType(creation.resource_type),
             resource_name=creation.resource_name,
             pattern_type=PatternType(creation.resource_pattern_type),

@@ -19,7 +19,7 @@ from cluster.security.acls import (
     PatternType,
     Permission,
 )
-from cluster.security.hosts import problem_of_host
+from cluster.security.hosts import host_error
 
 _TOPIC, _GROUP, _CLUSTER = AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.CLUSTER
 _TRANSACTION = AclResourceType.TRANSACTIONAL_ID
@@ -73,7 +73,7 @@ def new_entries(rules: Rules) -> list[Acl]:
     if rules.allowed_hosts and not rules.allowed:
         raise RuleError("--allow-host needs an --allow-principal: '*' for all users")
     for host in (*rules.allowed_hosts, *rules.denied_hosts):
-        if problem := problem_of_host(host):
+        if problem := host_error(host):
             raise RuleError(problem)
     result = [
         Acl(

@@ -12,7 +12,7 @@ from client.network.metadata import ClusterDescription, PartitionMetadata, Topic
 from cluster.errors import ErrorCode, KafkaError
 from cluster.outage import majority
 from cluster.renamed import add_former_names
-from cluster.storage import ROOM_BYTES
+from cluster.storage import FREE_BYTES_MIN
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000
@@ -38,7 +38,7 @@ def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
 
 
 def is_full(log_dir: LogDir) -> bool:
-    return 0 <= log_dir.usable_bytes < ROOM_BYTES
+    return 0 <= log_dir.usable_bytes < FREE_BYTES_MIN
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.errors import ErrorCode
-from cluster.security.scram import ScramCredential, ScramMechanism, credential, keyed, salted_password
+from cluster.security.scram import ScramCredential, ScramMechanism, credential, hmac_digest, salted_password
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.sasl import (
     SASL_AUTHENTICATE,
@@ -48,7 +48,7 @@ class ScramServer:
             return first
         final, _, proof = message.rpartition(b",p=")
         self._told += b"," + final
-        signature = keyed(self._mechanism, self._kept.stored_key, self._told)
+        signature = hmac_digest(self._mechanism, self._kept.stored_key, self._told)
         client_key = bytes(one ^ other for one, other in zip(base64.b64decode(proof), signature, strict=True))
         if hashlib.new(self._mechanism.hash_name, client_key).digest() != self._kept.stored_key:
             return None

@@ -17,7 +17,7 @@ from cluster.metadata.commands import (
     Stamp,
     UnfenceBroker,
 )
-from cluster.metadata.features import SECURITY_KNOWN_FROM
+from cluster.metadata.features import SECURITY_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
@@ -51,7 +51,7 @@ def registration(
         rack=rack,
         previous_broker_epoch=previous_epoch,
         directory_id=Uuid(bytes([directory]) * 16),
-        feature_level_max=SECURITY_KNOWN_FROM,
+        feature_level_max=SECURITY_MIN_LEVEL,
     )
 
 

@@ -23,7 +23,7 @@ from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
-from cluster.rate_limited_log import COMPLAINT_SPAN_MS, COMPLAINTS_MAX
+from cluster.rate_limited_log import WARNING_WINDOW_MS, WARNINGS_MAX
 from cluster.seams import Clock
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.fetch import FetchResponse
@@ -139,20 +139,20 @@ async def test_warnings_are_rate_limited_truncated_and_counted(caplog: pytest.Lo
     clock = StillClock()
     owner = connections(clock)
     with caplog.at_level(logging.WARNING):
-        for number in range(COMPLAINTS_MAX + 5):
-            owner.complain(f"line {number} " + "x" * 1000)
-        assert len(caplog.records) == COMPLAINTS_MAX
+        for number in range(WARNINGS_MAX + 5):
+            owner.warn(f"line {number} " + "x" * 1000)
+        assert len(caplog.records) == WARNINGS_MAX
         assert all(len(record.getMessage()) < 500 for record in caplog.records)
-        clock.advance(COMPLAINT_SPAN_MS + 1)
-        owner.complain("later")
-    assert "5 lines like this were left out" in caplog.records[-1].getMessage()
+        clock.advance(WARNING_WINDOW_MS + 1)
+        owner.warn("later")
+    assert "5 similar lines were suppressed" in caplog.records[-1].getMessage()
 
 
 @on_loop
 async def test_client_input_cannot_forge_a_log_line(caplog: pytest.LogCaptureFixture) -> None:
     owner = connections(StillClock())
     with caplog.at_level(logging.WARNING):
-        owner.complain("topic a\n[ERROR] root \x1b[31m")
+        owner.warn("topic a\n[ERROR] root \x1b[31m")
     assert caplog.records[0].getMessage() == "topic a?[ERROR] root ?[31m"
 
 
@@ -228,7 +228,7 @@ def test_records_are_sent_from_disk_to_slow_clients(
         async with listening(handlers) as (port, _):
             reader, writer = await asyncio.open_connection("127.0.0.1", port)
             for number in range(0, 6, 2):
-                handlers.fetched = file.unread(len(content) - number, number)
+                handlers.fetched = file.file_range(len(content) - number, number)
                 writer.write(fetch(number) + heartbeat(number + 1))
                 response = decode_response(FetchResponse, 12, await next_frame(reader))
                 assert response.responses[0].partitions[0].records == content[number:]

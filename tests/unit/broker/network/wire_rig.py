@@ -119,7 +119,7 @@ class Owner:
     def add_unsent_bytes(self, change: int) -> None:
         self.unsent_bytes += change
 
-    def complain(self, text: str) -> None:
+    def warn(self, text: str) -> None:
         self.complaints.append(text)
 
 

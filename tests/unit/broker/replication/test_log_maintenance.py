@@ -69,7 +69,7 @@ class SyncingDisk(HostDisk):
         await asyncio.sleep(self.sync_s)
         self.fsync_dir(path)
 
-    async def together(self, work: Sequence[Callable[[], None]]) -> None:
+    async def run_concurrently(self, work: Sequence[Callable[[], None]]) -> None:
         await asyncio.sleep(self.sync_s)
         for each in work:
             each()

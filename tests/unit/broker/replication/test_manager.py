@@ -22,7 +22,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
-from cluster.metadata.features import LARGE_BATCHES_KNOWN_FROM, SECURITY_KNOWN_FROM
+from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL, SECURITY_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import (
     ConfigRecord,
@@ -99,7 +99,7 @@ def test_the_largest_batches_are_accepted_only_while_no_older_broker_is_register
             resource_type=ResourceType.TOPIC, resource_name="t", key="max.message.bytes", value="1073741824"
         )
         image = MetadataImage().apply((*created(OLD, 0), large), 1, 1)
-        for level, mebibytes in ((SECURITY_KNOWN_FROM, 32), (LARGE_BATCHES_KNOWN_FROM, 100), (SECURITY_KNOWN_FROM, 32)):
+        for level, mebibytes in ((SECURITY_MIN_LEVEL, 32), (LARGE_BATCHES_MIN_LEVEL, 100), (SECURITY_MIN_LEVEL, 32)):
             other = replace(cluster_image().brokers[2], feature_level_max=level, fenced=True)
             replicas.on_image(replace(image, brokers={2: other}))
             assert replicas.partition("t", 0).log.config.max_message_bytes == mebibytes * 2**20

@@ -13,7 +13,7 @@ from broker.security import authorizer
 from broker.security.authorizer import ALL_OPERATIONS, CLUSTER, AccessRules, Authorizer, Subject, access_rules
 from cluster.config.properties import BrokerProperties
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission, covers
-from cluster.security.principals import EVERYBODY, node
+from cluster.security.principals import ALL_USERS, node
 
 TOPIC = AclResourceType.TOPIC
 ALICE = "User:alice"
@@ -63,7 +63,7 @@ def test_an_acl_matches_a_literal_name_a_prefix_or_a_wildcard() -> None:
 
 
 @pytest.mark.parametrize("allowing", [entry("orders"), entry("o", prefixed=True), entry("*")])
-@pytest.mark.parametrize("principal", [ALICE, EVERYBODY])
+@pytest.mark.parametrize("principal", [ALICE, ALL_USERS])
 def test_deny_overrides_allow(allowing: Acl, principal: str) -> None:
     """This holds even if the allow ACL is more specific than the deny ACL."""
     for denying in (
@@ -88,7 +88,7 @@ def test_read_write_delete_and_alter_imply_describe() -> None:
 
 
 def test_super_users_and_nodes_may_do_everything() -> None:
-    denied = frozenset((entry("*", AclOperation.ALL, deny=True, principal=EVERYBODY),))
+    denied = frozenset((entry("*", AclOperation.ALL, deny=True, principal=ALL_USERS),))
     decides = Authorizer(denied, AccessRules(super_users=frozenset((ALICE,))))
     for principal in (ALICE, node("broker-2")):
         assert decides.subject(principal, HOST).operations((TOPIC, "orders")) == ALL_OPERATIONS
@@ -161,7 +161,7 @@ ENTRIES = st.builds(
     st.sampled_from([operation for operation in AclOperation if operation is not AclOperation.ANY]),
     prefixed=st.booleans(),
     deny=st.booleans(),
-    principal=st.sampled_from((ALICE, EVERYBODY, "User:bob")),
+    principal=st.sampled_from((ALICE, ALL_USERS, "User:bob")),
     host=st.sampled_from(("*", HOST, "10.0.0.0/8", "192.168.0.1")),
 )
 
@@ -200,7 +200,7 @@ def test_the_decision_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients choose resource names, and on some listeners also user names."""
     monkeypatch.setattr(authorizer, "CACHED_RESULTS_MAX", 100)
     monkeypatch.setattr(authorizer, "SUBJECTS_MAX", 10)
-    decides = Authorizer(frozenset((entry("a", prefixed=True, principal=EVERYBODY),)), AccessRules())
+    decides = Authorizer(frozenset((entry("a", prefixed=True, principal=ALL_USERS),)), AccessRules())
     for number in range(1000):
         subject = decides.subject(f"User:{number % 30}", HOST)
         assert may(subject, f"a{number}")

@@ -14,14 +14,14 @@ from broker.security.jwks import UNKNOWN_KEY_INTERVAL_MS, KeySet
 from broker.security.login import Mechanism
 from broker.security.oauthbearer import OAuthBearerExchange
 from broker.security.tokens import SignedTokens
-from cluster.config.sasl import KeySetSettings
+from cluster.config.sasl import JwksSettings
 from cluster.wire.messages.sasl import SaslAuthenticateResponse
 from tests.unit.broker.api.rig import StillClock, turn
 from tests.unit.broker.network.test_sasl_session import Guest, prove, shake
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
 
-SETTINGS = KeySetSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
+SETTINGS = JwksSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
 PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())
 KEY = jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)
 

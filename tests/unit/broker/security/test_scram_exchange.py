@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from broker.security.login import Authenticated, Challenge, LoginFailure
 from broker.security.scram import CredentialParams, ScramExchange
-from cluster.security.scram import ScramCredential, ScramMechanism, credential, keyed, salted_password
+from cluster.security.scram import ScramCredential, ScramMechanism, credential, hmac_digest, salted_password
 
 SHA_256, SHA_512 = ScramMechanism
 SALT = b"0123456789abcdef"
@@ -44,9 +44,9 @@ def last(first: str, challenge: bytes, password: str, mechanism: ScramMechanism 
     fields = dict(field.split("=", 1) for field in challenge.decode().split(","))
     salted = salted_password(mechanism, password, base64.b64decode(fields["s"]), int(fields["i"]))
     unproven = f"c={base64.b64encode(header.encode()).decode()},r={fields['r']}"
-    key = keyed(mechanism, salted, b"Client Key")
+    key = hmac_digest(mechanism, salted, b"Client Key")
     said = f"{first.removeprefix(header)},{challenge.decode()},{unproven}".encode()
-    signature = keyed(mechanism, hashlib.new(mechanism.hash_name, key).digest(), said)
+    signature = hmac_digest(mechanism, hashlib.new(mechanism.hash_name, key).digest(), said)
     proof = bytes(a ^ b for a, b in zip(key, signature, strict=True))
     return f"{unproven},p={base64.b64encode(proof).decode()}"
 

@@ -15,12 +15,12 @@ from hypothesis import strategies as st
 from broker.security.login import Authenticated, Challenge, LoginFailure
 from broker.security.oauthbearer import InvalidToken, OAuthBearerExchange
 from broker.security.tokens import SignedTokens, UnsignedTokens, VerificationKey, read_key_set
-from cluster.config.sasl import KeySetSettings, TokenSettings
+from cluster.config.sasl import JwksSettings, TokenSettings
 
 NOW_S = 1_700_000_000
 NOW_MS = 1000 * NOW_S
 SETTINGS = TokenSettings(
-    keys=KeySetSettings(url="file:keys", refresh_ms=1000, retry_ms=1, retry_ms_max=1),
+    keys=JwksSettings(url="file:keys", refresh_ms=1000, retry_ms=1, retry_ms_max=1),
     audiences=("events", "logs"),
     issuer="https://issuer.example",
     scope_claim="scope",

@@ -149,7 +149,7 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
         ({"ssl.keystore.location": "a", "ssl.key.location": "b"}, "cannot be combined"),
         ({"ssl.certificate.location": "a"}, "without its private key"),
         ({"ssl.keystore.key": "s3cret"}, "ssl.keystore.key is not PEM"),
-        ({"ssl.keystore.key": ALICE.pem("s3cret").decode()}, "is encrypted, and ssl.key.password does not"),
+        ({"ssl.keystore.key": ALICE.pem("s3cret").decode()}, "is encrypted, and ssl.key.password is not set"),
         ({"ssl.enabled.protocols": "TLSv1.1"}, "one of TLSv1.2, TLSv1.3"),
         ({"ssl.enabled.protocols": ""}, "ssl.enabled.protocols is empty"),
     ],

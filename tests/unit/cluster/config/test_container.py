@@ -8,7 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.config.container import SHIPPED, TopicToCreate, additions, config_file, wanted_topics
+from cluster.config.container import (
+    DEFAULT_SETTINGS,
+    TopicToCreate,
+    config_file,
+    container_settings,
+    parse_topics_to_create,
+)
 from cluster.config.environment import read_environment
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.node import NodeConfig, node_config
@@ -38,7 +44,7 @@ BITNAMI = {
 def node(*volumes: str, **environment: str) -> NodeConfig:
     """Return the config of a container with these environment variables and volumes."""
     told = read_environment(environment)
-    added = additions(environment, {}, hostname="c0ffee", volumes=volumes)
+    added = container_settings(environment, {}, hostname="c0ffee", volumes=volumes)
     return node_config(BrokerProperties.of({**told.values, **added.values}))
 
 
@@ -57,7 +63,7 @@ def test_an_unconfigured_container_advertises_localhost() -> None:
 
 def test_the_properties_file_in_the_image_matches_the_shipped_defaults() -> None:
     file = ROOT / "deploy" / "server.properties"
-    assert parse_properties(file.read_bytes(), str(file)) == SHIPPED
+    assert parse_properties(file.read_bytes(), str(file)) == DEFAULT_SETTINGS
 
 
 def test_listeners_default_to_the_advertised_listeners() -> None:
@@ -108,13 +114,13 @@ def test_log_dir_defaults_to_a_mounted_volume(volume: str, folder: str) -> None:
 
 def test_a_tls_listener_without_a_certificate_is_rejected() -> None:
     protocols = {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT"}
-    with pytest.raises(ConfigError, match="listener CONTROLLER speaks SASL_SSL and has no certificate"):
+    with pytest.raises(ConfigError, match="listener CONTROLLER uses SASL_SSL but has no certificate"):
         node(**{**APACHE, **protocols})
 
 
 def test_jvm_options_are_reported_in_one_note() -> None:
     environment = {"KAFKA_HEAP_OPTS": "-Xmx1G", "KAFKA_JVM_PERFORMANCE_OPTS": "-server", "KAFKA_OPTS": ""}
-    (note,) = additions(environment, {}, hostname="h", volumes=()).notes
+    (note,) = container_settings(environment, {}, hostname="h", volumes=()).notes
     assert note.endswith(": KAFKA_HEAP_OPTS, KAFKA_JVM_PERFORMANCE_OPTS")
 
 
@@ -124,12 +130,12 @@ def test_only_one_config_file_is_read() -> None:
     assert config_file([]) is None
     assert config_file([own]) == own
     assert config_file([own, mounted]) == mounted
-    with pytest.raises(ConfigError, match="mount one of them"):
+    with pytest.raises(ConfigError, match="mount only one"):
         config_file([mounted, "/bitnami/kafka/config/server.properties"])
 
 
 def test_topic_list_accepts_partitions_replicas_and_configs() -> None:
-    assert wanted_topics("a:3:2, b:1:1:compact,c:1:1:retention.ms=5:cleanup.policy=delete,\nd,") == (
+    assert parse_topics_to_create("a:3:2, b:1:1:compact,c:1:1:retention.ms=5:cleanup.policy=delete,\nd,") == (
         TopicToCreate("a", 3, 2),
         TopicToCreate("b", 1, 1, {"cleanup.policy": "compact"}),
         TopicToCreate("c", 1, 1, {"retention.ms": "5", "cleanup.policy": "delete"}),
@@ -150,13 +156,13 @@ def test_topic_list_accepts_partitions_replicas_and_configs() -> None:
 )
 def test_an_invalid_topic_list_is_rejected(text: str, words: str) -> None:
     with pytest.raises(ConfigError, match=words):
-        wanted_topics(text)
+        parse_topics_to_create(text)
 
 
 @given(st.text(max_size=60) | st.text(alphabet="ab:,=. 1", max_size=40))
 def test_any_topic_list_is_parsed_or_rejected(text: str) -> None:
     try:
-        topics = wanted_topics(text)
+        topics = parse_topics_to_create(text)
     except ConfigError:
         return
     assert len({topic.name for topic in topics}) == len(topics)
@@ -179,7 +185,7 @@ def test_added_defaults_do_not_override_given_values(environment: dict[str, str]
     """Only an empty host is replaced; all other values are unchanged."""
     try:
         told = read_environment(environment).values
-        added = additions(environment, {}, hostname="h", volumes=()).values
+        added = container_settings(environment, {}, hostname="h", volumes=()).values
     except ConfigError:
         return
     assert added.keys() <= BROKER_KEYS.keys()
@@ -192,4 +198,4 @@ def test_added_defaults_do_not_override_given_values(environment: dict[str, str]
                 unique_by=lambda each: each[0]))  # fmt: skip
 def test_topic_list_round_trips(wanted: list[tuple[str, int, int]]) -> None:
     text = ",".join(f"{name}:{partitions}:{replicas}" for name, partitions, replicas in wanted)
-    assert wanted_topics(text) == tuple(TopicToCreate(*each) for each in wanted)
+    assert parse_topics_to_create(text) == tuple(TopicToCreate(*each) for each in wanted)

@@ -71,7 +71,7 @@ def test_an_image_only_credential_variable_causes_a_warning_without_its_value() 
 
 def test_conflicting_variables_for_one_key_are_rejected() -> None:
     assert read_environment({"KAFKA_NODE_ID": "1", "KAFKA_CFG_NODE_ID": "1"}).values == {"node.id": "1"}
-    with pytest.raises(ConfigError, match=r"KAFKA_CFG_NODE_ID and KAFKA_NODE_ID set node\.id to two values"):
+    with pytest.raises(ConfigError, match=r"KAFKA_CFG_NODE_ID and KAFKA_NODE_ID set node\.id to different values"):
         read_environment({"KAFKA_NODE_ID": "1", "KAFKA_CFG_NODE_ID": "2"})
 
 

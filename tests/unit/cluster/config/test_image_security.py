@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.config.container import additions
+from cluster.config.container import container_settings
 from cluster.config.environment import read_environment
-from cluster.config.image_security import is_taken, wanted_files
+from cluster.config.image_security import files_to_read, is_security_variable
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.tls import ClientAuth
 from cluster.config.values import ConfigError
-from cluster.security.initial_users import first_users
+from cluster.security.initial_users import parse_initial_users
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0",
@@ -54,8 +54,8 @@ CERTIFICATES = "/bitnami/kafka/config/certs"
 
 def node(environment: dict[str, str], files: dict[str, bytes] | None = None) -> NodeConfig:
     """Return the config of a container with these environment variables and files."""
-    told = read_environment({name: value for name, value in environment.items() if not is_taken(name)})
-    added = additions(environment, {}, hostname="c0ffee", volumes=(), files=files)
+    told = read_environment({name: value for name, value in environment.items() if not is_security_variable(name)})
+    added = container_settings(environment, {}, hostname="c0ffee", volumes=(), files=files)
     return node_config(BrokerProperties.of({**told.values, **added.values, **added.secrets}))
 
 
@@ -70,7 +70,7 @@ def plain_users(config: NodeConfig, listener: str) -> dict[str, str]:
 def test_bitnami_users_are_configured_for_all_mechanisms() -> None:
     config = node({**BITNAMI, "KAFKA_CLIENT_USERS": "alice,bob", "KAFKA_CLIENT_PASSWORDS": "one;two"})
     assert plain_users(config, "EXTERNAL") == {"alice": "one", "bob": "two"}
-    salted = first_users(config.properties.string("blumfeld.first.users") or "", lambda: b"salt")
+    salted = parse_initial_users(config.properties.string("blumfeld.first.users") or "", lambda: b"salt")
     assert sorted((user.name, user.mechanism.sasl_name) for user in salted) == [
         (name, mechanism) for name in ("alice", "bob") for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512")
     ]
@@ -90,7 +90,7 @@ def test_config_keys_take_precedence_over_image_variables() -> None:
 
 def test_passwords_can_be_read_from_files() -> None:
     names = {"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS_FILE": "/run/secrets/passwords"}
-    assert "/run/secrets/passwords" in wanted_files(names)
+    assert "/run/secrets/passwords" in files_to_read(names)
     config = node({**BITNAMI, **names}, {"/run/secrets/passwords": b"one\n"})
     assert plain_users(config, "EXTERNAL") == {"alice": "one"}
 
@@ -144,10 +144,10 @@ def test_nodes_log_in_with_the_credentials_in_the_jaas_file() -> None:
         ({"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS": "SECRET",
           "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT,PLAINTEXT:PLAINTEXT"},
          "no listener authenticates clients"),
-        ({"KAFKA_CLIENT_PASSWORDS_FILE": "/run/x"}, "KAFKA_CLIENT_PASSWORDS_FILE names /run/x, which is not there"),
-        ({"KAFKA_OPTS": "-Xmx1G -Djava.security.auth.login.config=/x"}, "KAFKA_OPTS names /x, a file with users"),
-        ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/bad"}, "/bad, which KAFKA_OPTS names, has something"),
-        ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/empty"}, "no section KafkaServer"),
+        ({"KAFKA_CLIENT_PASSWORDS_FILE": "/run/x"}, "KAFKA_CLIENT_PASSWORDS_FILE names /run/x, which does not exist"),
+        ({"KAFKA_OPTS": "-Xmx1G -Djava.security.auth.login.config=/x"}, "KAFKA_OPTS names /x, but that JAAS"),
+        ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/bad"}, "/bad, which KAFKA_OPTS names, has text"),
+        ({"KAFKA_OPTS": "-Djava.security.auth.login.config=/empty"}, "no KafkaServer section"),
         ({"KAFKA_SSL_KEY_CREDENTIALS": "SECRET",
           "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,EXTERNAL:SSL,PLAINTEXT:PLAINTEXT"},
          "KAFKA_SSL_KEY_CREDENTIALS does not name a file in /etc/kafka/secrets"),
@@ -164,7 +164,7 @@ def test_bitnami_default_credentials_are_not_accepted() -> None:
     """Bitnami's image falls back to a well-known user and password if none is configured."""
     config = node({**BITNAMI, "KAFKA_CFG_SASL_ENABLED_MECHANISMS": "PLAIN"})
     assert plain_users(config, "EXTERNAL") == {}
-    assert any("nobody can log in by PLAIN" in warning for warning in config.properties.warnings)
+    assert any("has no PLAIN users" in warning for warning in config.properties.warnings)
 
 
 def test_confluent_jaas_file_and_key_stores_are_read() -> None:
@@ -175,13 +175,13 @@ def test_confluent_jaas_file_and_key_stores_are_read() -> None:
     store = listener.tls.stores.key_store
     assert (store.path, store.password) == ("/etc/kafka/secrets/kafka.keystore.jks", "of the store")
     assert listener.tls.stores.key_password == "of the key"
-    assert set(SECRETS) <= set(wanted_files(CONFLUENT))
+    assert set(SECRETS) <= set(files_to_read(CONFLUENT))
 
 
 def test_key_store_passwords_use_properties_file_escapes():
     files = {**SECRETS, "/etc/kafka/secrets/key_creds": b"SECRET\\\\1\n"}
     assert node(CONFLUENT, files).listeners[0].tls.stores.key_password == "SECRET\\1"
-    notes = " ".join(additions(CONFLUENT, {}, hostname="c0ffee", volumes=(), files=files).notes)
+    notes = " ".join(container_settings(CONFLUENT, {}, hostname="c0ffee", volumes=(), files=files).notes)
     assert "the file of KAFKA_SSL_KEY_CREDENTIALS has a backslash" in notes
     assert "SECRET" not in notes
 
@@ -216,7 +216,7 @@ def test_ssl_in_a_listener_name_does_not_enable_tls() -> None:
 
 def test_variables_without_effect_are_reported() -> None:
     variables = {"KAFKA_CLIENT_LISTENER_NAME": "EXTERNAL", "KAFKA_CONTROLLER_USER": "controller"}
-    notes = additions({**BITNAMI, **variables}, {}, hostname="h", volumes=()).notes
+    notes = container_settings({**BITNAMI, **variables}, {}, hostname="h", volumes=()).notes
     assert all(any(name in note for note in notes) for name in variables)
 
 

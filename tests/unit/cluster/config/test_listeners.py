@@ -130,34 +130,37 @@ def test_unsigned_tokens_are_accepted_only_if_configured(values: dict[str, str])
 @pytest.mark.parametrize(
     ("values", "words"),
     [
-        ({"listener.security.protocol.map": "SSL:TLS"}, "SSL asks for TLS; there are PLAINTEXT, SSL"),
-        ({"ssl.keystore.location": ""}, "listener SSL speaks SSL and has no certificate"),
-        ({"ssl.keystore.key": "K"}, "belong together"),
-        ({"ssl.keystore.key": "K", "ssl.keystore.certificate.chain": "C"}, "are two stores"),
+        ({"listener.security.protocol.map": "SSL:TLS"}, "SSL has the unknown protocol TLS; use one of PLAINTEXT, SSL"),
+        ({"ssl.keystore.location": ""}, "listener SSL uses SSL but has no certificate"),
+        ({"ssl.keystore.key": "K"}, "must be used together"),
+        ({"ssl.keystore.key": "K", "ssl.keystore.certificate.chain": "C"}, "are both set"),
         ({"ssl.client.auth": "required"}, "needs ssl.truststore.location"),
         ({"ssl.client.auth": "maybe"}, "one of none, requested, required"),
         ({"listener.name.ssl.ssl.client.auth": "maybe"}, "listener.name.ssl.ssl.client.auth='maybe'"),
         ({"ssl.enabled.protocols": "TLSv1.1"}, "one of TLSv1.2, TLSv1.3"),
         ({"ssl.principal.mapping.rules": "RULE:x"}, "neither DEFAULT nor RULE"),
-        ({"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}, "ssl.cipher.suites is refused"),
-        ({"ssl.engine.factory.class": "com.example.Own"}, "ssl.engine.factory.class=com.example.Own is refused"),
-        ({"principal.builder.class": "com.example.Own"}, "principal.builder.class=com.example.Own is refused"),
+        ({"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}, "ssl.cipher.suites is not supported"),
+        ({"ssl.engine.factory.class": "com.example.Own"}, "ssl.engine.factory.class=com.example.Own is not supported"),
+        ({"principal.builder.class": "com.example.Own"}, "principal.builder.class=com.example.Own is not supported"),
         ({"listener.name.out.principal.builder.class": "com.example.Own"}, "principal.builder.class=com.example.Own"),
         ({"sasl.enabled.mechanisms": "GSSAPI,PLAIN"}, "GSSAPI is Kafka's default"),
-        ({"sasl.enabled.mechanisms": "DIGEST-MD5"}, "DIGEST-MD5 is not supported; write some of PLAIN"),
-        ({"sasl.enabled.mechanisms": ""}, "nobody could log in"),
-        ({"sasl.server.callback.handler.class": "com.example.Own"}, "class=com.example.Own is refused"),
+        ({"sasl.enabled.mechanisms": "DIGEST-MD5"}, "DIGEST-MD5 is not supported; choose from PLAIN"),
+        ({"sasl.enabled.mechanisms": ""}, "no client could authenticate"),
+        ({"sasl.server.callback.handler.class": "com.example.Own"}, "class=com.example.Own is not supported"),
         (
             {"sasl.jaas.config": f"{MODULE} user_a=SECRET"},
             "sasl.jaas.config of PLAIN on listener SASL_SSL does not end",
         ),
-        ({"sasl.jaas.config": "com.example.Own required;"}, "names 'com.example.Own', which cannot run here"),
+        ({"sasl.jaas.config": "com.example.Own required;"}, "names 'com.example.Own', which is not supported"),
         ({"listener.name.out.plain.sasl.jaas.config": f"{OAUTH};"}, "OAuthBearerLoginModule, which is for OAUTHBEARER"),
         ({"blumfeld.sasl.plain.users": "alice=SECRET"}, "entry 1 is not name:password"),
         ({"sasl.enabled.mechanisms": "OAUTHBEARER"}, "needs sasl.oauthbearer.jwks.endpoint.url"),
         ({**TOKENS, "sasl.oauthbearer.jwks.endpoint.url": "issuer"}, "must use http, https or file"),
-        ({**TOKENS, "sasl.oauthbearer.jwt.validator.class": "com.example.Own"}, "class=com.example.Own is refused"),
-        ({"inter.broker.listener.name": "SASL_SSL"}, "on listener SASL_SSL, and this one has no credentials"),
+        (
+            {**TOKENS, "sasl.oauthbearer.jwt.validator.class": "com.example.Own"},
+            "class=com.example.Own is not supported",
+        ),
+        ({"inter.broker.listener.name": "SASL_SSL"}, "on listener SASL_SSL, but this node has no credentials"),
     ],
 )
 def test_refused(values: dict[str, str], words: str) -> None:
@@ -177,10 +180,10 @@ def test_unsupported_security_settings_are_ignored_without_secured_listeners() -
     ("values", "words"),
     [
         ({"listener.name.inside.ssl.client.auth": "none"}, "listener.name.inside. are ignored"),
-        ({"blumfeld.sasl.plain.users": ""}, "nobody can log in by PLAIN on listener SASL_SSL"),
+        ({"blumfeld.sasl.plain.users": ""}, "listener SASL_SSL has no PLAIN users"),
         ({"controller.quorum.voters": "1@a:9096,2@b:9096"}, "brokers send records to each other unencrypted"),
-        ({"authorizer.class.name": AUTHORIZER}, "super.users is empty: nobody may make the first entry"),
-        ({"super.users": "User:admin"}, "everybody may do everything"),
+        ({"authorizer.class.name": AUTHORIZER}, "super.users is empty: no user may create the first ACL"),
+        ({"super.users": "User:admin"}, "all operations are allowed"),
     ],
 )
 def test_likely_mistakes_cause_a_warning(values: dict[str, str], words: str) -> None:
@@ -196,7 +199,7 @@ def test_repr_does_not_show_secrets() -> None:
     }  # fmt: skip
     found = config(**values)
     assert "SECRET" not in repr(found)
-    assert "SECRET" not in repr(found.properties.of_listener("out", "plain"))
+    assert "SECRET" not in repr(found.properties.for_listener("out", "plain"))
 
 
 def test_old_tls_versions_are_accepted_in_the_config_but_not_enabled():

@@ -25,21 +25,21 @@ def config(**values: str) -> NodeConfig:
         ({"process_roles": "brokr"}, ("process.roles='brokr'", "controller, broker")),
         ({"listeners": "127.0.0.1:9092"}, ("listeners: '127.0.0.1:9092'", "NAME://host:port")),
         ({"listeners": "PLAINTEXT://127.0.0.1:99999"}, ("listeners: '127.0.0.1:99999'", "host:port")),
-        ({"listeners": "A://:9092,a://:9094"}, ("listeners: a is there twice",)),
+        ({"listeners": "A://:9092,a://:9094"}, ("listeners: a is listed twice",)),
         (
             {"listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9092"},
-            ("PLAINTEXT and CONTROLLER both want 127.0.0.1:9092",),
+            ("PLAINTEXT and CONTROLLER both use 127.0.0.1:9092",),
         ),
         ({"listeners": "PLAINTEXT://127.0.0.1:9092"}, ("no listener is named in controller.listener.names",)),
         ({"listeners": "CONTROLLER://127.0.0.1:9093"}, ("no listener for clients",)),
-        ({"listeners": LISTENERS.replace("PLAINTEXT", "SSL")}, ("listener SSL speaks SSL", "ssl.keystore.location")),
+        ({"listeners": LISTENERS.replace("PLAINTEXT", "SSL")}, ("listener SSL uses SSL", "ssl.keystore.location")),
         ({"advertised_listeners": "PLAINTEX://example:1"}, ("advertised.listeners: PLAINTEX is not one of",)),
-        ({"advertised_listeners": "PLAINTEXT://0.0.0.0:1"}, ("'0.0.0.0' is no address",)),
+        ({"advertised_listeners": "PLAINTEXT://0.0.0.0:1"}, ("'0.0.0.0' is not an address",)),
         ({"inter_broker_listener_name": "INSIDE"}, ("inter.broker.listener.name=INSIDE",)),
         ({"controller_quorum_voters": "1:127.0.0.1:9093"}, ("'1:127.0.0.1:9093' is not id@host:port",)),
         ({"controller_quorum_voters": "2@127.0.0.1:9093"}, ("controller 1", "does not name")),
         ({"controller_quorum_voters": "1@127.0.0.1:9099"}, ("127.0.0.1:9099", "its listener is 127.0.0.1:9093")),
-        ({"controller_quorum_voters": "1@127.0.0.1:9093,1@b:1"}, ("1 is there twice",)),
+        ({"controller_quorum_voters": "1@127.0.0.1:9093,1@b:1"}, ("1 is listed twice",)),
         (
             {"process_roles": "broker", "listeners": "PLAINTEXT://127.0.0.1:9092"},
             ("controller.quorum.voters is unset", "id@host:port"),
@@ -50,7 +50,7 @@ def config(**values: str) -> NodeConfig:
         ({"zookeeper_connect": "zoo:2181"}, ("zookeeper.connect", "controller.quorum.voters=")),
         (
             {"controller_quorum_bootstrap_servers": "localhost:9093,b:9093"},
-            ("does not tell the node.id", "controller.quorum.voters=1@localhost:9093,ID@b:9093"),
+            ("does not give the node.id", "controller.quorum.voters=1@localhost:9093,ID@b:9093"),
         ),
         ({"controller_quorum_bootstrap_servers": "a:9093"}, ("controller.quorum.voters=ID@a:9093",)),
         ({"controller_quorum_bootstrap_servers": "localhost:9094"}, ("controller.quorum.voters=ID@localhost:9094",)),
@@ -66,7 +66,7 @@ def test_refused(values: dict[str, str], words: tuple[str, ...]) -> None:
 
 def test_an_unknown_key_causes_a_warning_with_a_suggestion() -> None:
     (warning,) = BrokerProperties.of({"num.partition": "3"}).warnings
-    assert "num.partition is not a key" in warning
+    assert "num.partition is not a known key" in warning
     assert "did you mean num.partitions?" in warning
 
 
@@ -122,5 +122,5 @@ def test_a_wildcard_listener_advertises_a_host_name_and_warns(voters: str, host:
     found = config(listeners=EVERYWHERE, controller_quorum_voters=voters)
     assert (found.listeners[0].advertised.host, found.node_host) == (host, host)
     (warning,) = found.properties.warnings
-    assert f"tells clients to come to {host}:9092" in warning
+    assert f"is advertised as {host}:9092" in warning
     assert "advertised.listeners=PLAINTEXT://HOST:9092" in warning

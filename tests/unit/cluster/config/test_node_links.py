@@ -65,8 +65,12 @@ def test_the_controller_link_uses_the_controller_listener_protocol_also_on_broke
     ("listeners", "values", "words"),
     [
         ("PLAINTEXT", {PROTOCOL: "SASL_SSL"}, "add a SASL_SSL listener"),
-        ("SASL_SSL", {PROTOCOL: "SASL_SSL", "sasl.jaas.config": ""}, "this one has no credentials"),
-        ("SASL_SSL", {PROTOCOL: "SASL_SSL", "sasl.mechanism.inter.broker.protocol": "GSSAPI"}, "GSSAPI is refused"),
+        ("SASL_SSL", {PROTOCOL: "SASL_SSL", "sasl.jaas.config": ""}, "this node has no credentials"),
+        (
+            "SASL_SSL",
+            {PROTOCOL: "SASL_SSL", "sasl.mechanism.inter.broker.protocol": "GSSAPI"},
+            "GSSAPI is not supported",
+        ),
         ("SSL", {NAME: "SSL", "ssl.truststore.location": ""}, "ssl.truststore.location"),
     ],
 )

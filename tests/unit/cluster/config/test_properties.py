@@ -111,7 +111,7 @@ def test_an_invalid_number_is_rejected(text: str) -> None:
 def test_kafka_keys_without_effect_are_listed_in_one_warning() -> None:
     given = {"offsets.load.buffer.size": "2", "socket.send.buffer.bytes": "1", "num.replica.fetchers": "2"}
     (warning,) = BrokerProperties.of(given).warnings
-    assert "change nothing here: offsets.load.buffer.size, socket.send.buffer.bytes" in warning
+    assert "no effect in Blumfeld: offsets.load.buffer.size, socket.send.buffer.bytes" in warning
 
 
 def test_an_unsupported_authorizer_is_rejected() -> None:

@@ -90,13 +90,13 @@ def test_both_sync_methods_preserve_the_content(disk: Disk) -> None:
 def test_settle_preserves_the_content(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"x" * 200_000], 0)
-    file.settle(100_000)
+    file.sync_and_drop_cache(100_000)
     file.pwrite([b"y"], 200_000)
-    file.settle()
+    file.sync_and_drop_cache()
     assert disk.open("a").pread(300_000, 0) == b"x" * 200_000 + b"y"
     file.close()
     with pytest.raises(OSError):
-        file.settle()
+        file.sync_and_drop_cache()
 
 
 def test_data_lost_in_a_failed_simulated_sync_stays_readable_until_settle() -> None:
@@ -111,7 +111,7 @@ def test_data_lost_in_a_failed_simulated_sync_stays_readable_until_settle() -> N
         file.sync()
     file.sync()
     assert file.pread(99, 0) == b"on disk, lost"
-    file.settle()
+    file.sync_and_drop_cache()
     assert file.pread(99, 0) == b"on disk" + bytes(6)
 
 
@@ -122,7 +122,7 @@ def test_files_are_synced_on_macos_too(tmp_path: Path, monkeypatch: pytest.Monke
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", fcntl.F_GETFD, raising=False)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.sync()
-    file.settle()
+    file.sync_and_drop_cache()
     asyncio.run(file.sync_async())
 
 
@@ -243,7 +243,7 @@ def test_absolute_and_non_normalized_paths_are_rejected(disk: Disk, path: str) -
 
 def test_a_new_disk_reports_free_space(disk: Disk) -> None:
     assert disk.size_bytes() >= disk.free_bytes() > 0
-    assert disk.has_room(1 << 20)
+    assert disk.has_capacity(1 << 20)
     assert disk.listdir("") == []
 
 
@@ -285,9 +285,9 @@ def test_all_jobs_in_a_batch_run_even_if_one_fails(disk: Disk) -> None:
             raise OSError(errno.EIO, "the disk failed")
 
     with pytest.raises(OSError, match="the disk failed"):
-        asyncio.run(disk.together([partial(work, number) for number in range(8)]))
+        asyncio.run(disk.run_concurrently([partial(work, number) for number in range(8)]))
     assert 3 in done
-    asyncio.run(disk.together([partial(done.append, "last")]))
+    asyncio.run(disk.run_concurrently([partial(done.append, "last")]))
     assert done[-1] == "last"
 
 
@@ -306,7 +306,7 @@ def read_all(unread: Payload, step: int) -> bytes:
 def test_a_file_range_stays_readable_after_the_file_is_deleted(disk: Disk) -> None:
     file = disk.open("a", create=True)
     file.pwrite([b"0123456789"], 0)
-    unread = file.unread(5, 2)
+    unread = file.file_range(5, 2)
     assert len(unread) == 5
     file.close()
     disk.rename("a", "b")
@@ -317,7 +317,7 @@ def test_a_file_range_stays_readable_after_the_file_is_deleted(disk: Disk) -> No
 def test_a_read_error_names_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([b"0123456789"], 0)
-    unread = file.unread(5, 2)
+    unread = file.file_range(5, 2)
 
     def fail(*_arguments: object) -> bytes:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
@@ -333,7 +333,7 @@ def test_a_file_range_is_sent_as_the_socket_becomes_writable(tmp_path: Path) -> 
     content = random.Random(1).randbytes(5_000_000)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([content], 0)
-    unread = file.unread(len(content) - 7, 7)
+    unread = file.file_range(len(content) - 7, 7)
     assert isinstance(unread, HostFileRange)
     here, there = socket.socketpair()
     with here, there:
@@ -352,11 +352,11 @@ def test_a_file_range_is_sent_as_the_socket_becomes_writable(tmp_path: Path) -> 
 
 
 def test_the_number_of_open_file_ranges_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.host.disk.UNREAD_MAX", HostFileRange.count + 2)
+    monkeypatch.setattr("cluster.host.disk.FILE_RANGES_MAX", HostFileRange.count + 2)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([b"0123456789"], 0)
-    waiting = [file.unread(3, 0) for _ in range(3)]
+    waiting = [file.file_range(3, 0) for _ in range(3)]
     assert [type(each) for each in waiting] == [HostFileRange, HostFileRange, bytes]
     assert [read_all(each, 3) for each in waiting] == [b"012"] * 3
     del waiting
-    assert isinstance(file.unread(3, 0), HostFileRange)
+    assert isinstance(file.file_range(3, 0), HostFileRange)

@@ -111,7 +111,7 @@ def test_an_unknown_command_type_is_an_error() -> None:
     """This happens when an older version receives a command from a newer version."""
     raw = controller_pb2.CommandEnvelope(command=controller_pb2.Command(), client=bytes(16))
     raw.stamp.seed = bytes(16)
-    with pytest.raises(ValueError, match="of a kind that this version does not know"):
+    with pytest.raises(ValueError, match="a type that this version does not support"):
         codec(CommandEnvelope).decode(raw.SerializeToString())
 
 

@@ -83,5 +83,5 @@ def test_a_snapshot_with_a_duplicate_topic_is_rejected() -> None:
         next_producer_id=0,
         removed_topics=(),
     )
-    with pytest.raises(ValueError, match="topic twice"):
+    with pytest.raises(ValueError, match="duplicate topic"):
         image_of(twice)

@@ -17,7 +17,7 @@ from cluster.ids import Endpoint
 from cluster.net import channels
 from cluster.net.certificates import RenewableCertificates
 from cluster.net.channels import Channels
-from cluster.net.grpc_net import GrpcNet, Renewals
+from cluster.net.grpc_net import CertificateReloader, GrpcNet
 from cluster.seams import Stream, StreamBroken, Unavailable
 from node.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import files_of, key_file
@@ -175,13 +175,13 @@ def test_a_failed_channel_is_recreated_after_a_delay(monkeypatch: pytest.MonkeyP
         peer = Endpoint("late.example", 1)
         known = Channels(dial)
         for _ in range(3):
-            known.give_back(peer, known.take(peer))
+            known.release(peer, known.acquire(peer))
         assert len(made) == 1
         monkeypatch.setattr(channels, "FAILED_AGE_S", 0.0)
-        known.give_back(peer, known.take(peer))
+        known.release(peer, known.acquire(peer))
         assert len(made) == 2
         made[1].state = grpc.ChannelConnectivity.READY
-        known.give_back(peer, known.take(peer))
+        known.release(peer, known.acquire(peer))
         assert len(made) == 2
         await known.close()
         assert all(channel.closed for channel in made)
@@ -269,7 +269,7 @@ def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
 def test_a_server_is_given_certificates_only_when_they_were_renewed(tmp_path: Path) -> None:
     """When given the same certificates for every connection, gRPC crashed on two concurrent connections."""
     files = files_of(tmp_path, 1)
-    renewals = Renewals(RenewableCertificates(files[1], 1))
+    renewals = CertificateReloader(RenewableCertificates(files[1], 1))
     assert renewals() is renewals() is None
     files_of(tmp_path, 1)
     assert renewals() is not None

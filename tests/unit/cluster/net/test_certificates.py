@@ -15,7 +15,7 @@ from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.net.certificates import CertificateRefused, load_certificates
 from cluster.net.grpc_net import GrpcNet
-from cluster.net.identity import NodeCertificates, proves
+from cluster.net.identity import NodeCertificates, authenticates
 from cluster.seams import Stream, Unavailable
 from node.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import certificates, files_of, key_file, trust_file
@@ -57,18 +57,18 @@ def _refusal(server: GrpcNet, client: GrpcNet) -> str:
 def test_a_node_cannot_impersonate_another() -> None:
     with certificates(1, 2) as proofs:
         refusal = _refusal(GrpcNet("broker-1", proofs[1]), GrpcNet("controller-3", proofs[2]))
-    assert "the certificate of node-2, localhost, 127.0.0.1 is not controller-3's" in refusal
+    assert "the certificate for node-2, localhost, 127.0.0.1 is not valid for controller-3" in refusal
 
 
 def test_a_client_certificate_from_another_ca_is_rejected() -> None:
     with certificates(1) as ours, certificates(1, 2) as theirs:
-        mixed = NodeCertificates(theirs[2].private_key, theirs[2].chain, ours[1].authorities)
+        mixed = NodeCertificates(theirs[2].private_key, theirs[2].chain, ours[1].ca_certificates)
         _refusal(GrpcNet("broker-1", ours[1]), GrpcNet("broker-2", mixed))
 
 
 def test_a_server_certificate_from_another_ca_is_rejected() -> None:
     with certificates(1, 2) as ours, certificates(1) as theirs:
-        mixed = NodeCertificates(theirs[1].private_key, theirs[1].chain, ours[1].authorities)
+        mixed = NodeCertificates(theirs[1].private_key, theirs[1].chain, ours[1].ca_certificates)
         _refusal(GrpcNet("broker-1", mixed), GrpcNet("broker-2", ours[2]))
 
 
@@ -80,10 +80,10 @@ def test_a_plaintext_client_is_rejected() -> None:
 def test_a_tls_client_without_a_certificate_is_rejected() -> None:
     """With TLS 1.3 the handshake appears to succeed on the client, and the server then closes the connection."""
 
-    async def main(authorities: bytes) -> None:
+    async def main(ca_certificates: bytes) -> None:
         server = GrpcNet("broker-1", proofs[1])
         endpoint = await server.start(ANY_PORT)
-        context = ssl.create_default_context(cadata=authorities.decode())
+        context = ssl.create_default_context(cadata=ca_certificates.decode())
         context.set_alpn_protocols(["h2"])
         try:
             with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
@@ -92,7 +92,7 @@ def test_a_tls_client_without_a_certificate_is_rejected() -> None:
             await server.stop()
 
     with certificates(1) as proofs:
-        asyncio.run(main(proofs[1].authorities))
+        asyncio.run(main(proofs[1].ca_certificates))
 
 
 async def _greeting(endpoint: Endpoint, context: ssl.SSLContext) -> bytes:
@@ -105,9 +105,9 @@ async def _greeting(endpoint: Endpoint, context: ssl.SSLContext) -> bytes:
 @pytest.mark.parametrize("role", ["", "node-2", "broker-3", "broker-22", "broker-2 ", "broker--2", "admin-2"])
 def test_a_certificate_authenticates_only_the_two_roles_of_its_node(role: str) -> None:
     names = ["node-2", "localhost"]
-    assert proves(names, "broker-2")
-    assert proves(names, "controller-2")
-    assert not proves(names, role)
+    assert authenticates(names, "broker-2")
+    assert authenticates(names, "controller-2")
+    assert not authenticates(names, role)
 
 
 def test_only_the_owner_may_read_a_private_key(tmp_path: Path) -> None:
@@ -177,7 +177,7 @@ def test_an_encrypted_key_requires_its_password_and_never_prompts(tmp_path: Path
         serialization.BestAvailableEncryption(b"open sesame"),
     )
     key_file(files).write_bytes(secret + pem[pem.index(b"-----BEGIN CERTIFICATE") :])
-    with pytest.raises(ConfigError, match=r"encrypted, and ssl\.key\.password does not say its password"):
+    with pytest.raises(ConfigError, match=r"encrypted, and ssl\.key\.password is not set"):
         load_certificates(files, 1)
     with pytest.raises(ConfigError, match=r"ssl\.key\.password is not the password"):
         load_certificates(replace(files, key_password="open"), 1)

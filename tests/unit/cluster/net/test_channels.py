@@ -23,15 +23,15 @@ def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
             return grpc.aio.insecure_channel(address)
 
         channels = Channels(dial, capacity=3)
-        used = channels.take(at(1))
+        used = channels.acquire(at(1))
         for port in (2, 3, 4, 5):
-            channels.take(at(port))
-            channels.give_back(at(port))
+            channels.acquire(at(port))
+            channels.release(at(port))
         assert len(channels) == 3
-        assert channels.take(at(1)) is used
-        channels.take(at(5))
-        channels.take(at(4))
-        channels.take(at(6))
+        assert channels.acquire(at(1)) is used
+        channels.acquire(at(5))
+        channels.acquire(at(4))
+        channels.acquire(at(6))
         assert dialled == [f"127.0.0.1:{port}" for port in (1, 2, 3, 4, 5, 6)]
         assert len(channels) == 4
         await channels.close()

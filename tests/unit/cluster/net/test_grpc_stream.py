@@ -74,7 +74,7 @@ def test_aborting_and_exiting_a_stream_wakes_its_receiver_once() -> None:
         receiver = asyncio.ensure_future(stream.recv())
         await asyncio.sleep(0)
         stream.abort()
-        stream.break_off()
+        stream.interrupt()
         with pytest.raises(StreamBroken):
             await receiver
 

@@ -238,11 +238,11 @@ def test_keepalive_closes_a_silent_connection_unless_the_local_process_was_stall
     async def scenario() -> None:
         pair = Pair()
         stream, _ = pair.talk()
-        for _ in range(3 * http2.SILENCE_MAX):
+        for _ in range(3 * http2.SILENT_INTERVALS_MAX):
             await asyncio.sleep(0.002)
             pair.carry()
         assert stream.reason is None
-        with pytest.raises(StreamBroken, match="nothing was heard"):
+        with pytest.raises(StreamBroken, match="no data received"):
             await stream.recv()
 
     run(scenario)
@@ -350,7 +350,7 @@ def test_a_leaders_in_flight_frames_always_fit_the_flow_control_window():
         pair = Pair()
         follower, leader = pair.talk()
         for _ in range(http2.WINDOW_BYTES // len(frame)):
-            assert pair.server.room(leader) >= ahead
+            assert pair.server.send_capacity(leader) >= ahead
             await leader.send(frame)
             pair.carry()
             await follower.recv()
@@ -372,7 +372,7 @@ def test_the_connection_window_is_replenished(is_upload):
         sending._window -= skipped
         receiving._unacknowledged += skipped
         for _ in range(6):
-            assert sender.send_at_once(message)
+            assert sender.try_send(message)
             pair.carry()
             await receiver.recv()
         assert sending._window + receiving._unacknowledged == 2**31 - 1
@@ -384,9 +384,9 @@ def test_the_connection_window_is_replenished(is_upload):
 def test_a_connection_low_on_stream_ids_accepts_no_new_streams():
     async def scenario():
         pair = Pair()
-        assert pair.client.takes_streams
+        assert pair.client.can_open_streams
         pair.client._last_id = 2**30 - 1
         pair.talk()
-        assert not pair.client.takes_streams
+        assert not pair.client.can_open_streams
 
     run(scenario)

@@ -17,9 +17,9 @@ ALICE = AUTHORITY.issue("alice")
 BROKER = AUTHORITY.issue("broker")
 
 
-def client(pair: KeyPair | None, authorities: bytes = AUTHORITY.pem, password: str | None = None) -> ssl.SSLContext:
+def client(pair: KeyPair | None, ca_certificates: bytes = AUTHORITY.pem, password: str | None = None) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    trust(context, authorities, "authorities", password)
+    trust(context, ca_certificates, "authorities", password)
     if pair is not None:
         pair.load_into(context)
     return context
@@ -81,23 +81,23 @@ TRUST_STORES = {
 
 @pytest.mark.parametrize("form", TRUST_STORES)
 def test_a_trust_store_works_in_every_format(form: str) -> None:
-    authorities, password = TRUST_STORES[form]
-    assert shake_hands(client(None, authorities, password), server()) is None
+    ca_certificates, password = TRUST_STORES[form]
+    assert shake_hands(client(None, ca_certificates, password), server()) is None
 
 
 USELESS = [
-    (ALICE.pem("s3cret"), ALICE.chain, {}, "is encrypted, and ssl.key.password does not say its password"),
+    (ALICE.pem("s3cret"), ALICE.chain, {}, "is encrypted, and ssl.key.password is not set"),
     (ALICE.pem("s3cret"), ALICE.chain, {"key_password": "wr0ng"}, "ssl.key.password is not the password of the"),
     (of_old(ALICE, "s3cret"), ALICE.chain, {"key_password": "wr0ng"}, "ssl.key.password is not the password"),
-    (ALICE.p12("s3cret"), b"", {}, "perhaps as its password is missing"),
-    (ALICE.p12("s3cret"), b"", {"store_password": "wr0ng"}, "perhaps as its password is wrong"),
+    (ALICE.p12("s3cret"), b"", {}, "perhaps because its password is missing"),
+    (ALICE.p12("s3cret"), b"", {"store_password": "wr0ng"}, "perhaps because its password is wrong"),
     (AUTHORITY.p12("s3cret"), b"", {"store_password": "s3cret"}, "holds no private key"),
     (ALICE.key_pem(), BROKER.chain, {}, "no certificate that belongs to its private key"),
     (ALICE.key_pem(), ALICE.key_pem(), {}, "no certificate that belongs to its private key"),
     (ALICE.chain, ALICE.chain, {}, "holds no private key"),
-    (ALICE.key_pem()[:100], ALICE.chain, {}, "is cut off"),
+    (ALICE.key_pem()[:100], ALICE.chain, {}, "is truncated"),
     (ALICE.key_pem().replace(b"M", b"N"), ALICE.chain, {}, "the private key cannot be read"),
-    (b"\xfe\xed\xfe\xed\0\0\0\2", b"", {}, "is a JKS file that is cut off"),
+    (b"\xfe\xed\xfe\xed\0\0\0\2", b"", {}, "is a JKS file that is truncated"),
     (b"\xce\xce\xce\xce\0\0\0\2", b"", {}, "keytool -importkeystore"),
     (b"hello", b"", {}, "is neither PEM nor PKCS#12"),
     (b"", b"", {}, "is neither PEM nor PKCS#12"),
@@ -116,13 +116,13 @@ def test_an_invalid_key_store_is_rejected_with_a_clear_error(number: int) -> Non
 
 
 def test_a_trust_store_without_a_ca_is_rejected() -> None:
-    for authorities, told in (
+    for ca_certificates, told in (
         (ALICE.key_pem(), "holds no certificate"),
         (AUTHORITY.pem.replace(b"MI", b"NI", 1), "a certificate that cannot be read"),
         (b"", "is neither PEM nor PKCS#12"),
     ):
         with pytest.raises(ConfigError, match=f"authorities.*{told}"):
-            client(None, authorities)
+            client(None, ca_certificates)
 
 
 def test_the_error_for_a_missing_file_names_the_config_key() -> None:

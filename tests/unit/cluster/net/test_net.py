@@ -153,7 +153,7 @@ def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def tell(_peer: str, stream: Stream) -> None:
             for message in messages:
-                if not stream.send_at_once(message):
+                if not stream.try_send(message):
                     await stream.send(message)
             await stream.recv()
 
@@ -161,7 +161,7 @@ def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
         stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", PATIENCE_MS)
         assert [await stream.recv() for _ in messages] == messages
         stream.abort()
-        assert not stream.send_at_once(b"too late")
+        assert not stream.try_send(b"too late")
 
     run(scenario)
 
@@ -173,7 +173,7 @@ def test_a_multipart_message_arrives_whole_and_in_order(run: Run, tmp_path: Path
 
     async def send_all(stream: Stream) -> None:
         for number in range(4):
-            await stream.send_pieces((b"head", file.unread(len(content) - number, number), b"tail"))
+            await stream.send_pieces((b"head", file.file_range(len(content) - number, number), b"tail"))
             await stream.send_pieces((b"no", b"file"))
             await stream.send(b"%d" % number)
 
@@ -202,7 +202,7 @@ def test_a_message_may_hold_the_largest_batch(run: Run, tmp_path: Path) -> None:
     file.pwrite([b"end"], size - 3)
 
     async def tell(_peer: str, stream: Stream) -> None:
-        await stream.send_pieces((b"head", file.unread(size, 0), b"tail"))
+        await stream.send_pieces((b"head", file.file_range(size, 0), b"tail"))
         await stream.recv()
 
     async def scenario(server: Net, client: Net) -> None:

@@ -52,7 +52,14 @@ def test_everything_arrives_in_order(
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.pwrite([CONTENT], 0)
     payloads: deque[Payload] = deque(
-        (b"head", file.unread(len(CONTENT), 0), b"x" * 300_000, file.unread(70_000, 5), file.unread(1, 9), b"tail")
+        (
+            b"head",
+            file.file_range(len(CONTENT), 0),
+            b"x" * 300_000,
+            file.file_range(70_000, 5),
+            file.file_range(1, 9),
+            b"tail",
+        )
     )
     expected = b"beforehead" + CONTENT + b"x" * 300_000 + CONTENT[5:70_005] + CONTENT[9:10] + b"tail"
 
@@ -96,7 +103,7 @@ def test_the_socket_is_corked_only_while_more_data_is_pending(tmp_path):
                 corked["more to come" if self.payloads else "at the end"] = bool(is_corked)
 
     async def scenario():
-        payloads = deque(file.unread(len(CONTENT), 0) for _ in range(4))
+        payloads = deque(file.file_range(len(CONTENT), 0) for _ in range(4))
         sender = Watched(payloads)
         async with await asyncio.get_running_loop().create_server(lambda: sender, "127.0.0.1", 0) as server:
             reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())

@@ -5,7 +5,7 @@ from cluster.net.receive_buffer import ReceiveBuffer
 
 def receive(buffer, size):
     while buffer.end < size:
-        buffer.end += len(buffer.room())
+        buffer.end += len(buffer.free_space())
         if buffer.end < size:
             buffer.keep(0, size)
     assert buffer.end == size, "nothing behind a long frame is received with it"

@@ -63,7 +63,7 @@ class Guests:
         self.count = 0
         self.full = False
 
-    def has_room(self, listener: str, host: str) -> bool:
+    def has_capacity(self, listener: str, host: str) -> bool:
         return not self.full
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
@@ -73,7 +73,7 @@ class Guests:
     def on_handshake_failure(self, listener: str, host: str) -> None:
         self.count -= 1
 
-    def complain(self, text: str) -> None:
+    def warn(self, text: str) -> None:
         self.complaints.put_nowait(text)
 
 
@@ -163,7 +163,7 @@ async def test_the_principal_comes_from_the_client_certificate(folder: Path) -> 
 @on_both_loops
 async def test_invalid_client_certificates_are_rejected_with_a_reason(folder: Path) -> None:
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
-        assert "it shows no certificate, and ssl.client.auth=required" in await door.refused(client())
+        assert "it presented no certificate, but ssl.client.auth=required" in await door.refused(client())
         stranger = client(STRANGER.issue("alice"), folder=folder)
         assert "its certificate is not trusted: unable to get local issuer" in await door.refused(stranger)
         expired = client(AUTHORITY.issue("alice", days=(-3, -1)), folder=folder)

@@ -7,14 +7,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.values import ConfigError
-from cluster.security.initial_users import first_users
+from cluster.security.initial_users import parse_initial_users
 from cluster.security.scram import ScramMechanism, credential, salted_password
 
 SALT = b"0123456789abcdef"
 
 
 def _users(text: str):
-    return first_users(text, lambda: SALT)
+    return parse_initial_users(text, lambda: SALT)
 
 
 def test_credentials_are_derived_from_the_passwords():

@@ -12,7 +12,7 @@ from client.security.tls import make_context
 from cluster.config.tls import CertificateStores, Store
 from cluster.config.values import ConfigError
 from cluster.net.certificates import read_stores
-from cluster.net.key_stores import read_authorities, read_key_pair
+from cluster.net.key_stores import read_ca_certificates, read_key_pair
 from tests.unit.cluster.net.test_key_stores import ALICE, AUTHORITY, server
 from tests.unit.cluster.security.certificate_authority import shake_hands
 
@@ -63,7 +63,7 @@ def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
             key_password=KEY,
         )
     )
-    assert (found.private_key, found.authorities) == (ALICE.key_pem(), AUTHORITY.pem)
+    assert (found.private_key, found.ca_certificates) == (ALICE.key_pem(), AUTHORITY.pem)
     assert found.chain.startswith(ALICE.chain)
 
 
@@ -73,8 +73,8 @@ def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
     [
         ("key.jks", "wrong-s3cret", KEY, "its password is wrong"),
         ("key.jks", STORE, "wrong-s3cret", "ssl.key.password is not the password"),
-        ("key.jks", STORE, None, "ssl.key.password does not say"),
-        ("key.jks", None, None, "ssl.keystore.password does not say"),
+        ("key.jks", STORE, None, "ssl.key.password is not set"),
+        ("key.jks", None, None, "ssl.keystore.password is not set"),
         ("trust.jks", STORE, None, "holds no private key"),
     ],
 )
@@ -92,7 +92,7 @@ def test_a_corrupt_store_is_read_or_rejected(folder, place, removed, added):
     content = whole[:place] + added + whole[place + removed :]
     for read in (
         lambda: read_key_pair(content, content, "x", key_password=KEY),
-        lambda: read_authorities(content, "x"),
+        lambda: read_ca_certificates(content, "x"),
     ):
         try:
             read()

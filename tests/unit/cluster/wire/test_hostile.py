@@ -91,7 +91,9 @@ def test_a_claimed_length_of_gigabytes_causes_no_large_allocation(
 
 def test_an_array_length_is_checked_against_the_minimum_element_size() -> None:
     nine_topics_in_seven_bytes = b"\x0a" + bytes(7)
-    with pytest.raises(DecodeError, match=r"^MetadataRequest v9: topics at byte 1: 9 elements cannot follow$"):
+    with pytest.raises(
+        DecodeError, match=r"^MetadataRequest v9: topics at byte 1: 9 elements exceed the remaining bytes$"
+    ):
         decode_message(MetadataRequest, 9, nine_topics_in_seven_bytes)
 
 

@@ -85,7 +85,7 @@ class MemoryFile:
         self._disk.syncs += 1
         self._disk.step()
 
-    def settle(self, start: int = 0) -> None:
+    def sync_and_drop_cache(self, start: int = 0) -> None:
         self.sync()
 
     async def sync_async(self) -> None:
@@ -166,7 +166,7 @@ class MemoryDisk:
     def free_bytes(self) -> int:
         return self.free
 
-    def has_room(self, size: int) -> bool:
+    def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
 
     def size_bytes(self) -> int:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.config.container import SHIPPED, TopicToCreate
+from cluster.config.container import DEFAULT_SETTINGS, TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties, render_properties
 from cluster.config.values import ConfigError
@@ -27,12 +27,12 @@ def mount(root: Path, name: str, text: str) -> None:
 
 
 def test_an_unconfigured_container_uses_the_shipped_defaults(tmp_path: Path) -> None:
-    assert read_container({}, tmp_path).node.values == SHIPPED
+    assert read_container({}, tmp_path).node.values == DEFAULT_SETTINGS
 
 
 def test_the_shipped_file_does_not_conflict_with_variables(tmp_path: Path) -> None:
     """The shipped file sets `listeners`, but listeners derived from the advertised listeners take precedence."""
-    mount(tmp_path, "/etc/blumfeld/server.properties", render_properties(SHIPPED))
+    mount(tmp_path, "/etc/blumfeld/server.properties", render_properties(DEFAULT_SETTINGS))
     environment = {"KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://one:29092"}
     listeners = read_container(environment, tmp_path).node.values["listeners"]
     assert listeners == "PLAINTEXT://0.0.0.0:29092,CONTROLLER://127.0.0.1:9093"
@@ -44,7 +44,7 @@ def test_a_mounted_file_is_read_and_variables_override_it(tmp_path: Path, folder
     values = read_container({"KAFKA_NUM_PARTITIONS": "3"}, tmp_path).node.values
     assert (values["node.id"], values["num.partitions"]) == ("4", "3")
     assert values["listeners"] == "A://h:1,CONTROLLER://h:2"
-    assert values["log.dir"] == SHIPPED["log.dir"]
+    assert values["log.dir"] == DEFAULT_SETTINGS["log.dir"]
 
 
 def test_topics_to_create_are_not_a_node_config(tmp_path: Path) -> None:

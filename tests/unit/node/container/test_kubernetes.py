@@ -7,7 +7,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from cluster.config.container import additions
+from cluster.config.container import container_settings
 from cluster.config.environment import read_environment
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
@@ -47,7 +47,7 @@ def environment(index: int) -> dict[str, str]:
 def config(index: int) -> NodeConfig:
     told = read_environment(environment(index))
     assert not told.warnings
-    added = additions(environment(index), {}, hostname="pod", volumes=())
+    added = container_settings(environment(index), {}, hostname="pod", volumes=())
     return node_config(BrokerProperties.of({**told.values, **added.values}))
 
 

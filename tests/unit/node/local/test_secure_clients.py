@@ -15,7 +15,7 @@ from client.security.login import credentials_of
 from client.security.tls import ClientTls
 from cluster.config.properties import BrokerProperties
 from cluster.host.clock import SystemClock
-from cluster.security.initial_users import first_users
+from cluster.security.initial_users import parse_initial_users
 from node.local.cluster import ClusterError, create, load
 from node.local.secure_clients import check_secure_allowed, on_bootstrapped, rewrite_client_files, secure_clients
 from node.runtime import node_lock
@@ -45,7 +45,7 @@ def test_the_only_client_listener_uses_sasl_over_tls(lab):
         assert listener.tls is not None
         properties = BrokerProperties.of(node.settings())
         assert properties.integer("num.partitions") == 6
-        (user,) = first_users(properties.string("blumfeld.first.users"), lambda: b"salt")
+        (user,) = parse_initial_users(properties.string("blumfeld.first.users"), lambda: b"salt")
         assert f"User:{user.name}" in properties.list("super.users")
 
 

@@ -11,7 +11,7 @@ import uvloop
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
-from cluster.metadata.features import NODE_KEY_KNOWN_FROM, SECURITY_KNOWN_FROM
+from cluster.metadata.features import NODE_KEY_MIN_LEVEL, SECURITY_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
 from cluster.net import loop_net
@@ -53,7 +53,7 @@ def speaking(protocol):
     return {"listener.security.protocol.map": f"IN:{protocol}", "inter.broker.listener.name": "IN"}
 
 
-def registered(broker_id, endpoint, level=NODE_KEY_KNOWN_FROM, fenced=False):
+def registered(broker_id, endpoint, level=NODE_KEY_MIN_LEVEL, fenced=False):
     return BrokerImage(
         broker_id=broker_id,
         incarnation_id=bytes([broker_id]) * 16,
@@ -305,7 +305,7 @@ def test_a_controller_rejects_an_initial_user_that_was_removed_from_the_metadata
 
 
 def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
-    monkeypatch.setattr(loop_net, "UNPROVEN_MAX", 2)
+    monkeypatch.setattr(loop_net, "UNAUTHENTICATED_MAX", 2)
     hello = ssl.MemoryBIO()
     context = ssl.create_default_context()
     context.set_alpn_protocols(["h2"])
@@ -329,7 +329,7 @@ def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
 
 
 def test_a_silent_connection_to_a_node_port_is_closed(monkeypatch):
-    monkeypatch.setattr(loop_net, "UNPROVEN_S", 0.01)
+    monkeypatch.setattr(loop_net, "UNAUTHENTICATED_TIMEOUT_S", 0.01)
 
     async def scenario():
         async with serving(SECURED["plain"]) as cluster:
@@ -360,11 +360,11 @@ def test_a_broker_of_an_earlier_release_needs_no_key_while_it_is_in_service():
                 brokers = {**cluster.image.brokers, 2: registered(2, Endpoint("b", 2), **state)}
                 cluster.image = replace(cluster.image, brokers=brokers)
 
-            register(level=SECURITY_KNOWN_FROM)
+            register(level=SECURITY_MIN_LEVEL)
             assert await cluster.refusal(cluster.stranger("broker-2")) is None
             assert await cluster.refusal(cluster.stranger("controller-2"), PROBE) is None
             assert await cluster.refusal(cluster.stranger("broker-3"))
-            for state in ({"level": SECURITY_KNOWN_FROM, "fenced": True}, {}):
+            for state in ({"level": SECURITY_MIN_LEVEL, "fenced": True}, {}):
                 register(**state)
                 assert await cluster.refusal(cluster.stranger("broker-2"))
                 assert await cluster.refusal(cluster.stranger("controller-2"), PROBE)
@@ -373,7 +373,7 @@ def test_a_broker_of_an_earlier_release_needs_no_key_while_it_is_in_service():
 
 
 def test_unauthenticated_connections_are_limited_in_number_and_size(monkeypatch):
-    monkeypatch.setattr(loop_net, "UNPROVEN_MAX", 3)
+    monkeypatch.setattr(loop_net, "UNAUTHENTICATED_MAX", 3)
 
     async def connect(cluster):
         reader, writer = await asyncio.open_connection(cluster.endpoint.host, cluster.endpoint.port)
@@ -389,10 +389,10 @@ def test_unauthenticated_connections_are_limited_in_number_and_size(monkeypatch)
             assert await cluster.refusal(cluster.node("broker-2", SECURED["plain"])) is None
             reader, writer = connections[-1]
             talkative = next(reversed(server._unauthenticated))
-            writer.write(b"\xff\xff\xff\0\0\0\0\0\1" + bytes(2 * loop_net.UNPROVEN_BYTES_MAX))
+            writer.write(b"\xff\xff\xff\0\0\0\0\0\1" + bytes(2 * loop_net.UNAUTHENTICATED_BYTES_MAX))
             with suppress(ConnectionError):
                 await reader.read()
-            assert talkative._end_reason == "it sent too much before it proved itself"
+            assert talkative._end_reason == "it sent too much data before authenticating"
             for _, each in connections:
                 each.close()
 

@@ -91,7 +91,7 @@ async def test_acls_are_created_described_by_resource_and_deleted():
     creations.append(_creation(host="10.0.0.0/33"))
     created = await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)
     assert [item.error_code for item in created.results] == [0, 0, *[ErrorCode.INVALID_REQUEST] * 3]
-    assert "no range of addresses" in created.results[4].error_message
+    assert "not a valid address range" in created.results[4].error_message
     everything = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     described = api.describe_acls(DescribeAclsRequest(**everything), CONTEXT)
     assert [(item.resource_name, [acl.operation for acl in item.acls]) for item in described.resources] == [
