@@ -119,6 +119,7 @@ class Admin(_Facade[admin.Admin]):
 
     describe_cluster = _blocking(admin.Admin.describe_cluster)
     describe_quorum = _blocking(admin.Admin.describe_quorum)
+    describe_history = _blocking(admin.Admin.describe_history)
     unregister_broker = _blocking(admin.Admin.unregister_broker)
     describe_features = _blocking(admin.Admin.describe_features)
     update_features = _blocking(admin.Admin.update_features)

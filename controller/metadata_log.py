@@ -1,4 +1,4 @@
-"""A bounded in-memory history of metadata entries. It serves the brokers' Watch streams and history requests.
+"""A bounded in-memory history of metadata entries. It serves the brokers' Watch streams.
 
 A watcher that is further behind than the history gets a snapshot. Each entry is encoded once, when a watcher first
 needs it. Watchers have no queues: the next update is built when the stream can accept it, so a slow watcher uses no
@@ -12,13 +12,8 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any, Final
 
-from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
-    HISTORY_ITEMS_MAX,
-    HistoryItem,
-    HistoryRequest,
-    HistoryResponse,
     WatchChunk,
     WatchRequest,
     WatchUpdate,
@@ -26,13 +21,7 @@ from cluster.metadata.messages import (
 from cluster.metadata.records import (
     Cause,
     CausedRecord,
-    ConfigRecord,
     MetadataEntry,
-    PartitionChangeRecord,
-    PartitionRecord,
-    RemoveTopicRecord,
-    ResourceType,
-    TopicRecord,
 )
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, snapshot_of
@@ -159,28 +148,6 @@ class MetadataLog:
         finally:
             self._watchers -= 1
 
-    def history(self, request: HistoryRequest) -> HistoryResponse:
-        """Return the recent changes of a partition or topic, including deleted topics with the same name."""
-        current = self._image.topic_ids.get(request.topic)
-        topic_ids = {current} if current is not None else set()
-        items: list[HistoryItem] = []
-        for cached in self._history:
-            entry = cached.entry
-            for change in entry.records:
-                record = change.record
-                if isinstance(record, TopicRecord) and record.name == request.topic:
-                    topic_ids.add(record.topic_id)
-                if _matches(change, request, topic_ids):
-                    items.append(
-                        HistoryItem(
-                            offset=entry.offset,
-                            controller_epoch=entry.controller_epoch,
-                            timestamp_ms=entry.timestamp_ms,
-                            change=change,
-                        )
-                    )
-        return HistoryResponse(items=tuple(items[-HISTORY_ITEMS_MAX:]))
-
     async def _push(self, stream: Stream, offset: int, end: "asyncio.Future[bytes]") -> None:
         while not end.done():
             next_update = self.update_after(offset)
@@ -214,15 +181,3 @@ class MetadataLog:
         if self._snapshot is None or self._snapshot[0] != self._image.offset:
             self._snapshot = (self._image.offset, codec(MetadataSnapshot).encode(snapshot_of(self._image)))
         return self._snapshot[1]
-
-
-def _matches(change: CausedRecord, request: HistoryRequest, topic_ids: set[Uuid]) -> bool:
-    match change.record:
-        case PartitionRecord() | PartitionChangeRecord() as record:
-            return record.topic_id in topic_ids and request.partition in (-1, record.partition)
-        case TopicRecord() | RemoveTopicRecord() as record:
-            return record.topic_id in topic_ids
-        case ConfigRecord() as record:
-            return record.resource_type is ResourceType.TOPIC and record.resource_name == request.topic
-        case _:
-            return False

@@ -10,6 +10,7 @@ from cluster.metadata.commands import Bootstrap, UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
+from controller.history.service import HistoryService
 from controller.liveness import LivenessSettings
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
@@ -66,7 +67,8 @@ class ControllerServer:
         proposer = Proposer(self._quorum, clock, rng, stamp_defaults(config))
         self._sessions = Sessions(net, clock, spawner, proposer, liveness_settings(config))
         self._rebalancer = Rebalancer(clock, proposer, rebalance_settings(config))
-        fan_out.attach(self._sessions, self._rebalancer)
+        self._history = HistoryService(machine.history, net, clock)
+        fan_out.attach(self._sessions, self._rebalancer, self._history)
         self._service = ControllerService(
             net=net,
             clock=clock,
@@ -94,6 +96,7 @@ class ControllerServer:
         self._spawner.spawn(self._service.run(), "controller-role")
         self._spawner.spawn(self._sessions.run(), "controller-leases")
         self._spawner.spawn(self._rebalancer.run(), "controller-balance")
+        self._spawner.spawn(self._history.run(), "controller-history")
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
 
     async def stop(self) -> None:

@@ -1,4 +1,4 @@
-"""The controller's RPC service: submitted commands, status requests and history requests.
+"""The controller's RPC service: submitted commands and status requests.
 
 A controller is *active* from the time it is the Raft leader and has applied all earlier entries, until it learns that
 it has lost the leadership. Only the active controller accepts commands and sessions, but any controller serves
@@ -13,19 +13,17 @@ from cluster.metadata.commands import (
     COMMAND_SIZE_BYTES_MAX,
     AllocateProducerIds,
     AlterPartitions,
+    AnnounceController,
     BeginControlledShutdown,
     Bootstrap,
     RegisterBroker,
 )
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
-    HISTORY,
     SESSION,
     STATUS,
     SUBMIT,
     WATCH,
-    HistoryRequest,
-    HistoryResponse,
     NotController,
     OutcomeUnknown,
     Overloaded,
@@ -39,6 +37,7 @@ from cluster.metadata.records import MetadataEntry
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
+from controller.history.service import HistoryService
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
 from controller.rebalancer import Rebalancer
@@ -60,21 +59,25 @@ _RESPONSE = codec(SubmitResponse)
 
 
 class MetadataFanOut:
-    """Forwards metadata changes to the log, the sessions and the rebalancer, in that order."""
+    """Forwards metadata changes to the log, the sessions, the rebalancer and the history service, in that order."""
 
     def __init__(self, metadata_log: MetadataLog) -> None:
         self._log = metadata_log
         self._sessions: Sessions | None = None
         self._rebalancer: Rebalancer | None = None
+        self._history: HistoryService | None = None
 
-    def attach(self, sessions: Sessions, rebalancer: Rebalancer) -> None:
+    def attach(self, sessions: Sessions, rebalancer: Rebalancer, history: HistoryService) -> None:
         """Add the remaining observers. They depend on the quorum, which is constructed after this object."""
         self._sessions = sessions
         self._rebalancer = rebalancer
+        self._history = history
 
     def on_entry(self, entry: MetadataEntry, image: MetadataImage) -> None:
         self._log.on_entry(entry, image)
         self._notify(image)
+        if self._history is not None:
+            self._history.on_entry()
 
     def on_snapshot(self, image: MetadataImage) -> None:
         self._log.on_snapshot(image)
@@ -117,7 +120,6 @@ class ControllerService:
         quorum.on_role_change(self._on_role_change)
         net.serve_call(SUBMIT, self._submit)
         net.serve_call(STATUS, self._status)
-        net.serve_call(HISTORY, self._history)
         net.serve_stream(WATCH, metadata_log.serve_watch)
         net.serve_stream(SESSION, sessions.serve_session)
 
@@ -161,7 +163,16 @@ class ControllerService:
         self._sessions.activate(self._log.image, self._former_leader)
         self._rebalancer.activate(self._log.image)
         log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)
+        await self._announce()
         return True
+
+    async def _announce(self) -> None:
+        """Record in the history of decisions that this controller is active."""
+        command = AnnounceController(controller_id=self._quorum.node_id, previous_id=self._former_leader)
+        try:
+            await self._proposer.propose(command, BARRIER_TIMEOUT_MS)
+        except (NotLeader, UnknownOutcome, TooManyInFlight) as error:
+            log.info("controller %d may be missing from the history of decisions: %r", self._quorum.node_id, error)
 
     def _deactivate(self) -> None:
         if self._active_term is not None:
@@ -242,7 +253,3 @@ class ControllerService:
             heard_ms=-1 if state.silent_ms is None else wall_ms - state.silent_ms,
             caught_up_ms=-1 if state.behind_ms is None else wall_ms - state.behind_ms,
         )
-
-    async def _history(self, _peer: str, data: bytes) -> bytes:
-        request = codec(HistoryRequest).decode(data)
-        return codec(HistoryResponse).encode(self._log.history(request))

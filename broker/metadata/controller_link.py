@@ -9,11 +9,13 @@ from typing import TypeVar
 
 from broker.metadata.link.context import BrokerIdentity, LinkContext, LinkSettings
 from broker.metadata.link.discovery import ControllerDiscovery
+from broker.metadata.link.history import query_history
 from broker.metadata.link.session import BrokerSession
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from cluster.ids import Endpoint
 from cluster.metadata.commands import CommandOf
+from cluster.metadata.history import HistoryPage, HistoryQuery
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
     StatusResponse,
@@ -110,3 +112,7 @@ class ControllerLink:
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
         """Return the quorum's status from the active controller. Raises KafkaError with REQUEST_TIMED_OUT."""
         return await self._submitter.quorum_status(timeout_ms)
+
+    async def query_history(self, query: HistoryQuery) -> HistoryPage:
+        """Query the history of decisions. Raises KafkaError with REQUEST_TIMED_OUT."""
+        return await query_history(self._context, self.controller_id, query)

@@ -1,8 +1,8 @@
 """The `Admin` client and its calls for topics, configs and records.
 
-The other calls come from mixins, one module per subject: groups, transactions, features, cluster, quorum, users, ACLs
-and quotas. They translate between the admin APIs and plain values. A call on several resources returns a result or an
-error for each; a call on one resource raises its error.
+The other calls come from mixins, one module per subject: groups, transactions, features, cluster, quorum, history,
+users, ACLs and quotas. They translate between the admin APIs and plain values. A call on several resources returns a
+result or an error for each; a call on one resource raises its error.
 
 Transient errors are retried, and so is a request whose response was lost. An "already exists" error after a retry may
 therefore mean that the first attempt succeeded; the error message points this out.
@@ -21,6 +21,7 @@ from client.admin.calls import error_or_none
 from client.admin.cluster import ClusterAdmin
 from client.admin.features import FeatureAdmin
 from client.admin.groups import GroupAdmin
+from client.admin.history import HistoryAdmin
 from client.admin.quorum import QuorumAdmin
 from client.admin.quotas import QuotaAdmin
 from client.admin.transactions import TransactionAdmin
@@ -144,7 +145,9 @@ class CreatedTopic:
     configs: tuple[ConfigEntry, ...]
 
 
-class Admin(GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmin, UserAdmin, AclAdmin, QuotaAdmin):
+class Admin(
+    GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmin, HistoryAdmin, UserAdmin, AclAdmin, QuotaAdmin
+):
     """The admin client: `Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`.
 
     Use it with `async with`. Every call raises KafkaError and takes a `timeout_ms` that covers all retries (default:

@@ -110,6 +110,18 @@ class UnfenceBroker(CommandOf[Done]):
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class AnnounceController(CommandOf[Done]):
+    """Record in the history of decisions that a controller has become active.
+
+    It changes no metadata, so it is safe that controllers of earlier releases reject it.
+    """
+
+    controller_id: int
+    #: The previous leader of the quorum, if the new one knew it.
+    previous_id: int | None = None
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class FenceBroker(CommandOf[Done]):
     """Fence a broker that has failed: move its leaderships to other brokers and remove it from all ISRs."""
 
@@ -387,6 +399,7 @@ Command = (
     | DeleteAcls
     | AlterScramCredentials
     | AlterClientQuotas
+    | AnnounceController
 )
 
 

@@ -6,7 +6,6 @@ same name and fields in `controller.proto`.
 
 from cluster.ids import Uuid
 from cluster.metadata.commands import Command
-from cluster.metadata.records import CausedRecord
 from cluster.metadata.results import AppliedCommand
 from cluster.value_class import value_class
 
@@ -18,8 +17,6 @@ WATCH = "controller.Controller/Watch"
 SESSION = "controller.Controller/Session"
 #: Call: StatusRequest -> StatusResponse.
 STATUS = "controller.Controller/Status"
-#: Call: HistoryRequest -> HistoryResponse.
-HISTORY = "controller.Controller/History"
 #: Call served by brokers: ProbeRequest -> ProbeResponse.
 PROBE = "broker.Broker/Probe"
 
@@ -138,34 +135,6 @@ class StatusResponse:
     voters: tuple[VoterStatus, ...] = ()
     #: See `Quorum.is_joining`.
     joining: bool = False
-
-
-@value_class(frozen=True, slots=True, kw_only=True)
-class HistoryRequest:
-    """A request for the change history of one partition, or of the whole topic if `partition` is -1."""
-
-    topic: str
-    partition: int
-
-
-@value_class(frozen=True, slots=True, kw_only=True)
-class HistoryItem:
-    """One change and its cause."""
-
-    offset: int
-    controller_epoch: int
-    timestamp_ms: int
-    change: CausedRecord
-
-
-@value_class(frozen=True, slots=True, kw_only=True)
-class HistoryResponse:
-    """The most recent changes, oldest first. There are at most HISTORY_ITEMS_MAX."""
-
-    items: tuple[HistoryItem, ...]
-
-
-HISTORY_ITEMS_MAX = 1000
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

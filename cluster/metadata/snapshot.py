@@ -1,9 +1,11 @@
 """Convert a `MetadataImage` to and from a flat, serializable snapshot. Equal images give identical bytes. No I/O.
 
-Also defines the snapshot of the controller's replicated state: the image plus the cached results of each client.
+Also defines the snapshot of the controller's replicated state: the image, the cached results of each client, and the
+history of decisions.
 """
 
 from cluster.ids import Uuid
+from cluster.metadata.history import HistoryBlock
 from cluster.metadata.image import BrokerImage, ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, ScramCredentialRecord
 from cluster.security.acls import Acl
@@ -60,6 +62,8 @@ class ControllerSnapshot:
     metadata: MetadataSnapshot
     #: The least recently active client comes first.
     clients: tuple[ClientSnapshot, ...]
+    #: Oldest first.
+    history: tuple[HistoryBlock, ...] = ()
 
 
 def snapshot_of(image: MetadataImage) -> MetadataSnapshot:

@@ -444,12 +444,94 @@ class ClientSnapshot(_message.Message):
     def __init__(self, client: _Optional[bytes] = ..., settled_below: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettledResult, _Mapping]]] = ...) -> None: ...
 
 class ControllerSnapshot(_message.Message):
-    __slots__ = ("metadata", "clients")
+    __slots__ = ("metadata", "clients", "history")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     CLIENTS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     metadata: MetadataSnapshot
     clients: _containers.RepeatedCompositeFieldContainer[ClientSnapshot]
-    def __init__(self, metadata: _Optional[_Union[MetadataSnapshot, _Mapping]] = ..., clients: _Optional[_Iterable[_Union[ClientSnapshot, _Mapping]]] = ...) -> None: ...
+    history: _containers.RepeatedCompositeFieldContainer[HistoryBlock]
+    def __init__(self, metadata: _Optional[_Union[MetadataSnapshot, _Mapping]] = ..., clients: _Optional[_Iterable[_Union[ClientSnapshot, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[HistoryBlock, _Mapping]]] = ...) -> None: ...
+
+class HistoryScope(_message.Message):
+    __slots__ = ("topic", "is_config")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    IS_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    is_config: bool
+    def __init__(self, topic: _Optional[str] = ..., is_config: bool = ...) -> None: ...
+
+class HistoryEvent(_message.Message):
+    __slots__ = ("kind", "text", "cause", "topic", "partition", "node_id", "leader", "previous_leader", "leader_epoch")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_LEADER_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    text: str
+    cause: Cause
+    topic: str
+    partition: int
+    node_id: int
+    leader: int
+    previous_leader: int
+    leader_epoch: int
+    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., node_id: _Optional[int] = ..., leader: _Optional[int] = ..., previous_leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+
+class HistoryEntry(_message.Message):
+    __slots__ = ("offset", "timestamp_ms", "events")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    timestamp_ms: int
+    events: _containers.RepeatedCompositeFieldContainer[HistoryEvent]
+    def __init__(self, offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., events: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ...) -> None: ...
+
+class HistoryBlock(_message.Message):
+    __slots__ = ("offset", "timestamp_ms", "event_count", "scopes", "data")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    EVENT_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SCOPES_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    timestamp_ms: int
+    event_count: int
+    scopes: _containers.RepeatedCompositeFieldContainer[HistoryScope]
+    data: bytes
+    def __init__(self, offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., event_count: _Optional[int] = ..., scopes: _Optional[_Iterable[_Union[HistoryScope, _Mapping]]] = ..., data: _Optional[bytes] = ...) -> None: ...
+
+class HistoryQuery(_message.Message):
+    __slots__ = ("topic", "partition", "node_id", "after_offset", "until_ms", "limit", "hidden_scopes")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    AFTER_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    HIDDEN_SCOPES_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    partition: int
+    node_id: int
+    after_offset: int
+    until_ms: int
+    limit: int
+    hidden_scopes: _containers.RepeatedCompositeFieldContainer[HistoryScope]
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., node_id: _Optional[int] = ..., after_offset: _Optional[int] = ..., until_ms: _Optional[int] = ..., limit: _Optional[int] = ..., hidden_scopes: _Optional[_Iterable[_Union[HistoryScope, _Mapping]]] = ...) -> None: ...
+
+class HistoryPage(_message.Message):
+    __slots__ = ("entries", "scopes")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    SCOPES_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[HistoryEntry]
+    scopes: _containers.RepeatedCompositeFieldContainer[HistoryScope]
+    def __init__(self, entries: _Optional[_Iterable[_Union[HistoryEntry, _Mapping]]] = ..., scopes: _Optional[_Iterable[_Union[HistoryScope, _Mapping]]] = ...) -> None: ...
 
 class UserCredential(_message.Message):
     __slots__ = ("user", "mechanism", "credential")
@@ -470,6 +552,14 @@ class Bootstrap(_message.Message):
     feature_level: int
     credentials: _containers.RepeatedCompositeFieldContainer[UserCredential]
     def __init__(self, cluster_id: _Optional[str] = ..., feature_level: _Optional[int] = ..., credentials: _Optional[_Iterable[_Union[UserCredential, _Mapping]]] = ...) -> None: ...
+
+class AnnounceController(_message.Message):
+    __slots__ = ("controller_id", "previous_id")
+    CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_ID_FIELD_NUMBER: _ClassVar[int]
+    controller_id: int
+    previous_id: int
+    def __init__(self, controller_id: _Optional[int] = ..., previous_id: _Optional[int] = ...) -> None: ...
 
 class RegisterBroker(_message.Message):
     __slots__ = ("broker_id", "incarnation_id", "cluster_id", "listeners", "node_endpoint", "rack", "feature_level_max", "previous_broker_epoch", "directory_id", "founding_id")
@@ -788,7 +878,7 @@ class AlterClientQuotas(_message.Message):
     def __init__(self, entities: _Optional[_Iterable[_Union[QuotaChanges, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas")
+    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas", "announce_controller")
     BOOTSTRAP_FIELD_NUMBER: _ClassVar[int]
     REGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
     UNFENCE_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -809,6 +899,7 @@ class Command(_message.Message):
     DELETE_ACLS_FIELD_NUMBER: _ClassVar[int]
     ALTER_SCRAM_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
     ALTER_CLIENT_QUOTAS_FIELD_NUMBER: _ClassVar[int]
+    ANNOUNCE_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
     bootstrap: Bootstrap
     register_broker: RegisterBroker
     unfence_broker: UnfenceBroker
@@ -829,7 +920,8 @@ class Command(_message.Message):
     delete_acls: DeleteAcls
     alter_scram_credentials: AlterScramCredentials
     alter_client_quotas: AlterClientQuotas
-    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ...) -> None: ...
+    announce_controller: AnnounceController
+    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ..., announce_controller: _Optional[_Union[AnnounceController, _Mapping]] = ...) -> None: ...
 
 class Stamp(_message.Message):
     __slots__ = ("wall_ms", "seed", "num_partitions", "default_replication_factor", "min_insync_replicas", "unclean_leader_election_enable", "rules")
@@ -1228,32 +1320,6 @@ class StatusResponse(_message.Message):
     voters: _containers.RepeatedCompositeFieldContainer[VoterStatus]
     joining: bool
     def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ...) -> None: ...
-
-class HistoryRequest(_message.Message):
-    __slots__ = ("topic", "partition")
-    TOPIC_FIELD_NUMBER: _ClassVar[int]
-    PARTITION_FIELD_NUMBER: _ClassVar[int]
-    topic: str
-    partition: int
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
-
-class HistoryItem(_message.Message):
-    __slots__ = ("offset", "controller_epoch", "timestamp_ms", "change")
-    OFFSET_FIELD_NUMBER: _ClassVar[int]
-    CONTROLLER_EPOCH_FIELD_NUMBER: _ClassVar[int]
-    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
-    CHANGE_FIELD_NUMBER: _ClassVar[int]
-    offset: int
-    controller_epoch: int
-    timestamp_ms: int
-    change: CausedRecord
-    def __init__(self, offset: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., change: _Optional[_Union[CausedRecord, _Mapping]] = ...) -> None: ...
-
-class HistoryResponse(_message.Message):
-    __slots__ = ("items",)
-    ITEMS_FIELD_NUMBER: _ClassVar[int]
-    items: _containers.RepeatedCompositeFieldContainer[HistoryItem]
-    def __init__(self, items: _Optional[_Iterable[_Union[HistoryItem, _Mapping]]] = ...) -> None: ...
 
 class ProbeRequest(_message.Message):
     __slots__ = ()

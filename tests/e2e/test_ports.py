@@ -12,7 +12,8 @@ import pytest
 
 from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.peers import ASK
-from cluster.metadata.messages import HISTORY, PROBE, SESSION, STATUS, SUBMIT, WATCH
+from cluster.metadata.history import QUERY_HISTORY
+from cluster.metadata.messages import PROBE, SESSION, STATUS, SUBMIT, WATCH
 from cluster.net.grpc_net import PEER_KEY
 from controller.raft.transport import METHOD as RAFT
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST
@@ -22,7 +23,7 @@ from tests.unit.cluster.security.certificate_authority import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
 
-METHODS = (ASK, FOLLOW_METHOD, PROBE, HISTORY, SESSION, STATUS, SUBMIT, WATCH, RAFT)
+METHODS = (ASK, FOLLOW_METHOD, PROBE, QUERY_HISTORY, SESSION, STATUS, SUBMIT, WATCH, RAFT)
 AUTHORITY = Authority()
 NODE = AUTHORITY.issue("kafka")
 MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'

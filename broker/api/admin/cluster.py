@@ -1,7 +1,8 @@
 """DescribeCluster (60), ElectLeaders (43) and UnregisterBroker (64).
 
 DescribeCluster, versions 0-2, returns the brokers as Metadata does, without topics (KIP-700). Version 1 adds the
-endpoint type, of which only brokers are supported (KIP-919); version 2 can include fenced brokers (KIP-1073).
+endpoint type, of which only brokers are supported (KIP-919); version 2 can include fenced brokers (KIP-1073). A
+request with the private field `history` gets only the history of decisions.
 
 ElectLeaders, versions 0-2, elects preferred leaders (KIP-183), and from version 1 unclean ones too (KIP-460). A request
 without partitions means all of them, and its response omits those that need no election.
@@ -10,11 +11,12 @@ without partitions means all of them, and its response omits those that need no 
 from collections.abc import Iterable
 from typing import Final
 
+from broker.api.admin.history import HistoryReader
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED
 from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, live_brokers
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders, UnregisterBroker
@@ -33,6 +35,7 @@ from cluster.wire.messages.cluster_admin import (
     UnregisterBrokerRequest,
     UnregisterBrokerResponse,
 )
+from cluster.wire.messages.history import HistoryFilter
 
 BROKERS: Final = 1
 CONTROLLERS: Final = 2
@@ -41,12 +44,17 @@ UNREGISTER_TIMEOUT_MS: Final = 30_000
 
 
 class ClusterApi:
-    def __init__(self, *, broker_id: int, images: Images) -> None:
+    def __init__(self, *, broker_id: int, images: Images, history: HistoryReader) -> None:
         self._broker_id = broker_id
         self._images = images
+        self._history = history
 
     @serves(DESCRIBE_CLUSTER, "0-2")
-    def describe_cluster(self, request: DescribeClusterRequest, context: RequestContext) -> DescribeClusterResponse:
+    def describe_cluster(
+        self, request: DescribeClusterRequest, context: RequestContext
+    ) -> HandlerResult[DescribeClusterResponse]:
+        if request.history is not None:
+            return self._describe_history(request.history, context)
         if request.endpoint_type != BROKERS:
             is_known_type = request.endpoint_type == CONTROLLERS
             return DescribeClusterResponse(
@@ -69,6 +77,9 @@ class ClusterApi:
                 CLUSTER_OPERATIONS if request.include_cluster_authorized_operations else OPERATIONS_NOT_REQUESTED
             ),
         )
+
+    async def _describe_history(self, wanted: HistoryFilter, context: RequestContext) -> DescribeClusterResponse:
+        return DescribeClusterResponse(history=await self._history.describe(wanted, context))
 
 
 class ElectionsApi:

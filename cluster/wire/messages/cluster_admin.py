@@ -5,6 +5,8 @@ Source: KIP-183 and KIP-460 (elections), KIP-455 (reassignments), KIP-700 (Descr
 
 from __future__ import annotations
 
+from cluster.wire.messages.groups import PRIVATE_TAG
+from cluster.wire.messages.history import DescribedHistory, HistoryFilter
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32
 
 #: v1 endpoint_type (KIP-919), v2 fenced brokers (KIP-1073).
@@ -15,6 +17,7 @@ class DescribeClusterRequest(Request["DescribeClusterResponse"], api=DESCRIBE_CL
     include_cluster_authorized_operations: bool = field("0+")
     endpoint_type: int8 = field("1+", default=1)
     include_fenced_brokers: bool = field("2+")
+    history: HistoryFilter | None = field("0+", tag=PRIVATE_TAG)
 
 
 class DescribeClusterResponse(Response, api=DESCRIBE_CLUSTER):
@@ -26,6 +29,7 @@ class DescribeClusterResponse(Response, api=DESCRIBE_CLUSTER):
     controller_id: int32 = field("0+", default=-1)
     brokers: Array[DescribeClusterBroker] = field("0+")
     cluster_authorized_operations: int32 = field("0+", default=-(1 << 31))
+    history: DescribedHistory | None = field("0+", tag=PRIVATE_TAG)
 
 
 class DescribeClusterBroker(Struct):

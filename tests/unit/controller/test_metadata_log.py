@@ -4,10 +4,9 @@ import asyncio
 
 import pytest
 
-from cluster.metadata.commands import ConfigChange, ConfigChanges, ConfigOperation, IncrementalAlterConfigs
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.messages import HistoryRequest, WatchChunk, WatchRequest, WatchUpdate
-from cluster.metadata.records import MetadataEntry, PartitionChangeRecord, ResourceType
+from cluster.metadata.messages import WatchChunk, WatchRequest, WatchUpdate
+from cluster.metadata.records import MetadataEntry
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.seams import StreamBroken
@@ -99,8 +98,6 @@ def test_the_history_is_bounded_and_a_snapshot_replaces_dropped_entries(monkeypa
     assert first is not None
     assert first[1].snapshot is not None
     assert _follow(log, MetadataImage()) == world.image
-    items = log.history(HistoryRequest(topic="t", partition=7)).items
-    assert 0 < len(items) < 20
 
 
 def test_an_update_is_close_to_the_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -198,30 +195,3 @@ def test_a_malformed_message_from_a_watcher_ends_its_stream() -> None:
         await _filled(_world()).serve_watch("broker-1", theirs)
 
     run(scenario)
-
-
-def test_a_partitions_history_lists_changes_and_their_causes() -> None:
-    world = _world()
-    world.create("other", (2,))
-    world.create("t.more", (2,))
-    change = ConfigChange(key="retention.ms", operation=ConfigOperation.SET, value="5")
-    world.do(
-        IncrementalAlterConfigs(
-            resources=(ConfigChanges(resource_type=ResourceType.TOPIC, resource_name="t", changes=(change,)),)
-        )
-    )
-    items = _filled(world).history(HistoryRequest(topic="t", partition=0)).items
-    assert [type(item.change.record).__name__ for item in items] == [
-        "TopicRecord",
-        "PartitionRecord",
-        "PartitionChangeRecord",
-        "ConfigRecord",
-    ]
-    fencing = items[2]
-    assert isinstance(fencing.change.record, PartitionChangeRecord)
-    assert fencing.change.cause.event == "broker 1 was fenced: its lease ran out"
-    assert fencing.offset == world.recorder.entries[-4].offset
-
-
-def test_an_unknown_topic_has_no_history() -> None:
-    assert _filled(_world()).history(HistoryRequest(topic="no", partition=-1)).items == ()

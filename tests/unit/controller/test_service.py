@@ -5,13 +5,11 @@ from collections.abc import Awaitable, Callable
 
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
-from cluster.metadata.commands import CreateTopics, NewTopic
+from cluster.metadata.commands import Bootstrap, CommandEnvelope, CreateTopics, NewTopic
+from cluster.metadata.history import QUERY_HISTORY, HistoryPage, HistoryQuery
 from cluster.metadata.messages import (
-    HISTORY,
     STATUS,
     SUBMIT,
-    HistoryRequest,
-    HistoryResponse,
     NotController,
     OutcomeUnknown,
     Overloaded,
@@ -62,9 +60,10 @@ class Caller:
         data = codec(StatusRequest).encode(StatusRequest())
         return codec(StatusResponse).decode(await self._net.call(VOTERS[node_id], STATUS, data, 1000))
 
-    async def history(self, node_id: int, topic: str) -> HistoryResponse:
-        data = codec(HistoryRequest).encode(HistoryRequest(topic=topic, partition=-1))
-        return codec(HistoryResponse).decode(await self._net.call(VOTERS[node_id], HISTORY, data, 1000))
+    async def history(self, node_id: int) -> list[str]:
+        data = codec(HistoryQuery).encode(HistoryQuery())
+        page = codec(HistoryPage).decode(await self._net.call(VOTERS[node_id], QUERY_HISTORY, data, 1000))
+        return [event.text for entry in page.entries for event in entry.events]
 
 
 def story(scenario: Callable[[Controllers, Caller], Awaitable[None]], leader_id: int | None = 100) -> None:
@@ -73,6 +72,7 @@ def story(scenario: Callable[[Controllers, Caller], Awaitable[None]], leader_id:
         await controllers.start(leader_id)
         if leader_id is not None:
             await controllers.until(lambda: controllers.servers[leader_id].is_active)
+            await asyncio.sleep(0.05)  # the new controller announces itself
         try:
             await scenario(controllers, Caller(controllers))
         finally:
@@ -88,7 +88,8 @@ def test_the_active_controller_bootstraps_the_cluster_once() -> None:
         controllers.group.elect(101)
         await controllers.until(lambda: controllers.servers[101].is_active)
         assert controllers.image.cluster_id == cluster_id
-        assert len(controllers.group.log) == 1
+        commands = [codec(CommandEnvelope).decode(data).command for _, data in controllers.group.log]
+        assert sum(isinstance(command, Bootstrap) for command in commands) == 1
 
     story(scenario)
 
@@ -186,6 +187,9 @@ def test_any_controller_serves_the_history() -> None:
     async def scenario(controllers: Controllers, caller: Caller) -> None:
         await caller.register(100, 1)
         await caller.submit(100)
-        assert await caller.history(101, "t") == await caller.history(100, "t")
+        history = await caller.history(101)
+        assert history == await caller.history(100)
+        assert "controller 100 is active, term 1" in history
+        assert any(text.startswith("broker 1 registered") for text in history)
 
     story(scenario)

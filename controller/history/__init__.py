@@ -1,0 +1,1 @@
+"""The history of decisions that `blumfeld explain` and the console show."""
