@@ -13,6 +13,7 @@ from broker.api.guards.access import AccessControl
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
+from broker.coordinator.groups.consumer.config import consumer_config
 from broker.coordinator.groups.coordinator import group_coordinator
 from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.coordinator.internal_topics import InternalTopic, offsets_topic, transactions_topic
@@ -63,7 +64,10 @@ class BrokerCoordinators:
             clock=clock,
             spawner=spawner,
             context=GroupContext(
-                _group_config(properties), rng, may_describe_topic=None if access is None else access.may_describe_topic
+                _group_config(properties),
+                rng,
+                may_describe_topic=None if access is None else access.may_describe_topic,
+                consumer=consumer_config(properties),
             ),
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
@@ -130,14 +134,4 @@ def _group_config(properties: BrokerProperties) -> GroupConfig:
         offsets_retention_ms=properties.integer("offsets.retention.minutes") * 60_000,
         offsets_retention_check_interval_ms=properties.integer("offsets.retention.check.interval.ms"),
         batch_bytes_max=min(GroupConfig().batch_bytes_max, properties.integer("message.max.bytes")),
-        consumer_session_timeout_ms=properties.integer("group.consumer.session.timeout.ms"),
-        consumer_session_timeout_ms_min=properties.integer("group.consumer.min.session.timeout.ms"),
-        consumer_session_timeout_ms_max=properties.integer("group.consumer.max.session.timeout.ms"),
-        consumer_heartbeat_interval_ms=properties.integer("group.consumer.heartbeat.interval.ms"),
-        consumer_heartbeat_interval_ms_min=properties.integer("group.consumer.min.heartbeat.interval.ms"),
-        consumer_heartbeat_interval_ms_max=properties.integer("group.consumer.max.heartbeat.interval.ms"),
-        consumer_size_max=properties.integer("group.consumer.max.size"),
-        consumer_assignors=properties.list("group.consumer.assignors"),
-        consumer_assignment_interval_ms=properties.integer("group.consumer.assignment.interval.ms"),
-        consumer_migration_policy=properties.string("group.consumer.migration.policy") or "",
     )

@@ -87,7 +87,9 @@ class GroupsApi:
     def join_group(self, request: JoinGroupRequest, context: RequestContext) -> HandlerResult[JoinGroupResponse]:
         caller = caller_of(context)
         waiter = _PendingJoin(request.member_id, context.api_version)
-        self._submit(request.group_id, lambda shard, now: shard.join_group(now, caller, request, waiter), waiter)
+        self._submit(
+            request.group_id, lambda shard, now: shard.classic.join_group(now, caller, request, waiter), waiter
+        )
         return waiter.result
 
     @serves(SYNC_GROUP, "0-5")
@@ -98,21 +100,25 @@ class GroupsApi:
         if context.api_version >= _FIRST_SYNC_VERSION_WITH_PROTOCOL and not has_protocol:
             waiter.fail(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             return waiter.result
-        self._submit(request.group_id, lambda shard, now: shard.sync_group(now, caller, request, waiter), waiter)
+        self._submit(
+            request.group_id, lambda shard, now: shard.classic.sync_group(now, caller, request, waiter), waiter
+        )
         return waiter.result
 
     @serves(HEARTBEAT, "0-4")
     def heartbeat(self, request: HeartbeatRequest, context: RequestContext) -> HandlerResult[HeartbeatResponse]:
         caller = caller_of(context)
         waiter = PendingResponse(_heartbeat_error)
-        self._submit(request.group_id, lambda shard, now: shard.heartbeat(now, caller, request, waiter), waiter)
+        self._submit(request.group_id, lambda shard, now: shard.classic.heartbeat(now, caller, request, waiter), waiter)
         return waiter.result
 
     @serves(LEAVE_GROUP, "0-5")
     def leave_group(self, request: LeaveGroupRequest, context: RequestContext) -> HandlerResult[LeaveGroupResponse]:
         caller = caller_of(context)
         waiter = _PendingLeave(context.api_version)
-        self._submit(request.group_id, lambda shard, now: shard.leave_group(now, caller, request, waiter), waiter)
+        self._submit(
+            request.group_id, lambda shard, now: shard.classic.leave_group(now, caller, request, waiter), waiter
+        )
         return waiter.result
 
     def _submit(self, group_id: str, event: GroupEvent, waiter: Waiter) -> None:
@@ -148,7 +154,7 @@ class GroupsApi:
         return pending.result
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        self._groups.query(group_id, lambda shard: shard.describe_group(group_id, waiter), waiter)
+        self._groups.query(group_id, lambda shard: shard.classic.describe_group(group_id, waiter), waiter)
 
     @serves(LIST_GROUPS, "0-5")
     def list_groups(self, request: ListGroupsRequest, context: RequestContext) -> HandlerResult[ListGroupsResponse]:

@@ -64,7 +64,7 @@ class CommittedOffsetsApi:
         caller = caller_of(context)
         waiter = PendingResponse(lambda code: commit_error(request, code))
         self._groups.submit(
-            request.group_id, lambda shard, now: shard.commit_offsets(now, caller, request, waiter), waiter
+            request.group_id, lambda shard, now: shard.offsets.commit_offsets(now, caller, request, waiter), waiter
         )
         return waiter.result
 
@@ -101,7 +101,7 @@ class CommittedOffsetsApi:
     def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool, stable: bool) -> None:
         self._groups.query(
             group.group_id,
-            lambda shard: shard.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
+            lambda shard: shard.offsets.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
             waiter,
             # A transactional consumer resumes from this offset, so a stale one would make it write duplicates.
             linearizable=stable,
@@ -115,7 +115,7 @@ class CommittedOffsetsApi:
         if not request.group_id:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)
             return waiter.result
-        self._groups.submit(request.group_id, lambda shard, now: shard.delete_offsets(request, waiter), waiter)
+        self._groups.submit(request.group_id, lambda shard, now: shard.offsets.delete_offsets(request, waiter), waiter)
         return waiter.result
 
 

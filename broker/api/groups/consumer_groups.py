@@ -57,7 +57,7 @@ class ConsumerGroupsApi:
         waiter = PendingResponse(_heartbeat_error)
         self._groups.submit(
             request.group_id,
-            lambda shard, now: shard.consumer_group_heartbeat(now, caller, request, waiter),
+            lambda shard, now: shard.consumer.heartbeat(now, caller, request, waiter),
             waiter,
         )
         return waiter.result
@@ -85,7 +85,7 @@ class ConsumerGroupsApi:
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         if group_id:
-            self._groups.query(group_id, lambda shard: shard.describe_consumer_group(group_id, waiter), waiter)
+            self._groups.query(group_id, lambda shard: shard.consumer.describe(group_id, waiter), waiter)
         else:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)
 

@@ -5,7 +5,7 @@ request itself adds the group's partition of `__consumer_offsets` to the transac
 producer adds the partition with AddOffsetsToTxn, and the transaction coordinator verifies that. The verification
 happens once per transaction.
 
-The offsets take effect when a marker commits the transaction; see `coordinator.groups.shard`.
+The offsets take effect when a marker commits the transaction; see `coordinator.groups.offset_requests`.
 """
 
 from collections.abc import Callable
@@ -58,7 +58,9 @@ class TxnOffsetsApi:
             # No other write can happen between this check and the append.
             offsets_partition.log.producers.check_epoch(request.producer_id, request.producer_epoch)
             self._groups.submit(
-                request.group_id, lambda shard, now: shard.commit_in_transaction(now, caller, request, waiter), waiter
+                request.group_id,
+                lambda shard, now: shard.offsets.commit_in_transaction(now, caller, request, waiter),
+                waiter,
             )
 
         try:

@@ -1,4 +1,4 @@
-"""The interface of all groups (classic, KIP-848, or offsets only), their shared settings, and the offsets-only group.
+"""The interface of all group types, their shared settings, and the offsets-only group.
 
 A group is a state machine: every event takes the time and returns `Effects`. It exists only while this broker leads its
 partition. State that is not in its records (timers, waiting requests) is then lost, and the clients rebuild it. Source:
@@ -11,26 +11,27 @@ from typing import Final, Protocol
 
 from broker.coordinator.effects import Caller, Effects, Now, Record
 from broker.coordinator.groups.classic.records import group_tombstone
+from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.offsets import OffsetRef
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.records import ResourceType
 from cluster.seams import Rng
 from cluster.value_class import value_class
 from cluster.wire.messages.groups import (
     DescribedGroup,
 )
 
-#: The two group types as reported to clients. An offsets-only group is classic.
+#: The group types as reported to clients. An offsets-only group is classic.
 CLASSIC: Final = "classic"
 CONSUMER: Final = "consumer"
+SHARE: Final = "share"
 
 EMPTY: Final = "Empty"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class GroupConfig:
-    """The broker's group settings. Times are in milliseconds."""
+    """The broker's settings for classic groups, offsets and shards. Times are in milliseconds."""
 
     session_timeout_ms_min: int = 6000
     session_timeout_ms_max: int = 1_800_000
@@ -46,21 +47,6 @@ class GroupConfig:
     #: The maximum numbers of groups and of committed offsets in one partition of the log.
     groups_max: int = 20_000
     offsets_max: int = 500_000
-    # KIP-848 groups. A group may override the timeouts, within the minimum and maximum.
-    consumer_session_timeout_ms: int = 45_000
-    consumer_session_timeout_ms_min: int = 45_000
-    consumer_session_timeout_ms_max: int = 60_000
-    consumer_heartbeat_interval_ms: int = 5000
-    consumer_heartbeat_interval_ms_min: int = 5000
-    consumer_heartbeat_interval_ms_max: int = 15_000
-    #: The maximum number of members in a group.
-    consumer_size_max: int = 2**31 - 1
-    #: Names in `assignors.ASSIGNORS`. The first is the default.
-    consumer_assignors: tuple[str, ...] = ("uniform", "range")
-    #: The minimum time between two assignments of a large group.
-    consumer_assignment_interval_ms: int = 1000
-    #: Whether a group with members may change its type: "disabled", "upgrade", "downgrade" or "bidirectional".
-    consumer_migration_policy: str = "bidirectional"
 
 
 @dataclass(slots=True)
@@ -74,39 +60,18 @@ class GroupContext:
     image: MetadataImage = field(default_factory=MetadataImage)
     #: Returns whether a client may describe a topic. None allows all.
     may_describe_topic: Callable[[Caller, str], bool] | None = None
-
-    def consumer_session_timeout_ms(self, group_id: str) -> int:
-        """Return the session timeout of the consumer protocol: the group's own, or else the broker's."""
-        override, config = self._setting(group_id, "consumer.session.timeout.ms"), self.config
-        if override is None:
-            return config.consumer_session_timeout_ms
-        return min(max(override, config.consumer_session_timeout_ms_min), config.consumer_session_timeout_ms_max)
-
-    def consumer_heartbeat_interval_ms(self, group_id: str) -> int:
-        override, config = self._setting(group_id, "consumer.heartbeat.interval.ms"), self.config
-        if override is None:
-            return config.consumer_heartbeat_interval_ms
-        return min(max(override, config.consumer_heartbeat_interval_ms_min), config.consumer_heartbeat_interval_ms_max)
-
-    def consumer_assignment_interval_ms(self, group_id: str) -> int:
-        override = self._setting(group_id, "consumer.assignment.interval.ms")
-        return self.config.consumer_assignment_interval_ms if override is None else override
-
-    def _setting(self, group_id: str, name: str) -> int | None:
-        """Return the group's override of a numeric setting, or None. It was validated when it was set."""
-        configs = self.image.configs.get((ResourceType.GROUP, group_id))
-        return None if configs is None or name not in configs else int(configs[name])
+    consumer: ConsumerConfig = field(default_factory=ConsumerConfig)
 
 
 class Group(Protocol):
-    """The interface of every group type. Replay differs by type; see `shard.GroupShard.replay`."""
+    """The interface of every group type. Replay differs by type; see `shard.GroupRecords`."""
 
     @property
     def group_id(self) -> str: ...
 
     @property
     def kind(self) -> str:
-        """CLASSIC or CONSUMER."""
+        """The group type, such as CLASSIC."""
         ...
 
     @property

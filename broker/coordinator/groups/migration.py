@@ -18,10 +18,11 @@ from broker.coordinator.groups.consumer.classic_members import (
     owned_partitions,
     read_subscription,
 )
+from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.consumer.group import ConsumerGroup
 from broker.coordinator.groups.consumer.reconciliation import CurrentAssignment, MemberState
 from broker.coordinator.groups.consumer.state import ownership_value, rows_of
-from broker.coordinator.groups.group import GroupConfig, GroupContext
+from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.rebalance_history import Cause
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
@@ -60,7 +61,7 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
     The records come first in the batch of the triggering event. The classic group is unchanged until the new one has
     accepted its first member. Raises KafkaError if the members do not allow an upgrade.
     """
-    _check_upgrade(classic, context.config)
+    _check_upgrade(classic, context.consumer)
     group = make_consumer_group(classic.group_id, context)
     effects = Effects(records=[group_tombstone(classic.group_id)])
     try:
@@ -116,7 +117,7 @@ def downgrade(
     remaining = {member_id: member for member_id, member in state.members.items() if member_id not in removed}
     if not remaining or any(member.classic_member_metadata is None for member in remaining.values()):
         return None
-    if context.config.consumer_migration_policy not in _DOWNGRADES or len(remaining) > context.config.size_max:
+    if context.consumer.migration_policy not in _DOWNGRADES or len(remaining) > context.config.size_max:
         return None
     protocol = _common_protocol(remaining)
     value = GroupMetadataValue(
@@ -149,13 +150,13 @@ def downgrade(
     return classic
 
 
-def _check_upgrade(classic: ClassicGroup, config: GroupConfig) -> None:
-    if config.consumer_migration_policy not in _UPGRADES:
+def _check_upgrade(classic: ClassicGroup, config: ConsumerConfig) -> None:
+    if config.migration_policy not in _UPGRADES:
         raise _cannot_upgrade(classic, "online upgrade is disabled")
     # Pending members can join either group type, so only actual members matter.
     if classic.members and classic.protocol_type != CONSUMER_PROTOCOL:
         raise _cannot_upgrade(classic, "the group does not use the consumer embedded protocol")
-    if len(classic.members) > config.consumer_size_max:
+    if len(classic.members) > config.size_max:
         raise _cannot_upgrade(classic, "the group size exceeds the consumer group maximum size")
 
 

@@ -1,8 +1,8 @@
 """The committed offsets of one partition of `__consumer_offsets`, and their records. No I/O.
 
 The store holds offsets by group, topic and partition, and the pending offsets of open transactions. The group decides
-who may commit, and `shard` builds the responses. Source: KIP-211 (expiration), KIP-320 (leader epochs), KIP-447
-(transactions); Kafka's record formats.
+who may commit, and `offset_requests` builds the responses. Source: KIP-211 (expiration), KIP-320 (leader epochs),
+KIP-447 (transactions); Kafka's record formats.
 """
 
 from collections.abc import Callable, Iterator, Mapping

@@ -8,11 +8,9 @@ only), KIP-890 (transaction log version 1), KIP-1101 (metadata hash).
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, get_args
 
 from cluster.ids import Uuid
-from cluster.seams import Buffer
-from cluster.wire.codec import decode_versioned, peek_version
 from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Array, Data, Struct, field, int8, int16, int32, int64
 
@@ -166,10 +164,8 @@ class ConsumerGroupRegularExpressionValue(Data, versions="0", flexible="0+"):
     timestamp: int64 = field("0+")
 
 
-GroupKey = (
-    OffsetCommitKey
-    | GroupMetadataKey
-    | ConsumerGroupMetadataKey
+ConsumerGroupKey = (
+    ConsumerGroupMetadataKey
     | ConsumerGroupPartitionMetadataKey
     | ConsumerGroupMemberMetadataKey
     | ConsumerGroupTargetAssignmentMetadataKey
@@ -178,27 +174,10 @@ GroupKey = (
     | ConsumerGroupRegularExpressionKey
 )
 
-_GROUP_KEYS: Final[dict[int, type[GroupKey]]] = {
-    version: key
-    for key in (
-        OffsetCommitKey,
-        GroupMetadataKey,
-        ConsumerGroupMetadataKey,
-        ConsumerGroupPartitionMetadataKey,
-        ConsumerGroupMemberMetadataKey,
-        ConsumerGroupTargetAssignmentMetadataKey,
-        ConsumerGroupTargetAssignmentMemberKey,
-        ConsumerGroupCurrentMemberAssignmentKey,
-        ConsumerGroupRegularExpressionKey,
-    )
-    for version in key.versions
+#: The key schemas of consumer groups, by record type.
+CONSUMER_GROUP_KEYS: Final[dict[int, type[ConsumerGroupKey]]] = {
+    key.versions[0]: key for key in get_args(ConsumerGroupKey)
 }
-
-
-def decode_group_key(key: Buffer) -> GroupKey | None:
-    """Decode the key of a record in `__consumer_offsets`. Return None for an unknown type. Raises DecodeError."""
-    cls = _GROUP_KEYS.get(peek_version(key))
-    return None if cls is None else decode_versioned(cls, key)
 
 
 # `__transaction_state`.

@@ -182,10 +182,10 @@ class ClassicMembers:
             raise KafkaError(
                 ErrorCode.INVALID_SESSION_TIMEOUT, f"session timeout {request.session_timeout_ms} ms is out of range"
             )
-        members = self._state.members
-        if len(members) >= config.consumer_size_max and request.member_id not in members:
+        members, consumer = self._state.members, self._rebalance.context.consumer
+        if len(members) >= consumer.size_max and request.member_id not in members:
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"group {group_id} has {len(members)} members")
-        if config.consumer_migration_policy == "disabled":
+        if consumer.migration_policy == "disabled":
             raise KafkaError(
                 ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
                 f"Cannot join the consumer group {group_id} with the classic protocol because the group migration is "

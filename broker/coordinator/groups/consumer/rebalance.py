@@ -17,7 +17,6 @@ from broker.coordinator.groups.consumer.assignments import NO_PARTITIONS, Assign
 from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
 from broker.coordinator.groups.consumer.reconciliation import LEFT_EPOCH, CurrentAssignment, MemberState, next_ownership
 from broker.coordinator.groups.consumer.state import (
-    ConsumerGroupKey,
     ConsumerGroupState,
     ConsumerGroupValue,
     member_keys,
@@ -40,6 +39,7 @@ from cluster.metadata.image import TopicImage
 from cluster.security.acls import Acl
 from cluster.wire.messages.internal_records import (
     ConsumerGroupCurrentMemberAssignmentKey,
+    ConsumerGroupKey,
     ConsumerGroupMemberMetadataKey,
     ConsumerGroupMemberMetadataValue,
     ConsumerGroupMetadataKey,
@@ -104,7 +104,7 @@ class Rebalance:
     def session_timeout_ms(self, member: ConsumerGroupMemberMetadataValue) -> int:
         if member.classic_member_metadata is not None:
             return member.classic_member_metadata.session_timeout_ms
-        return self.context.consumer_session_timeout_ms(self.group_id)
+        return self.context.consumer.session_timeout_ms.of(self.context.image, self.group_id)
 
     def restart_session(self, now: Now, member_id: str) -> None:
         """Restart the member's session."""
@@ -290,7 +290,7 @@ class Rebalance:
 
     def assignor(self) -> str:
         """Return the assignor that most members request, or else the first configured one."""
-        configured = self.context.config.consumer_assignors
+        configured = self.context.consumer.assignors
         votes = Counter(member.server_assignor for member in self.state.members.values())
         return max(configured, key=lambda name: (votes[name], -configured.index(name)))
 
@@ -341,7 +341,8 @@ class Rebalance:
         """Return whether to assign now. A large group is not reassigned for each member that joins."""
         if self._assigned_ms is None or len(self.state.members) + self._partition_count < _SMALL_GROUP:
             return True
-        return now.monotonic_ms - self._assigned_ms >= self.context.consumer_assignment_interval_ms(self.group_id)
+        interval_ms = self.context.consumer.assignment_interval_ms.of(self.context.image, self.group_id)
+        return now.monotonic_ms - self._assigned_ms >= interval_ms
 
     def _bytes_of(self, targets: Mapping[str, Assignment]) -> int:
         """Estimate the size of the records for `targets`."""

@@ -20,9 +20,9 @@ from cluster.wire.messages.internal_records import (
     TransactionLogKey,
     TransactionLogValue,
     TransactionPartitions,
-    decode_group_key,
 )
 from cluster.wire.primitives import DecodeError
+from tests.unit.cluster.wire.group_keys import decode_group_key
 
 
 def test_an_offset_commit_is_encoded_as_in_kafka() -> None:

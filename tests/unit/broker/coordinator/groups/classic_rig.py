@@ -147,17 +147,17 @@ class ShardTalk:
         caller = Caller("client", "/127.0.0.1", version)
         match request:
             case JoinGroupRequest():
-                return self.shard.join_group(self.now, caller, request, waiter)
+                return self.shard.classic.join_group(self.now, caller, request, waiter)
             case SyncGroupRequest():
-                return self.shard.sync_group(self.now, caller, request, waiter)
+                return self.shard.classic.sync_group(self.now, caller, request, waiter)
             case HeartbeatRequest():
-                return self.shard.heartbeat(self.now, caller, request, waiter)
+                return self.shard.classic.heartbeat(self.now, caller, request, waiter)
             case LeaveGroupRequest():
-                return self.shard.leave_group(self.now, caller, request, waiter)
+                return self.shard.classic.leave_group(self.now, caller, request, waiter)
             case OffsetCommitRequest():
-                return self.shard.commit_offsets(self.now, caller, request, waiter)
+                return self.shard.offsets.commit_offsets(self.now, caller, request, waiter)
             case DescribeGroupsRequest(groups=[group_id]):
-                effects = self.shard.describe_group(group_id, waiter)
+                effects = self.shard.classic.describe_group(group_id, waiter)
                 effects.replies = [
                     reply._replace(response=DescribeGroupsResponse(groups=[reply.response]))
                     for reply in effects.replies

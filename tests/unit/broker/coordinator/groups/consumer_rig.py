@@ -5,6 +5,7 @@ from typing import Any
 
 from broker.coordinator.effects import Caller, Effects, Now, Record
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of
+from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.consumer.group import ConsumerGroup
 from broker.coordinator.groups.group import Group, GroupConfig, GroupContext
 from broker.coordinator.groups.shard import GroupShard
@@ -79,9 +80,10 @@ class Box:
 class Rig:
     """One shard with a manual clock. As in a broker, the shard handles every event and its records go to `log`."""
 
-    def __init__(self, topics: Mapping[str, int], **config: Any) -> None:
+    def __init__(self, topics: Mapping[str, int], consumer=None, **config: Any) -> None:
         settings = {"initial_rebalance_delay_ms": 0, "session_timeout_ms_min": 1000, **config}
         self.context = GroupContext(config=GroupConfig(**settings), rng=SimRng(0), image=image_of(topics))
+        self.context.consumer = ConsumerConfig(**(consumer or {}))
         self.shard = GroupShard(self.context)
         self.log: list[Record] = []
         self.now_ms = 0
@@ -117,7 +119,7 @@ class Rig:
         return shard
 
     def group(self, shard: GroupShard | None = None) -> Group:
-        return (shard or self.shard)._groups[GROUP]
+        return (shard or self.shard)._groups.get(GROUP)
 
     def consumer_group(self, shard: GroupShard | None = None) -> ConsumerGroup:
         group = self.group(shard)
@@ -154,7 +156,7 @@ class Rig:
             if owned is None
             else [TopicPartitions(topic_id=topic, partitions=numbers) for topic, numbers in owned.items()],
         )
-        response = self._ask(self.shard.consumer_group_heartbeat, request, 1)
+        response = self._ask(self.shard.consumer.heartbeat, request, 1)
         if isinstance(response, ErrorCode):
             return ConsumerGroupHeartbeatResponse(error_code=response)
         assert isinstance(response, ConsumerGroupHeartbeatResponse)
@@ -165,7 +167,7 @@ class Rig:
         return self.beat(member_id, 0, topics=named, owned={}, rebalance_timeout_ms=REBALANCE_MS, **more)
 
     def join_classic(self, member_id: str, *topics: str, **more: Any) -> JoinGroupResponse:
-        response = self._ask(self.shard.join_group, self.classic_join_request(member_id, *topics, **more), 9)
+        response = self._ask(self.shard.classic.join_group, self.classic_join_request(member_id, *topics, **more), 9)
         if isinstance(response, ErrorCode):
             return JoinGroupResponse(error_code=response)
         assert isinstance(response, JoinGroupResponse)
@@ -202,7 +204,7 @@ class Rig:
         KafkaError.
         """
         request = self.classic_sync_request(member_id, generation, told, **more)
-        response = self._ask(self.shard.sync_group, request, 5)
+        response = self._ask(self.shard.classic.sync_group, request, 5)
         if isinstance(response, ErrorCode):
             raise KafkaError(response)
         if response.error_code:
@@ -237,12 +239,12 @@ class Rig:
 
     def beat_classic(self, member_id: str, generation: int) -> ErrorCode:
         request = HeartbeatRequest(group_id=GROUP, member_id=member_id, generation_id=generation)
-        response = self._ask(self.shard.heartbeat, request, 4)
+        response = self._ask(self.shard.classic.heartbeat, request, 4)
         return response if isinstance(response, ErrorCode) else ErrorCode(response.error_code)
 
     def leave_classic(self, *member_ids: str) -> list[ErrorCode]:
         identities = [MemberIdentity(member_id=member_id) for member_id in member_ids]
-        response = self._ask(self.shard.leave_group, LeaveGroupRequest(group_id=GROUP, members=identities), 5)
+        response = self._ask(self.shard.classic.leave_group, LeaveGroupRequest(group_id=GROUP, members=identities), 5)
         assert isinstance(response, LeaveGroupResponse)
         return [ErrorCode(member.error_code) for member in response.members]
 

@@ -113,7 +113,7 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        answer = self.carry_out(self.shard.commit_offsets(self.now, caller, request, Kept()))
+        answer = self.carry_out(self.shard.offsets.commit_offsets(self.now, caller, request, Kept()))
         return ErrorCode(answer.topics[0].partitions[0].error_code)
 
     def commit_in_transaction(
@@ -138,7 +138,7 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        answer = self.carry_out(self.shard.commit_in_transaction(self.now, caller, request, Kept()))
+        answer = self.carry_out(self.shard.offsets.commit_in_transaction(self.now, caller, request, Kept()))
         return ErrorCode(answer.topics[0].partitions[0].error_code)
 
     def end_transaction(self, *, committed: bool, producer: Producer = PRODUCER) -> None:
@@ -160,7 +160,7 @@ class Bench:
                 )
             ],
         )
-        answer = self.carry_out(self.shard.delete_offsets(request, Kept()))
+        answer = self.carry_out(self.shard.offsets.delete_offsets(request, Kept()))
         return ErrorCode(answer.topics[0].partitions[0].error_code)
 
     def delete_group(self, group_id: str) -> Any:
@@ -180,7 +180,7 @@ class Bench:
     def _fetched(self, group_id: str, topic: str, partitions: tuple[int, ...], *, require_stable: bool = False) -> Any:
         wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=partitions)]
         request = OffsetFetchRequestGroup(group_id=group_id, topics=wanted)
-        answer = self.carry_out(self.shard.fetch_offsets(request, Kept(), require_stable=require_stable))
+        answer = self.carry_out(self.shard.offsets.fetch_offsets(request, Kept(), require_stable=require_stable))
         return answer.topics[0].partitions
 
     def replayed(self) -> GroupShard:
@@ -205,7 +205,7 @@ def facts(shard: GroupShard) -> Any:
     offsets = []
     for group_id in groups:
         request = OffsetFetchRequestGroup(group_id=group_id, topics=None)
-        answer = shard.fetch_offsets(request, kept, require_stable=True).replies[0].response
+        answer = shard.offsets.fetch_offsets(request, kept, require_stable=True).replies[0].response
         offsets += sorted(
             (
                 group_id,

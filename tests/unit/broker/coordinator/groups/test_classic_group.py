@@ -14,7 +14,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.groups import LeaveGroupRequest, MemberIdentity
-from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue, decode_group_key
+from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue
 from cluster.wire.schema import Request
 from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, Box, ShardTalk, context
 from tests.unit.broker.coordinator.groups.classic_table import (
@@ -35,13 +35,14 @@ from tests.unit.broker.coordinator.groups.classic_table import (
     state_of,
     sync,
 )
+from tests.unit.cluster.wire.group_keys import decode_group_key
 
 GROUP = "group"
 
 
 def history(talk: ShardTalk) -> list[str]:
     """Return the texts of the group's rebalance history."""
-    group: Any = talk.shard._groups[GROUP]
+    group: Any = talk.shard._groups.get(GROUP)
     assert isinstance(group, ClassicGroup)
     return [happening.text for happening in group.history]
 
@@ -139,7 +140,7 @@ def test_a_member_with_a_pending_join_need_not_heartbeat() -> None:
         assert code == ErrorCode.REBALANCE_IN_PROGRESS
     talk.pass_time(SESSION_TIMEOUT_MS - 1)
     assert state_of(talk, GROUP) == "PreparingRebalance"
-    assert scene.leader in {member.member_id for member in talk.shard._groups[GROUP].describe().members}
+    assert scene.leader in {member.member_id for member in talk.shard._groups.get(GROUP).describe().members}
 
 
 def test_the_first_join_of_a_member_times_out_after_five_minutes() -> None:
@@ -475,7 +476,7 @@ def test_offsets_of_a_group_expire_from_when_it_became_empty() -> None:
     subscription = encode_versioned(ConsumerProtocolSubscription(topics=["read"]), 1)
     member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=subscription)
     talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
-    group = talk.shard._groups[GROUP]
+    group = talk.shard._groups.get(GROUP)
     assert group.is_subscribed("read")
     assert group.retention_start_ms("read", 7) is None
     assert group.retention_start_ms("unread", 7) == 7
@@ -490,7 +491,7 @@ def test_an_unparsable_subscription_counts_as_subscribed_to_all_topics() -> None
     talk = ShardTalk()
     member_id, _ = joined(talk, GROUP, protocol_type="consumer", metadata=b"\xff")
     talk.send(sync(GROUP, member_id, 1, protocol_type="consumer"), 5)
-    group = talk.shard._groups[GROUP]
+    group = talk.shard._groups.get(GROUP)
     assert group.is_subscribed("anything")
     assert group.retention_start_ms("anything", 7) is None
     talk.send(leave(GROUP, member_id), 5)
@@ -501,19 +502,19 @@ def test_offsets_of_an_active_non_consumer_group_do_not_expire() -> None:
     """The coordinator cannot interpret a connector's subscription, so no offset expires while the group has members."""
     talk = ShardTalk()
     stable(talk, GROUP)
-    assert talk.shard._groups[GROUP].retention_start_ms("anything", 7) is None
+    assert talk.shard._groups.get(GROUP).retention_start_ms("anything", 7) is None
 
 
 def test_describe_shows_assignments_and_shows_the_protocol_only_while_it_is_agreed() -> None:
     """As in Kafka: between generations members keep their previous assignments, but no protocol is selected."""
     talk = ShardTalk()
     scene = stable(talk, GROUP)
-    described = talk.shard._groups[GROUP].describe()
+    described = talk.shard._groups.get(GROUP).describe()
     assert described.protocol_data == "range"
     assert {item.client_host for item in described.members} == {"/127.0.0.1"}
     assert {item.member_metadata for item in described.members} == {b"reads"}
     talk.send(join(GROUP, scene.leader), 9)
-    described = talk.shard._groups[GROUP].describe()
+    described = talk.shard._groups.get(GROUP).describe()
     assert described.protocol_data == ""
     assert {item.member_metadata for item in described.members} == {b""}
     assert {item.member_id: item.member_assignment for item in described.members} == {

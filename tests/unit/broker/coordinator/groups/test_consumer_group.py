@@ -13,7 +13,6 @@ from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.internal_records import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,
-    decode_group_key,
 )
 from tests.unit.broker.coordinator.groups.consumer_rig import (
     GROUP,
@@ -26,6 +25,7 @@ from tests.unit.broker.coordinator.groups.consumer_rig import (
     holding,
     topic_id,
 )
+from tests.unit.cluster.wire.group_keys import decode_group_key
 
 ALL = holding(a=[0, 1, 2, 3, 4, 5])
 
@@ -213,7 +213,7 @@ def test_unknown_groups_and_members_are_rejected() -> None:
 
 
 def test_a_full_group_rejects_new_members() -> None:
-    rig = Rig({"a": 6}, consumer_size_max=1)
+    rig = Rig({"a": 6}, {"size_max": 1})
     rig.join("m1", "a")
     assert rig.join("m2", "a").error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
     assert rig.join("m1", "a").error_code == 0

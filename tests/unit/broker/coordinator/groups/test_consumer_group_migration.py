@@ -6,8 +6,8 @@ from broker.coordinator.groups.classic.group import ClassicGroup
 from broker.coordinator.groups.consumer.assignments import Assignment, overlap, union
 from broker.coordinator.groups.group import CLASSIC, CONSUMER
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.messages.internal_records import decode_group_key
 from tests.unit.broker.coordinator.groups.consumer_rig import REBALANCE_MS, Client, Rig, assigned, holding
+from tests.unit.cluster.wire.group_keys import decode_group_key
 
 ALL = holding(a=[0, 1, 2, 3])
 
@@ -132,7 +132,7 @@ class TestUpgrade:
     def test_a_partition_reassigned_before_the_upgrade_belongs_to_its_new_owner(self) -> None:
         rig, first, _ = classic_group()
         second = rig.join_classic("", "a").member_id
-        rig.send(rig.shard.join_group, rig.classic_join_request(second, "a"), 9)
+        rig.send(rig.shard.classic.join_group, rig.classic_join_request(second, "a"), 9)
         joined = rig.join_classic(first, "a", owned=ALL)
         told = {first: holding(a=[0, 1]), second: holding(a=[2])}
         rig.sync_classic(first, joined.generation_id, told)
@@ -144,7 +144,7 @@ class TestUpgrade:
     def test_pending_classic_requests_get_rebalance_in_progress(self) -> None:
         rig, _, _ = classic_group()
         other = rig.join_classic("", "a").member_id
-        box = rig.send(rig.shard.join_group, rig.classic_join_request(other, "a"), 9)
+        box = rig.send(rig.shard.classic.join_group, rig.classic_join_request(other, "a"), 9)
         assert box.response is None
         rig.join("new", "a")
         assert box.response is ErrorCode.REBALANCE_IN_PROGRESS
@@ -161,7 +161,7 @@ class TestUpgrade:
 
     @pytest.mark.parametrize("policy", ["disabled", "downgrade"])
     def test_the_migration_policy_can_forbid_it(self, policy: str) -> None:
-        rig = Rig({"a": 4}, consumer_migration_policy=policy)
+        rig = Rig({"a": 4}, {"migration_policy": policy})
         member_id = rig.join_classic("", "a").member_id
         joined = rig.join_classic(member_id, "a")
         rig.sync_classic(member_id, joined.generation_id, {member_id: ALL})
@@ -258,7 +258,7 @@ class TestClassicMembers:
         assert response.error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
     def test_a_policy_may_keep_classic_members_out(self) -> None:
-        rig = Rig({"a": 4}, consumer_migration_policy="disabled")
+        rig = Rig({"a": 4}, {"migration_policy": "disabled"})
         rig.join("new", "a")
         assert rig.join_classic("old", "a").error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
@@ -309,7 +309,7 @@ class TestDowngrade:
     @pytest.mark.parametrize("policy", ["disabled", "upgrade"])
     def test_the_migration_policy_can_forbid_it(self, policy: str) -> None:
         rig, _, _ = mixed_group()
-        rig.context.config = type(rig.context.config)(consumer_migration_policy=policy)
+        rig.context.consumer = rig.context.consumer._replace(migration_policy=policy)
         rig.beat("new", -1)
         assert rig.group().kind == CONSUMER
 

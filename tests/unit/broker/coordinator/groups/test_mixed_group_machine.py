@@ -43,7 +43,7 @@ class ClassicClient:
         elif self.generation < 0:
             self.owned = {}
             request = self._rig.classic_join_request(self.member_id, *TOPICS)
-            self._join = self._rig.send(self._rig.shard.join_group, request, 9)
+            self._join = self._rig.send(self._rig.shard.classic.join_group, request, 9)
         else:
             self._on_code(self._rig.beat_classic(self.member_id, self.generation))
 
@@ -63,7 +63,7 @@ class ClassicClient:
         if box.response.leader == self.member_id:
             told = deal([member.member_id for member in box.response.members])
         request = self._rig.classic_sync_request(self.member_id, self.generation, told)
-        self._sync = self._rig.send(self._rig.shard.sync_group, request, 5)
+        self._sync = self._rig.send(self._rig.shard.classic.sync_group, request, 5)
 
     def _on_synced(self, box: Box) -> None:
         if box.response is None:

@@ -305,9 +305,9 @@ def member_of(bench: Bench, group_id: str) -> str:
         protocol_type="consumer",
         protocols=[JoinGroupRequestProtocol(name="range")],
     )
-    bench.carry_out(bench.shard.join_group(bench.now, Caller("client", "/10.0.0.1", 3), request, Kept()))
+    bench.carry_out(bench.shard.classic.join_group(bench.now, Caller("client", "/10.0.0.1", 3), request, Kept()))
     bench.pass_time(3000)
-    (member,) = bench.carry_out(bench.shard.describe_group(group_id, Kept())).members
+    (member,) = bench.carry_out(bench.shard.classic.describe_group(group_id, Kept())).members
     return member.member_id
 
 
@@ -319,7 +319,7 @@ def test_an_offsets_only_group_accepts_members_and_keeps_its_offsets() -> None:
     request = JoinGroupRequest(
         group_id="readers", session_timeout_ms=10_000, member_id="", protocol_type="consumer", protocols=protocols
     )
-    bench.carry_out(bench.shard.join_group(bench.now, Caller("c", "/h", 3), request, kept))
+    bench.carry_out(bench.shard.classic.join_group(bench.now, Caller("c", "/h", 3), request, kept))
     listed = bench.carry_out(bench.shard.list_groups(Kept(), (), ()))
     assert [(group.group_id, group.protocol_type) for group in listed] == [("readers", "consumer")]
     assert bench.fetch("readers", 0) == [(5, "")]
@@ -330,7 +330,7 @@ def test_a_rejected_join_creates_no_group() -> None:
     bench = Bench()
     request = JoinGroupRequest(group_id="readers", session_timeout_ms=10_000, member_id="who", protocol_type="consumer")
     with pytest.raises(KafkaError):
-        bench.shard.join_group(bench.now, Caller("c", "/h", 5), request, Kept())
+        bench.shard.classic.join_group(bench.now, Caller("c", "/h", 5), request, Kept())
     assert bench.shard.group_count == 0
 
 
@@ -351,7 +351,7 @@ def test_a_null_topic_list_fetches_all_offsets_of_a_group() -> None:
     bench.commit("readers", 5)
     bench.commit("readers", 6, topic="returns")
     answer = bench.carry_out(
-        bench.shard.fetch_offsets(OffsetFetchRequestGroup(group_id="readers", topics=None), Kept())
+        bench.shard.offsets.fetch_offsets(OffsetFetchRequestGroup(group_id="readers", topics=None), Kept())
     )
     assert [(topic.name, topic.partitions[0].committed_offset) for topic in answer.topics] == [
         ("orders", 5),

@@ -1,0 +1,382 @@
+"""Commits, fetches, deletes and expires the committed offsets of one shard. No I/O.
+
+The group decides who may commit. Source: KIP-211 (expiration), KIP-447 (transactions), KIP-496 (deletion).
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter, size_bytes
+from broker.coordinator.groups.directory import GroupDirectory, is_replaceable
+from broker.coordinator.groups.group import Group, OffsetsOnlyGroup
+from broker.coordinator.groups.offsets import (
+    NONE,
+    CommittedOffset,
+    OffsetRef,
+    commit_record,
+    offset_tombstone,
+    parse_commit,
+)
+from broker.coordinator.open_transactions import Producer
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import ZERO_UUID, Uuid
+from cluster.wire.codec import decode_versioned
+from cluster.wire.messages.internal_records import (
+    OffsetCommitKey,
+)
+from cluster.wire.messages.offsets import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteResponse,
+    OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+    OffsetFetchRequestGroup,
+    OffsetFetchResponseGroup,
+    OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopics,
+)
+from cluster.wire.messages.transactions import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+)
+
+#: The number of offset tombstones in one batch.
+_TOMBSTONES_MAX: Final = 1000
+#: From this version of OffsetCommit on, an unknown group is GROUP_ID_NOT_FOUND.
+_FIRST_COMMIT_VERSION_WITH_NOT_FOUND: Final = 9
+#: From this version of OffsetCommit on topics are named by their ids.
+_FIRST_COMMIT_VERSION_BY_ID: Final = 10
+_UNKNOWN: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
+_STRING_BYTES_MAX: Final = 2**15 - 1
+
+
+class OffsetRequests:
+    """The requests and records that concern committed offsets, for groups of every type."""
+
+    record_types: Final = frozenset(OffsetCommitKey.versions)
+
+    def __init__(self, groups: GroupDirectory) -> None:
+        self._groups = groups
+        self._context = groups.context
+        self._offsets = groups.offsets
+
+    def replay(self, key: bytes, value: bytes | None, transaction: Producer | None = None) -> None:
+        parsed = decode_versioned(OffsetCommitKey, key)
+        ref = OffsetRef(parsed.group, parsed.topic, parsed.partition)
+        committed = None if value is None else parse_commit(value)
+        if transaction is not None:
+            self._offsets.put_pending(transaction, ref, committed)
+            if committed is not None and parsed.group not in self._groups:
+                self._groups.put(OffsetsOnlyGroup(parsed.group))
+        elif committed is None:
+            self._offsets.remove(ref)
+        else:
+            self._offsets.put(ref, committed)
+            self._groups.ensure_group(parsed.group)
+
+    def commit_offsets(self, now: Now, caller: Caller, request: OffsetCommitRequest, waiter: Waiter) -> Effects:
+        commits: dict[OffsetRef, CommittedOffset] = {}
+        topics = []
+        by_id = caller.api_version >= _FIRST_COMMIT_VERSION_BY_ID
+        expire_ms = NONE if request.retention_time_ms < 0 else now.wall_ms + request.retention_time_ms
+        for topic in request.topics:
+            name = self._name_of(topic.topic_id) if by_id else topic.name
+            results = []
+            for partition in topic.partitions:
+                code = ErrorCode.UNKNOWN_TOPIC_ID
+                if name is not None:
+                    committed_ms = now.wall_ms if partition.commit_timestamp < 0 else partition.commit_timestamp
+                    committed = _committed_offset(partition, committed_ms, expire_ms)
+                    code = self._add_commit(
+                        commits, OffsetRef(request.group_id, name, partition.partition_index), committed
+                    )
+                results.append(
+                    OffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
+                )
+            topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=results))
+        records: list[Record] = []
+        if _any_partition_exists(topics):
+            generation = request.generation_id_or_member_epoch
+            supports_not_found = caller.api_version >= _FIRST_COMMIT_VERSION_WITH_NOT_FOUND
+            group = self._committing_group(
+                request.group_id,
+                generation,
+                ErrorCode.GROUP_ID_NOT_FOUND if supports_not_found else ErrorCode.ILLEGAL_GENERATION,
+            )
+            group.check_commit(caller, request.member_id, request.group_instance_id, generation, commits)
+            records = self._records_of(commits)
+            for ref, committed in commits.items():
+                self._offsets.put(ref, committed)
+            if commits or group.group_id in self._groups:
+                self._groups.put(group)
+            group.on_commit(now, request.member_id)
+            self._groups.schedule_timer(group)
+        return Effects(records=records, replies=[Reply(waiter, OffsetCommitResponse(topics=topics))])
+
+    def commit_in_transaction(
+        self, now: Now, caller: Caller, request: TxnOffsetCommitRequest, waiter: Waiter
+    ) -> Effects:
+        """Write pending offsets for a producer whose transaction is open in this partition."""
+        producer = Producer(request.producer_id, request.producer_epoch)
+        commits: dict[OffsetRef, CommittedOffset] = {}
+        topics = [
+            TxnOffsetCommitResponseTopic(
+                name=topic.name,
+                partitions=[
+                    TxnOffsetCommitResponsePartition(
+                        partition_index=partition.partition_index,
+                        error_code=self._add_commit(
+                            commits,
+                            OffsetRef(request.group_id, topic.name, partition.partition_index),
+                            _committed_offset(partition, now.wall_ms, NONE),
+                        ),
+                    )
+                    for partition in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ]
+        records: list[Record] = []
+        if _any_partition_exists(topics):
+            group = self._committing_group(request.group_id, request.generation_id, ErrorCode.ILLEGAL_GENERATION)
+            # Older producers do not identify the member that they commit for (KIP-447).
+            if request.generation_id >= 0 or request.member_id or request.group_instance_id is not None:
+                _check_member(group, caller, request, commits)
+            records = self._records_of(commits)
+            for ref, committed in commits.items():
+                self._offsets.put_pending(producer, ref, committed)
+            if commits:
+                self._groups.put(group)
+        return Effects(
+            records=records,
+            transaction=producer,
+            replies=[Reply(waiter, TxnOffsetCommitResponse(topics=topics))],
+        )
+
+    def _add_commit(
+        self, commits: dict[OffsetRef, CommittedOffset], ref: OffsetRef, committed: CommittedOffset
+    ) -> ErrorCode:
+        """Add an offset to the request's `commits`, or return the error that prevents it."""
+        code = self._check_partition(ref.topic, ref.partition)
+        if code is ErrorCode.NONE:
+            code = self._check_metadata(committed.metadata)
+        if code is ErrorCode.NONE:
+            commits[ref] = committed
+        return code
+
+    def _committing_group(self, group_id: str, generation: int, not_found: ErrorCode) -> Group:
+        """Return the group to commit to, which may be new. Raises `not_found` for a member of an unknown group."""
+        group = self._groups.get(group_id)
+        if group is None:
+            if generation >= 0:
+                raise KafkaError(not_found, f"group {group_id} does not exist")
+            self._groups.check_limit(group_id)
+            group = OffsetsOnlyGroup(group_id)
+        return group
+
+    def _records_of(self, commits: Mapping[OffsetRef, CommittedOffset]) -> list[Record]:
+        """Return the records for `commits`. Raises KafkaError if they exceed a limit."""
+        self._check_offset_limit(commits)
+        records = [commit_record(ref, committed) for ref, committed in commits.items()]
+        if size_bytes(records) > self._context.config.batch_bytes_max:
+            raise KafkaError(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, f"{len(records)} offsets do not fit in one batch")
+        return records
+
+    def _check_offset_limit(self, refs: Iterable[OffsetRef]) -> None:
+        """Enforce the limit on stored offsets. Existing offsets can always be overwritten."""
+        offsets_max = self._context.config.offsets_max
+        stored = self._offsets.count + self._offsets.pending_count
+        count = stored + sum(self._offsets.get(ref) is None for ref in refs)
+        if count > max(offsets_max, stored):
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"the limit of {offsets_max} committed offsets is reached")
+
+    def _check_partition(self, topic: str, partition: int) -> ErrorCode:
+        found = self._context.image.topic(topic)
+        existing = found is not None and 0 <= partition < len(found.partitions)
+        return ErrorCode.NONE if existing else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+    def _name_of(self, topic_id: Uuid) -> str | None:
+        topic = self._context.image.topics.get(topic_id)
+        return None if topic is None else topic.name
+
+    def _check_metadata(self, metadata: str) -> ErrorCode:
+        """Check the length of an offset's metadata. Kafka's setting says bytes, but Kafka counts UTF-16 code units."""
+        length_max = self._context.config.offset_metadata_bytes_max
+        # Short strings need no encoding to check. A record's string must also fit an int16 length.
+        if len(metadata) <= min(length_max // 2, _STRING_BYTES_MAX // 4):
+            return ErrorCode.NONE
+        is_short = len(metadata.encode("utf-16-le", "surrogatepass")) <= 2 * length_max
+        if is_short and len(metadata.encode()) <= _STRING_BYTES_MAX:
+            return ErrorCode.NONE
+        return ErrorCode.OFFSET_METADATA_TOO_LARGE
+
+    def fetch_offsets(
+        self, request: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool = False, require_stable: bool = False
+    ) -> Effects:
+        """Reply with an OffsetFetchResponseGroup, with offset -1 where nothing is committed. Raises KafkaError.
+
+        With `by_id`, topics are identified by id. With `require_stable`, an offset that an open transaction may change
+        is reported as an error.
+        """
+        group_id = request.group_id
+        group = self._groups.get(group_id)
+        if group is not None:
+            group.check_fetch(request.member_id, request.member_epoch)
+        committed = self._offsets.of_group(group_id)
+        # (name, id, partitions) of each topic. The name is None for an unknown id.
+        requested: list[tuple[str | None, Uuid, Sequence[int]]]
+        if request.topics is not None:
+            requested = [
+                (self._name_of(topic.topic_id) if by_id else topic.name, topic.topic_id, topic.partition_indexes)
+                for topic in request.topics
+            ]
+        else:
+            ids = self._context.image.topic_ids
+            requested = [
+                (topic, ids.get(topic, ZERO_UUID), list(partitions))
+                for topic, partitions in committed.items()
+                if topic in ids or not by_id
+            ]
+        topics = [
+            OffsetFetchResponseTopics(
+                name=name or "",
+                topic_id=topic_id,
+                partitions=[
+                    OffsetFetchResponsePartitions(
+                        partition_index=number, committed_offset=-1, error_code=ErrorCode.UNKNOWN_TOPIC_ID
+                    )
+                    if name is None
+                    else self._fetch_one(OffsetRef(group_id, name, number), require_stable=require_stable)
+                    for number in partitions
+                ],
+            )
+            for name, topic_id, partitions in requested
+        ]
+        return Effects(replies=[Reply(waiter, OffsetFetchResponseGroup(group_id=group_id, topics=topics))])
+
+    def _fetch_one(self, ref: OffsetRef, *, require_stable: bool) -> OffsetFetchResponsePartitions:
+        if require_stable and self._offsets.has_pending(ref):
+            return OffsetFetchResponsePartitions(
+                partition_index=ref.partition, committed_offset=-1, error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT
+            )
+        found = self._offsets.get(ref)
+        if found is None:
+            return OffsetFetchResponsePartitions(partition_index=ref.partition, committed_offset=-1)
+        return OffsetFetchResponsePartitions(
+            partition_index=ref.partition,
+            committed_offset=found.offset,
+            committed_leader_epoch=found.leader_epoch,
+            metadata=found.metadata,
+        )
+
+    def delete_offsets(self, request: OffsetDeleteRequest, waiter: Waiter) -> Effects:
+        """Reply with an OffsetDeleteResponse. Raises GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP."""
+        group = self._groups.get(request.group_id)
+        if group is None:
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {request.group_id} does not exist")
+        group.check_offset_delete()
+        topics = []
+        deleted: dict[OffsetRef, None] = {}
+        for topic in request.topics:
+            subscribed = group.is_subscribed(topic.name)
+            results = []
+            for partition in topic.partitions:
+                code = self._check_partition(topic.name, partition.partition_index)
+                if code is ErrorCode.NONE and subscribed:
+                    code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
+                ref = OffsetRef(group.group_id, topic.name, partition.partition_index)
+                if code is ErrorCode.NONE and (self._offsets.get(ref) is not None or self._offsets.has_pending(ref)):
+                    deleted[ref] = None
+                results.append(OffsetDeleteResponsePartition(partition_index=ref.partition, error_code=code))
+            topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=results))
+        records = [offset_tombstone(ref) for ref in deleted]
+        if size_bytes(records) > self._context.config.batch_bytes_max:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(records)} offsets do not fit in one batch")
+        self._drop(deleted)
+        return Effects(records=records, replies=[Reply(waiter, OffsetDeleteResponse(topics=topics))])
+
+    def delete_for_group(self, group_id: str) -> Iterator[Effects]:
+        return self._remove_offsets(list(self._offsets.refs_of_group(group_id)))
+
+    def delete_for_topics(self, names: Iterable[str]) -> Iterator[Effects]:
+        for name in names:
+            yield from self._remove_offsets(list(self._offsets.refs_of_topic(name)))
+
+    def expire(self, now: Now) -> Iterator[Effects]:
+        """Delete expired offsets, and empty groups that have no offsets left.
+
+        Groups with pending transactional offsets are kept.
+        """
+        in_transactions = self._offsets.groups_in_transactions()
+        for group in self._groups.all():
+            expired = [
+                OffsetRef(group.group_id, topic, partition)
+                for topic, partitions in self._offsets.of_group(group.group_id).items()
+                for partition, committed in partitions.items()
+                if self._is_expired(group, topic, committed, now)
+                and not self._offsets.has_pending(OffsetRef(group.group_id, topic, partition))
+            ]
+            yield from self._remove_offsets(expired)
+            has_offsets = group.group_id in self._offsets or group.group_id in in_transactions
+            if is_replaceable(group) and not has_offsets and group.group_id in self._groups:
+                self._groups.remove(group.group_id)
+                yield Effects(records=group.tombstones())
+
+    def _is_expired(self, group: Group, topic: str, committed: CommittedOffset, now: Now) -> bool:
+        since = group.retention_start_ms(topic, committed.commit_ms)
+        if since is None:
+            return False
+        if committed.expire_ms != NONE:
+            return now.wall_ms >= committed.expire_ms
+        return now.wall_ms - since >= self._context.config.offsets_retention_ms
+
+    def _remove_offsets(self, refs: Sequence[OffsetRef]) -> Iterator[Effects]:
+        for start in range(0, len(refs), _TOMBSTONES_MAX):
+            step = refs[start : start + _TOMBSTONES_MAX]
+            self._drop(step)
+            yield Effects(records=[offset_tombstone(ref) for ref in step])
+
+    def _drop(self, refs: Iterable[OffsetRef]) -> None:
+        for ref in refs:
+            self._offsets.remove(ref)
+
+
+def _check_member(
+    group: Group, caller: Caller, request: TxnOffsetCommitRequest, commits: Collection[OffsetRef]
+) -> None:
+    """Validate the committing member. Raises KafkaError.
+
+    TxnOffsetCommit has no STALE_MEMBER_EPOCH, so that error becomes ILLEGAL_GENERATION.
+    """
+    try:
+        group.check_commit(
+            caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
+        )
+    except KafkaError as error:
+        if error.code is ErrorCode.STALE_MEMBER_EPOCH:
+            raise KafkaError(ErrorCode.ILLEGAL_GENERATION, error.message) from None
+        raise
+
+
+def _any_partition_exists(topics: Iterable[OffsetCommitResponseTopic | TxnOffsetCommitResponseTopic]) -> bool:
+    """Return whether any partition of the commit exists."""
+    return any(partition.error_code not in _UNKNOWN for topic in topics for partition in topic.partitions)
+
+
+def _committed_offset(
+    partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition, committed_ms: int, expire_ms: int
+) -> CommittedOffset:
+    return CommittedOffset(
+        partition.committed_offset,
+        partition.committed_leader_epoch,
+        partition.committed_metadata or "",
+        committed_ms,
+        expire_ms,
+    )
