@@ -19,7 +19,8 @@ from cluster.metadata.records import ResourceType
 #: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
 #: - 2: the feature `transaction.version`.
 #: - 3: users, ACLs and quotas.
-RULES: Final = 3
+#: - 4: the feature `share.version`.
+RULES: Final = 4
 SECURITY_RULES: Final = 3
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(

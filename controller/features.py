@@ -1,23 +1,19 @@
 """Update feature levels. A level is raised only if every broker supports it (KIP-584). No I/O.
 
 `blumfeld.version` is never lowered, because a lower level may not understand data written at a higher one.
-`transaction.version` can be lowered, as in Kafka: open transactions continue with the protocol that they started with.
+The others can be lowered, as in Kafka: open transactions continue with the protocol that they started with, and groups
+of a disabled type keep their state.
 """
-
-from typing import Final
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import UpdateFeature
-from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_MAX
+from cluster.metadata.features import ADJUSTABLE_FEATURES, AdjustableFeature
 from cluster.metadata.records import FeatureLevelRecord
 from controller.decision import Context, Decision, reject, with_cause
 
 BLUMFELD_VERSION = "blumfeld.version"
 #: The highest level of `blumfeld.version` that this software knows.
 LEVEL_MAX = 1
-#: The first version of `Stamp.rules` that supports `transaction.version`. Older rules apply until all brokers support
-#: it.
-TRANSACTION_VERSION_RULES: Final = 2
 
 
 def supported_by_software(level: int) -> bool:
@@ -26,8 +22,9 @@ def supported_by_software(level: int) -> bool:
 
 def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
     """Set the level of a feature. Setting the current level has no effect."""
-    if command.name == TRANSACTION_VERSION and context.stamp.rules >= TRANSACTION_VERSION_RULES:
-        return _decide_transaction_version(context, command)
+    feature = ADJUSTABLE_FEATURES.get(command.name)
+    if feature is not None and context.stamp.rules >= feature.first_rules:
+        return _decide_adjustable(context, command, feature)
     image = context.image
     if command.name != BLUMFELD_VERSION:
         return reject(ErrorCode.INVALID_REQUEST, f"there is no feature {command.name!r}")
@@ -49,12 +46,12 @@ def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
     return Decision(records=(with_cause(record, "an operator raised the feature level"),))
 
 
-def _decide_transaction_version(context: Context, command: UpdateFeature) -> Decision:
-    """Set `transaction.version`. Brokers need no check: these rules apply only if all of them support it."""
-    current = context.image.transaction_version
+def _decide_adjustable(context: Context, command: UpdateFeature, feature: AdjustableFeature) -> Decision:
+    """Raise or lower a feature. Brokers need no check: these rules apply only if all of them support it."""
+    current = context.image.features.get(command.name, 0)
     problem = ""
-    if not 0 <= command.level <= TRANSACTION_VERSION_MAX:
-        problem = f"The controllers only support versions 0-{TRANSACTION_VERSION_MAX}."
+    if not 0 <= command.level <= feature.level_max:
+        problem = f"The controllers only support versions 0-{feature.level_max}."
     elif command.level < current and not command.downgrade:
         problem = f"The current level is {current}; lowering it needs a safe or unsafe downgrade type."
     elif command.level > current and command.downgrade:

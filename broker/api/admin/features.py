@@ -1,13 +1,14 @@
 """UpdateFeatures (57), and the features that ApiVersions reports (KIP-584).
 
 Versions 0-2. Version 1 adds the upgrade type and `validate_only` (KIP-778); version 2 has one result for all features.
-Version 0 can only raise levels, because Kafka also ignores its downgrade flag. A request is applied entirely or not at
-all.
+Version 0 can only raise levels, because Kafka also ignores its downgrade flag. If one update is invalid, none is
+applied.
 
-Only `transaction.version` can be changed. The others are fixed by the release: `group.version` 1 tells clients that
+Only the `ADJUSTABLE_FEATURES` can be changed. The others are fixed by the release: `group.version` 1 tells clients that
 they may use the APIs of KIP-848, and tools show `metadata.version` as the version of the cluster.
 """
 
+from dataclasses import replace
 from enum import IntEnum
 from typing import Final, NamedTuple
 
@@ -16,7 +17,7 @@ from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import UpdateFeature
-from cluster.metadata.features import TRANSACTION_VERSION, TRANSACTION_VERSION_MAX, TRANSACTION_VERSION_MIN_LEVEL
+from cluster.metadata.features import ADJUSTABLE_FEATURES
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.results import CommandFailed
 from cluster.wire.messages.features import (
@@ -54,8 +55,8 @@ _FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_V
 _ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
 
 
-def transaction_feature(image: MetadataImage) -> Feature:
-    return Feature(TRANSACTION_VERSION, 0, TRANSACTION_VERSION_MAX, image.transaction_version)
+def adjustable_features(image: MetadataImage) -> list[Feature]:
+    return [Feature(name, 0, each.level_max, image.features.get(name, 0)) for name, each in ADJUSTABLE_FEATURES.items()]
 
 
 class FeaturesApi:
@@ -64,21 +65,24 @@ class FeaturesApi:
 
     @serves(UPDATE_FEATURES, "0-2")
     async def update_features(self, request: UpdateFeaturesRequest, context: RequestContext) -> UpdateFeaturesResponse:
-        command = None
+        commands = []
         for update in request.feature_updates:
             problem = self._problem(update)
             if problem:
                 text = f"Invalid update version {update.max_version_level} for feature {update.feature}. {problem}"
                 return _failed(CommandFailed(error_code=ErrorCode.INVALID_UPDATE_VERSION, message=text))
-            if update.feature == TRANSACTION_VERSION:
+            if update.feature in ADJUSTABLE_FEATURES:
                 command = UpdateFeature(
                     name=update.feature,
                     level=update.max_version_level,
                     downgrade=update.upgrade_type != UpgradeType.UPGRADE,
                     validate_only=request.validate_only,
                 )
-        # At most one command is needed: the fixed features already have the requested levels.
-        if command is not None:
+                commands.append(command)
+        if len(commands) > 1 and not request.validate_only:
+            # Validate all updates first, so that an invalid one prevents the others.
+            commands[:0] = [replace(command, validate_only=True) for command in commands]
+        for command in commands:
             result = await submit_and_wait(self._controller, command, request.timeout_ms)
             if isinstance(result, CommandFailed):
                 return _failed(result)
@@ -94,10 +98,11 @@ class FeaturesApi:
             return "The controller does not support the given upgrade type."
         if update.max_version_level < 0:
             return "A feature version cannot be less than 0."
-        if update.feature == TRANSACTION_VERSION:
+        adjustable = ADJUSTABLE_FEATURES.get(update.feature)
+        if adjustable is not None:
             brokers = self._controller.image.brokers.values()
             unsupported_brokers = [
-                broker for broker in brokers if broker.feature_level_max < TRANSACTION_VERSION_MIN_LEVEL
+                broker for broker in brokers if broker.feature_level_max < adjustable.broker_level_min
             ]
             return " ".join(map(_lacks_feature, sorted(unsupported_brokers, key=lambda broker: broker.broker_id)))
         fixed = _FIXED.get(update.feature)

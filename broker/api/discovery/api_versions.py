@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from broker.api.admin.features import GROUP_VERSION, METADATA_VERSION, transaction_feature
+from broker.api.admin.features import GROUP_VERSION, METADATA_VERSION, adjustable_features
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import VersionRange, served_apis, serves
 from broker.requests.responses import Encoded, RequestContext, encoded
@@ -67,7 +67,7 @@ class ApiVersionsApi:
         if any(item.api_key == CONSUMER_GROUP_HEARTBEAT.key for item in self._api_keys):
             features.append(GROUP_VERSION)
         if self._images is not None:
-            features.append(transaction_feature(self._image))
+            features += adjustable_features(self._image)
         return ApiVersionsResponse(
             api_keys=self._api_keys,
             finalized_features_epoch=self._image.offset,

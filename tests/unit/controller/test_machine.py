@@ -212,7 +212,7 @@ def test_a_feature_level_is_raised_only_to_a_known_level_and_never_lowered() -> 
     assert world.run(UpdateFeature(name="blumfeld.version", level=1)) == Done()
     for name, level in (("blumfeld.version", 2), ("blumfeld.version", 0), ("metadata.version", 1)):
         assert isinstance(world.run(UpdateFeature(name=name, level=level)), CommandFailed)
-    assert world.image.features == {"blumfeld.version": 1, "transaction.version": 2}
+    assert world.image.features == {"blumfeld.version": 1, "transaction.version": 2, "share.version": 1}
 
 
 def test_the_transaction_version_can_be_upgraded_and_downgraded() -> None:
@@ -275,3 +275,13 @@ def test_the_first_releases_rules_apply_while_any_of_its_nodes_remains():
     assert world.do(topic).topics[0].error_code is not ErrorCode.NONE
     world.do(replace(registration(3), feature_level_max=1))
     assert world.do(topic).topics[0].error_code is ErrorCode.NONE
+
+
+def test_share_groups_stay_off_until_every_broker_supports_them():
+    world = World()
+    world.disable_newer_features()
+    world.do(replace(registration(3), feature_level_max=5))
+    assert isinstance(world.run(UpdateFeature(name="share.version", level=1)), CommandFailed)
+    world.do(UnregisterBroker(broker_id=3))
+    world.do(UpdateFeature(name="share.version", level=1))
+    assert world.run(replace(registration(3), feature_level_max=5)).error_code == ErrorCode.UNSUPPORTED_VERSION

@@ -16,8 +16,9 @@ from cluster.metadata.commands import (
     RegisterBroker,
     Stamp,
     UnfenceBroker,
+    UpdateFeature,
 )
-from cluster.metadata.features import SECURITY_MIN_LEVEL
+from cluster.metadata.features import ADJUSTABLE_FEATURES, SHARE_GROUPS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
@@ -51,7 +52,7 @@ def registration(
         rack=rack,
         previous_broker_epoch=previous_epoch,
         directory_id=Uuid(bytes([directory]) * 16),
-        feature_level_max=SECURITY_MIN_LEVEL,
+        feature_level_max=SHARE_GROUPS_MIN_LEVEL,
     )
 
 
@@ -111,6 +112,12 @@ class World:
         check_image(self.image)
         check_step(before, self.image)
         return codec(AppliedCommand).decode(answer)
+
+    def disable_newer_features(self):
+        """Set the features to 0 that would keep a broker with `feature_level_max` 3 from registering."""
+        for name, feature in ADJUSTABLE_FEATURES.items():
+            if feature.broker_level_min > 3:
+                self.do(UpdateFeature(name=name, level=0, downgrade=True))
 
     def do(self, command: Command) -> CommandResult:
         """Apply a command that must succeed as a whole."""

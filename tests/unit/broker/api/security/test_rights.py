@@ -60,6 +60,7 @@ class Deciding:
 @on_loop
 async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> None:
     controller = Deciding()
+    controller.world.disable_newer_features()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
     api = AclsApi(controller=controller, enabled=True)
