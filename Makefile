@@ -7,13 +7,15 @@ DEFAULT_BUILD  := build/default
 COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
 PROTOC         := build/protoc
-SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.c')
+BIOME          := npx --yes @biomejs/biome@2.6.11
+PLAYWRIGHT     := playwright==1.66.1
+SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.c' -o -path '*/static/*')
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
+.PHONY: help demo check test console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -73,6 +75,11 @@ test: check e2e                ## all tests that need only Python
 
 e2e: $(VENV)/development       ## end-to-end tests with real processes, real clients and killed nodes
 	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
+
+console: $(VENV)/development   ## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
+	$(BIOME) ci
+	@$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt $(PLAYWRIGHT)
+	$(if $(PICTURE),CONSOLE_PICTURE=docs/console.png) $(BIN)/pytest tests/console
 
 package: $(VENV)/development   ## test the installed package for name collisions, and with the oldest supported libraries
 	$(BIN)/pytest tests/package
@@ -146,6 +153,7 @@ lock:                          ## pin the newest versions of all dependencies in
 format: $(VENV)/development    ## format the code
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
+	if command -v npx >/dev/null; then $(BIOME) check --write; fi
 
 clean:           ## remove the virtual environment and test artifacts
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info cluster/records/*.so

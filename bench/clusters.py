@@ -247,7 +247,7 @@ def blumfeld() -> Iterator[Cluster]:
 
 
 @contextmanager
-def _servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
+def servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
         cluster = kind(Path(folder), _free_ports(), tls=tls)
         try:
@@ -260,8 +260,8 @@ def _servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
 Opener = Callable[[], AbstractContextManager[Cluster]]
 
 #: How to start each cluster, beside any others.
-OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(_servers, Kafka, tls=False)}
-TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(_servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
+OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(servers, Kafka, tls=False)}
+TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
 
 
 def security(cluster: Cluster) -> dict[str, str]:

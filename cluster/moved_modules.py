@@ -30,6 +30,7 @@ MOVED: Final = {
     "client.cli.cat": "client.cli.records.cat",
     "client.cli.cat_commands": "client.cli.records.run_cat",
     "client.cli.cluster": "client.cli.cluster.command",
+    "client.cli.cluster.health": "client.admin.health",
     "client.cli.cluster_commands": "client.cli.cluster.run",
     "client.cli.consume": "client.cli.records.consume",
     "client.cli.consume_command": "client.cli.records.run_consume",

@@ -21,7 +21,7 @@ RENAMED: Final = {
         "resources_of": "group_resources",
         "wanted_filters": "build_filters",
     },
-    "client.cli.cluster.health": {
+    "client.admin.health": {
         "Health.missing": "Health.missing_brokers",
     },
     "client.cli.cluster.health_view": {

@@ -1,9 +1,11 @@
 # Three nodes, each a controller and a broker. From this machine: 127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094.
 # From another container of the same network: node-1:9092,node-2:9092,node-3:9092.
+# The console is on 127.0.0.1:19080; `docker compose logs console` shows its address with the token.
 #
 #     docker compose -f deploy/docker-compose.yml up --build
 #
-# BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3 override the host ports.
+# BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3 and CONSOLE_PORT override the host ports.
+# BLUMFELD_CONSOLE_TOKEN replaces the random token.
 
 x-node: &node
   image: blumfeld
@@ -55,6 +57,20 @@ services:
     volumes:
       - ./cluster.properties:/etc/blumfeld/server.properties:ro
       - data-3:/var/lib/blumfeld
+
+  console:
+    image: blumfeld
+    pull_policy: never
+    # Only so that the image is built first. The console keeps running when nodes stop.
+    depends_on: [node-1]
+    command: console -b node-1:9092,node-2:9092,node-3:9092 --host 0.0.0.0 --port ${CONSOLE_PORT:-19080}
+    environment:
+      BLUMFELD_CONSOLE_TOKEN: ${BLUMFELD_CONSOLE_TOKEN:-}
+    ports:
+      - "127.0.0.1:${CONSOLE_PORT:-19080}:${CONSOLE_PORT:-19080}"
+    # The image's health check is for nodes.
+    healthcheck:
+      disable: true
 
 volumes:
   data-1:

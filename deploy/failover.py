@@ -1,122 +1,93 @@
-"""Kills one of three containers under a load of idempotent acks=all writes, starts it again, and counts what is lost.
+"""Kills one of three containers under idempotent acks=all writes, restarts it, and checks for lost records.
 
     python -m deploy.failover BOOTSTRAP COMPOSE...    such as: python -m deploy.failover 127.0.0.1:19092 docker-compose
 
-COMPOSE is the command that finds the containers node-1 to node-3. Exit code 0 when nothing that was acknowledged is
-lost, there twice, or out of order.
+COMPOSE is the command that manages the containers of docker-compose.yml. librdkafka writes from the host, and the
+console's test load from inside the network. The exit code is 0 if neither lost, duplicated or reordered a record, and
+the console showed the failover.
 """
 
 import itertools
 import subprocess
 import sys
 import time
-from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 
-from confluent_kafka import KafkaError, Message
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
-
-from tests.e2e.harness import Load, wait_for
+from tests.e2e.consoles import Console
+from tests.e2e.harness import Load, blumfeld, partitions_told_by, wait_for
 
 TOPIC = "failover"
 PARTITIONS = 6
 VICTIM = 2
 #: How long the load runs before, between and after the events.
 QUIET_S = 3.0
-#: How long any partition may be without an acknowledgement.
-SILENCE_MAX_S = 10.0
+#: The longest time for which a partition may acknowledge nothing.
+STALL_MAX_S = 10.0
 
 
-@dataclass
-class TimedLoad(Load):
-    """A load that also knows which partition was acknowledged when."""
-
-    times_of: defaultdict[int, list[float]] = field(default_factory=lambda: defaultdict(list))
-
-    def _on_delivery(self, error: KafkaError | None, message: Message) -> None:
-        super()._on_delivery(error, message)
-        partition = message.partition()
-        if error is None and partition is not None:
-            self.times_of[partition].append(time.monotonic())
-
-    def longest_silence_of_any_partition(self, since: float) -> float:
-        """Seconds between two acknowledgements of one partition, of which the later came after `since`."""
-        return max(
-            max((after - before for before, after in itertools.pairwise(times) if after >= since), default=float("inf"))
-            for times in (self.times_of[partition] for partition in range(self.partitions))
-        )
+def longest_stall_s(load: Load, since: float) -> float:
+    """Return the longest time between two acknowledgements of one partition, of which the later came after `since`."""
+    return max(
+        max((after - before for before, after in itertools.pairwise(times) if after >= since), default=float("inf"))
+        for times in load.acknowledged_at.values()
+    )
 
 
-class Story:
-    """Tells what happens, and when."""
+def run(bootstrap: str, compose_command: Sequence[str]) -> None:
+    began = time.monotonic()
+    victim = f"node-{VICTIM}"
 
-    def __init__(self, bootstrap: str, compose: Sequence[str]) -> None:
-        self._admin = AdminClient({"bootstrap.servers": bootstrap})
-        self._compose = compose
-        self._began = time.monotonic()
+    def log(text: str) -> None:
+        print(f"{time.monotonic() - began:6.2f} s  {text}", flush=True)
 
-    def tell(self, sentence: str) -> None:
-        print(f"{time.monotonic() - self._began:6.2f} s  {sentence}", flush=True)
+    def compose(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+        result = subprocess.run([*compose_command, *arguments], capture_output=True, text=True, check=False)
+        assert result.returncode == 0 or not check, result.stderr
+        return result
 
-    def compose(self, *arguments: str) -> None:
-        done = subprocess.run([*self._compose, *arguments], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+    def partitions() -> list[tuple[int, list[int]]]:
+        return list(partitions_told_by(bootstrap, TOPIC).values())
 
-    def is_ready(self) -> bool:
-        probe = [*self._compose, "exec", "-T", f"node-{VICTIM}", "blumfeld-health"]
-        return subprocess.run(probe, capture_output=True, check=False).returncode == 0
-
-    def create_topic(self) -> None:
-        future = self._admin.create_topics([NewTopic(TOPIC, PARTITIONS, 3)])[TOPIC]
-        future.result(30)
-
-    def led_by_victim(self) -> int:
-        return sum(leader == VICTIM for leader, _ in self._partitions())
-
-    def all_led_by_others(self) -> bool:
-        return all(leader not in (-1, VICTIM) for leader, _ in self._partitions())
-
-    def in_every_isr(self) -> bool:
-        return all(VICTIM in isr for _, isr in self._partitions())
-
-    def _partitions(self) -> list[tuple[int, list[int]]]:
-        found = self._admin.list_topics(TOPIC, timeout=10).topics[TOPIC].partitions.values()
-        return [(partition.leader, partition.isrs) for partition in found]
-
-
-def run(bootstrap: str, compose: Sequence[str]) -> None:
-    story = Story(bootstrap, compose)
-    story.create_topic()
-    load = TimedLoad(bootstrap, TOPIC, PARTITIONS)
-    with load:
+    blumfeld("topic", "create", TOPIC, "-p", str(PARTITIONS), "-r", "3", "-b", bootstrap, "--timeout=30s")
+    console = Console(
+        wait_for(lambda: text if "#token=" in (text := compose("logs", "console").stdout) else None, "token")
+    )
+    console.post("load/start")
+    with Load(bootstrap, TOPIC, PARTITIONS) as load:
         time.sleep(QUIET_S)
-        led = story.led_by_victim()
-        assert led, f"node-{VICTIM} leads nothing, so its death would show nothing"
-        story.tell(f"{len(load.times)} records acknowledged; node-{VICTIM} leads {led} of {PARTITIONS} partitions")
+        led = sum(leader == VICTIM for leader, _ in partitions())
+        assert led, f"{victim} leads no partition, so killing it would test nothing"
+        log(f"{len(load.times)} records acknowledged; {victim} leads {led} of {PARTITIONS} partitions")
 
         killed_at = time.monotonic()
-        story.compose("kill", f"node-{VICTIM}")
-        story.tell(f"node-{VICTIM} is killed")
-        wait_for(lambda: story.all_led_by_others() or None, "other leaders")
-        story.tell("every partition has a leader among the others")
+        compose("kill", victim)
+        log(f"{victim} is killed")
+        wait_for(lambda: all(leader not in (-1, VICTIM) for leader, _ in partitions()) or None, "new leaders")
+        log("every partition has a new leader")
         time.sleep(QUIET_S)
-        silence = load.longest_silence_of_any_partition(killed_at)
-        story.tell(
-            f"writes go on: {len(load.times)} acknowledged; every partition is silent for at most {silence:.2f} s"
-        )
-        assert silence < SILENCE_MAX_S
+        stall_s = longest_stall_s(load, killed_at)
+        log(f"writes continue: {len(load.times)} acknowledged; the longest stall of a partition was {stall_s:.2f} s")
+        assert stall_s < STALL_MAX_S
+        wait_for(lambda: console.get("overview")["nodes"][VICTIM - 1]["broker"] == "down" or None, "update of the page")
+        titles = [event["title"] for event in console.get("overview")["events"]]
+        assert any(f"broker {VICTIM} was fenced" in title for title in titles), titles
+        log("the console shows the failover and its cause")
 
-        story.compose("start", f"node-{VICTIM}")
-        story.tell(f"node-{VICTIM} is started again")
-        wait_for(lambda: story.is_ready() or None, f"the readiness of node-{VICTIM}")
-        wait_for(lambda: story.in_every_isr() or None, f"node-{VICTIM} in every ISR")
-        story.tell(f"node-{VICTIM} is ready, and back in the ISR of every partition")
+        compose("start", victim)
+        log(f"{victim} is started again")
+        wait_for(
+            lambda: compose("exec", "-T", victim, "blumfeld-health", check=False).returncode == 0 or None, "readiness"
+        )
+        wait_for(lambda: all(VICTIM in isr for _, isr in partitions()) or None, f"{victim} in every ISR")
+        log(f"{victim} is ready, and back in the ISR of every partition")
+        console.post("load/stop")
         time.sleep(QUIET_S)
-    story.tell(f"{len(load.times)} records acknowledged, {len(load.failed)} refused")
+    log(f"{len(load.times)} records acknowledged, {len(load.failed)} failed")
     load.check()
-    story.tell("lost 0   twice 0   out of order 0")
+    report = wait_for(lambda: console.get("overview")["load"]["report"], "report of the console's test load")
+    assert report["acknowledged"], report
+    assert not report["examples"], report
+    log("lost 0   duplicated 0   out of order 0")
 
 
 if __name__ == "__main__":

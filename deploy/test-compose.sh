@@ -58,11 +58,11 @@ if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q
   quietly base.log deploy/base-image.sh "$BASE" "$PYTHON"
   echo "$SECONDS s  no registry answers: the base image is made from this machine"
 fi
-read -r PORT_1 PORT_2 PORT_3 < <("$PYTHON" -c '
+read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT < <("$PYTHON" -c '
 import socket
-probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
+probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
 print(*(probe.getsockname()[1] for probe in probes))')
-export PORT_1 PORT_2 PORT_3
+export PORT_1 PORT_2 PORT_3 CONSOLE_PORT
 quietly up.log $COMPOSE up -d --build
 echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
 

@@ -1,5 +1,6 @@
 """The `blumfeld` command. It imports only the subcommand that is being run."""
 
+from importlib import import_module
 from typing import Any
 
 import click
@@ -10,7 +11,11 @@ COMMANDS = {
     "up": "Start a cluster on this machine.",
     "down": "Stop a local cluster.",
     "run": "Run a command with a temporary cluster.",
-    "node": "Kill, stop, start, pause, resume a node of a local cluster.",
+    "node": "Kill, stop, start, pause, cut off a node of a local cluster.",
+    "chaos": "Inject faults into a local cluster by a seeded schedule.",
+    "console": "Serve a live web page for any cluster.",
+    "watch": "Show nodes, leaders and decisions live in the terminal.",
+    "verify": "Check any cluster for lost, duplicated, reordered records.",
     "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
     "config": "Check a server.properties; look up its keys.",
@@ -29,60 +34,24 @@ COMMANDS = {
 }
 
 
+#: Subcommand -> its module, for those that are not in `node.cli.commands`.
+_MODULES = {
+    **{
+        name: f"client.cli.{name}.command"
+        for name in ("cluster", "topic", "group", "transaction", "user", "acl", "quota", "feature", "verify", "watch")
+    },
+    **{name: f"client.cli.records.{name}" for name in ("produce", "consume", "cat")},
+    "salvage": "node.salvage.commands",
+    "chaos": "node.cli.chaos",
+    "console": "node.cli.console",
+}
+#: "blumfeld." where the packages are installed, "" in a checkout.
+_PREFIX = (__package__ or "").removesuffix("node")
+
+
 def load_command(name: str) -> click.Command:
     """Import and return one subcommand of `COMMANDS`."""
-    match name:
-        case "cluster":
-            from client.cli.cluster.command import cluster
-
-            return cluster
-        case "topic":
-            from client.cli.topic.command import topic
-
-            return topic
-        case "produce":
-            from client.cli.records.produce import produce
-
-            return produce
-        case "consume":
-            from client.cli.records.consume import consume
-
-            return consume
-        case "cat":
-            from client.cli.records.cat import cat
-
-            return cat
-        case "group":
-            from client.cli.group.command import group
-
-            return group
-        case "transaction":
-            from client.cli.transaction.command import transaction
-
-            return transaction
-        case "user":
-            from client.cli.user.command import user
-
-            return user
-        case "acl":
-            from client.cli.acl.command import acl
-
-            return acl
-        case "quota":
-            from client.cli.quota.command import quota
-
-            return quota
-        case "feature":
-            from client.cli.feature.command import feature
-
-            return feature
-        case "salvage":
-            from node.salvage.commands import salvage
-
-            return salvage
-    from node.cli import commands
-
-    command = getattr(commands, name)
+    command = getattr(import_module(_PREFIX + _MODULES.get(name, "node.cli.commands")), name)
     assert isinstance(command, click.Command), f"{name} is a command"
     return command
 

@@ -11,6 +11,7 @@ from client.admin.calls import AdminCalls, error_or_none
 from client.errors import failure
 from client.group.protocol import by_topic
 from client.network.metadata import ClusterDescription as ClusterDescription
+from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.cluster_admin import (
@@ -22,6 +23,12 @@ from cluster.wire.messages.cluster_admin import (
     ReassignableTopic,
     TopicPartitions,
     UnregisterBrokerRequest,
+)
+from cluster.wire.messages.list_offsets import (
+    DEBUGGING_REPLICA_ID,
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
 )
 from cluster.wire.messages.log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 
@@ -98,6 +105,39 @@ class ClusterAdmin(AdminCalls):
             return _log_dirs(await self._call(node_id, request, deadline), node_id)
 
         return await self._for_each_broker(node_ids, describe_on_broker, deadline)
+
+    async def list_broker_offsets(
+        self,
+        node_id: int,
+        partitions: Collection[TopicPartition],
+        *,
+        log_end: bool = False,
+        timeout_ms: int | None = None,
+    ) -> dict[TopicPartition, int]:
+        """Return the high watermarks of the given partitions that one broker leads.
+
+        With `log_end`, return the log end offsets of its replicas instead, whether it leads them or not. Partitions
+        with an error are omitted. The request is not retried. Raises KafkaError.
+        """
+        deadline = self._cluster.deadline(timeout_ms)
+        request = ListOffsetsRequest(
+            replica_id=DEBUGGING_REPLICA_ID if log_end else -1,
+            topics=[
+                ListOffsetsTopic(
+                    name=topic,
+                    partitions=[ListOffsetsPartition(partition_index=number, timestamp=LATEST) for number in numbers],
+                )
+                for topic, numbers in by_topic(partitions)
+            ],
+        )
+        if node_id not in self._cluster.metadata.brokers:
+            await self._cluster.refresh(deadline)
+        return {
+            TopicPartition(topic.name, item.partition_index): item.offset
+            for topic in (await self._call(node_id, request, deadline)).topics
+            for item in topic.partitions
+            if item.error_code == ErrorCode.NONE
+        }
 
     async def elect_leaders(
         self,

@@ -1,9 +1,10 @@
-"""Formatting helpers for command output: aligned tables, JSON and counts. No I/O."""
+"""Formatting helpers for command output: aligned tables and JSON. No I/O."""
 
 import json
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from client.wording import count as count
 from cluster.printable import one_line
 from cluster.renamed import add_former_names
 
@@ -20,11 +21,6 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def as_json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, indent=2)
-
-
-def count(number: int, noun: str, plural: str = "") -> str:
-    """Format a count with its noun, such as `1 record` or `2,000 records`."""
-    return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
 
 
 def join_ids(numbers: Iterable[int]) -> str:

@@ -77,6 +77,8 @@ class Cluster:
         self.clock: Clock = clock or SystemClock()
         self.rng: Rng = rng or _system_rng()
         self.metadata = MetadataCache()
+        #: If set, this broker gets all requests that any broker could serve.
+        self.preferred_broker: Endpoint | None = None
         #: The broker that received the last metadata request.
         self._last_metadata_endpoint: Endpoint | None = None
         self._settings = ConnectionSettings(
@@ -198,6 +200,8 @@ class Cluster:
 
         Raises ClientError if no broker is reachable.
         """
+        if self.preferred_broker is not None:
+            return await self._connect_to_any([self.preferred_broker])
         ready = [
             connection
             for (_, channel), connection in self._connections.items()
@@ -216,7 +220,7 @@ class Cluster:
         """
         last = self._last_metadata_endpoint
         known = [broker.endpoint for broker in self.metadata.brokers.values() if broker.endpoint != last]
-        if last is not None and known:
+        if last is not None and known and self.preferred_broker is None:
             fallbacks = (last, *self._shuffled(self.config.bootstrap_servers))
             connection = await self._connect_to_any(list(dict.fromkeys((*self._shuffled(known), *fallbacks))))
         else:

@@ -2,39 +2,21 @@
 
 import os
 import shutil
-import signal
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 
+from node.cli.errors import reporting_errors
+
 F = TypeVar("F", bound=Callable[..., Any])
 
 SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
 PATH = click.Path(path_type=Path)
-
-
-@contextmanager
-def _reporting_errors(prefix: str) -> Iterator[None]:
-    """Convert config, local-cluster and OS errors to a one-line message prefixed with `prefix`, and exit code 1."""
-    from cluster.config.values import ConfigError
-    from node.local.cluster import ClusterError
-    from node.runtime.node_lock import NodeRunning
-
-    try:
-        yield
-    except BrokenPipeError:
-        # The reader closed the pipe, which click handles.
-        raise
-    except (ClusterError, ConfigError, NodeRunning) as error:
-        raise click.ClickException(f"{prefix}: {error}") from None
-    except OSError as error:
-        from client.cli.failures import describe_os_error
-
-        raise click.ClickException(f"{prefix}: {describe_os_error(error)}") from None
 
 
 def _settings_options(command: F) -> F:
@@ -62,7 +44,14 @@ def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
 
 @click.command()
 @_settings_options
-def serve(file: Path | None, config_option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
+@click.option("--partitionable", is_flag=True, hidden=True, help="Obey `blumfeld node cut`; for nodes of `up`.")
+def serve(
+    file: Path | None,
+    config_option: Path | None,
+    assignments: tuple[str, ...],
+    no_environment: bool,
+    partitionable: bool,
+) -> None:
     """Run one node in the foreground, until SIGTERM or Ctrl-C.
 
     FILE is its server.properties. Without one, the node runs as a one-node cluster on 127.0.0.1:9092, with its data in
@@ -74,8 +63,16 @@ def serve(file: Path | None, config_option: Path | None, assignments: tuple[str,
     """
     from node.runtime.serving import serve_node
 
-    with _reporting_errors("this node cannot start"):
-        sys.exit(serve_node(_config_file(file, config_option), assignments, {} if no_environment else os.environ))
+    file = _config_file(file, config_option)
+    with reporting_errors("this node cannot start"):
+        wrap_net = None
+        if partitionable and file is not None:
+            from node.local.cluster import load
+            from node.local.network_faults import make_partitionable
+
+            nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
+            wrap_net = partial(make_partitionable, nodes[file.parent.name])
+        sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net))
 
 
 @click.command()
@@ -112,7 +109,7 @@ def check(file: Path | None, config_option: Path | None, assignments: tuple[str,
     from node.cli.config_check import check_settings
     from node.runtime.serving import read_settings
 
-    with _reporting_errors("this node cannot start"):
+    with reporting_errors("this node cannot start"):
         settings = read_settings(_config_file(file, config_option), assignments, {} if no_environment else os.environ)
         errors, lines = check_settings(settings)
     for line in (*errors, *lines):
@@ -147,6 +144,10 @@ def keys(words: tuple[str, ...]) -> None:
     help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
 )
 @click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
+@click.option(
+    "--console-port", type=click.IntRange(0, 65535), help="Port of the console.  [default: 19080, or a free one]"
+)
+@click.option("--no-console", is_flag=True, help="Do not serve the console.")
 def up(
     nodes: int | None,
     directory: Path | None,
@@ -155,11 +156,13 @@ def up(
     tls: bool,
     secure: bool,
     detach: bool,
+    console_port: int | None,
+    no_console: bool,
 ) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.
 
     Every node is a controller and a broker. If the directory already holds a cluster, that cluster is restarted
-    with all of its data.
+    with all of its data. The console, a web page on 127.0.0.1, shows the cluster live.
 
     \b
       blumfeld up                        three nodes on 127.0.0.1:19092-19094, deleted on exit
@@ -169,8 +172,20 @@ def up(
     """
     from node.local.up import run_up
 
-    with _reporting_errors("the cluster cannot start"):
-        sys.exit(run_up(nodes, directory, port, assignments, tls=tls, detach=detach, with_sasl=secure))
+    with reporting_errors("the cluster cannot start"):
+        sys.exit(
+            run_up(
+                nodes,
+                directory,
+                port,
+                assignments,
+                tls=tls,
+                detach=detach,
+                with_sasl=secure,
+                console_port=console_port,
+                with_console=not no_console,
+            )
+        )
 
 
 class _ClusterStartFailed(click.ClickException):
@@ -200,7 +215,7 @@ def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> N
         click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
         sys.exit(127)
     try:
-        with _reporting_errors("the cluster cannot start"):
+        with reporting_errors("the cluster cannot start"):
             sys.exit(run_with_cluster(command, nodes, parse_assignments(assignments)))
     except click.ClickException as error:
         raise _ClusterStartFailed(error.message) from None
@@ -216,7 +231,7 @@ def demo(port: int | None) -> None:
     """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""
     from node.cli.demo import DemoFailed, run_demo
 
-    with _reporting_errors("the demo failed"):
+    with reporting_errors("the demo failed"):
         try:
             sys.exit(run_demo(port))
         except (DemoFailed, TimeoutError) as error:
@@ -228,9 +243,11 @@ def demo(port: int | None) -> None:
 def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from node.local.cluster import load, stop_all
+    from node.local.console_process import stop_console
 
-    with _reporting_errors("the cluster cannot be stopped"):
+    with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
+        stop_console(cluster)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)
         cluster.save()
@@ -242,7 +259,7 @@ def down(directory: Path) -> None:
 
 @click.group()
 def node() -> None:
-    """Kill, stop, start, pause and resume nodes of a local cluster, to test failures."""
+    """Kill, stop, pause and cut off nodes of a local cluster, to test failures."""
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
@@ -254,7 +271,7 @@ _DIR = click.option("--dir", "directory", type=PATH, required=True, help="The cl
 @_DIR
 def kill(node_id: int, directory: Path) -> None:
     """Kill all processes of node N with SIGKILL, to simulate a crash."""
-    _signal(node_id, directory, signal.SIGKILL, "killed", wait=True)
+    _apply("kill", node_id, directory)
 
 
 @node.command()
@@ -262,7 +279,7 @@ def kill(node_id: int, directory: Path) -> None:
 @_DIR
 def stop(node_id: int, directory: Path) -> None:
     """Stop node N gracefully, moving its partition leaderships first."""
-    _signal(node_id, directory, signal.SIGTERM, "stopped", wait=True)
+    _apply("stop", node_id, directory)
 
 
 @node.command()
@@ -270,7 +287,7 @@ def stop(node_id: int, directory: Path) -> None:
 @_DIR
 def pause(node_id: int, directory: Path) -> None:
     """Freeze node N with SIGSTOP: its connections stay open, but it does not respond."""
-    _signal(node_id, directory, signal.SIGSTOP, "paused", wait=False)
+    _apply("pause", node_id, directory)
 
 
 @node.command()
@@ -278,7 +295,23 @@ def pause(node_id: int, directory: Path) -> None:
 @_DIR
 def resume(node_id: int, directory: Path) -> None:
     """Resume the paused node N."""
-    _signal(node_id, directory, signal.SIGCONT, "resumed", wait=False)
+    _apply("resume", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def cut(node_id: int, directory: Path) -> None:
+    """Cut node N off from the other nodes, as in a network partition. Clients can still reach it."""
+    _apply("cut", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+def rejoin(node_id: int, directory: Path) -> None:
+    """Reconnect node N after `cut`."""
+    _apply("rejoin", node_id, directory)
 
 
 @node.command()
@@ -286,24 +319,20 @@ def resume(node_id: int, directory: Path) -> None:
 @_DIR
 def start(node_id: int, directory: Path) -> None:
     """Restart node N with its existing data."""
+    from node.local import faults
     from node.local.cluster import load
-    from node.local.up import start_nodes
 
-    with _reporting_errors(f"node {node_id} cannot start"):
-        cluster = load(directory)
-        seconds = start_nodes(cluster, [cluster.node(node_id)])
-        cluster.save()
-    click.echo(f"node {node_id} started in {seconds:.2f} s")
+    started_at = time.monotonic()
+    with reporting_errors(f"node {node_id} cannot start"):
+        faults.apply(load(directory), "start", node_id)
+    click.echo(f"node {node_id} started in {time.monotonic() - started_at:.2f} s")
 
 
-def _signal(node_id: int, directory: Path, signal_number: signal.Signals, past_tense: str, *, wait: bool) -> None:
-    from node.local.cluster import ClusterError, load, signal_node, wait_until_down
+def _apply(action: str, node_id: int, directory: Path) -> None:
+    from node.local import faults
+    from node.local.cluster import load
 
-    with _reporting_errors(f"node {node_id} was not {past_tense}"):
-        cluster = load(directory)
-        local_node = cluster.node(node_id)
-        signal_node(local_node, signal_number, whole_group=signal_number is not signal.SIGTERM)
-        if wait and not wait_until_down(local_node, 30.0):
-            raise ClusterError(f"its processes are still running after 30 s; see {local_node.log_file}")
-        cluster.save()
+    past_tense = faults.ACTIONS[action].past_tense
+    with reporting_errors(f"node {node_id} was not {past_tense}"):
+        faults.apply(load(directory), action, node_id)
     click.echo(f"node {node_id} {past_tense}")

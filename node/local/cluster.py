@@ -1,6 +1,7 @@
 """A local cluster in one directory: its files and ports, and starting, signalling and stopping its nodes.
 
     DIR/cluster.json    cluster_id, bootstrap_servers, nodes
+    DIR/console/        the lock and the log of the console process
     DIR/ca.pem          the CA certificate, with --tls or --secure
     DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
 
@@ -57,8 +58,18 @@ class LocalNode:
 
     @property
     def partition_marker_file(self) -> Path:
-        """While this file exists, a node started for a test is partitioned from the other nodes."""
+        """While this file exists, the node is partitioned from the other nodes."""
         return self.directory / "cut-off"
+
+    @property
+    def partitionable_marker_file(self) -> Path:
+        """A node that obeys `partition_marker_file` writes its pid to this file."""
+        return self.directory / "partitionable"
+
+    @property
+    def pause_marker_file(self) -> Path:
+        """While the node is paused, this file holds its pid."""
+        return self.directory / "paused"
 
     @property
     def pid(self) -> int | None:
@@ -228,7 +239,7 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
     blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
     with node.log_file.open("ab") as output:
         return subprocess.Popen(
-            [*blumfeld, "serve", "--no-environment", "-c", str(node.properties_file)],
+            [*blumfeld, "serve", "--no-environment", "--partitionable", "-c", str(node.properties_file)],
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -16,8 +16,7 @@ import click
 from client.cli.local import CLIENT_FILE
 from cluster.config.properties import parse_assignments
 from cluster.host.rng import SystemRng
-from cluster.ids import format_uuid
-from cluster.seams import Net
+from cluster.ids import Endpoint, format_uuid
 from node.local.cluster import (
     CLUSTER_FILE,
     DEFAULT_PORT,
@@ -32,6 +31,8 @@ from node.local.cluster import (
     start_node,
     stop_all,
 )
+from node.local.console_process import listen, start_console, stop_console
+from node.local.network_faults import make_partitionable
 from node.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from node.local.secure_clients import (
     JSON_FILE,
@@ -46,7 +47,7 @@ from node.local.secure_clients import (
 from node.runtime.build import describe_build
 from node.runtime.logs import set_up_logging
 from node.runtime.processes import SignalQueue, describe_exit, fork, prepare_to_fork, reap
-from node.runtime.serving import check_ports, load_roles, run_node
+from node.runtime.serving import check_port, check_ports, load_roles, run_node
 
 DEFAULT_NODES = 3
 #: Timeout for the cluster to become ready for clients.
@@ -64,6 +65,8 @@ def run_up(
     tls: bool,
     detach: bool,
     with_sasl: bool = False,
+    console_port: int | None = None,
+    with_console: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -80,6 +83,9 @@ def run_up(
         try:
             for node in cluster.nodes:
                 check_ports(node.config())
+                node.partition_marker_file.unlink(missing_ok=True)
+            if with_console and console_port:
+                check_port("console", Endpoint(HOST, console_port))
         except OSError:
             if is_new:
                 # Remove the cluster file, so that the cluster can be created again on other ports.
@@ -105,6 +111,11 @@ def run_up(
             _print_client_settings(directory, rewrite_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
+        if with_console:
+            # A secured cluster's console acts as its super user, so other users of this machine must not reach it.
+            needs_token = has_secure_clients(directory)
+            url = start_console(cluster, listen(HOST, console_port), needs_token=needs_token, detach=detach)
+            click.echo(f"console: {url}")
         if detach:
             click.echo(f"stop them with: blumfeld down --dir {directory}")
             return 0
@@ -145,12 +156,12 @@ def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
     return wait_until_in_service(cluster, nodes, lambda node: processes[node].poll() is not None)
 
 
-def fork_node(node: LocalNode, *, parent_death_signal: int | None, wrap_net: Callable[[Net], Net] | None = None) -> int:
+def fork_node(node: LocalNode, *, parent_death_signal: int | None) -> int:
     """Fork a node as a child of this process and return its pid. Call `prepare_to_fork` first.
 
-    See `fork` and `run_node` for the parameters.
+    See `fork` for `parent_death_signal`.
     """
-    main = partial(_node_main, node, wrap_net)
+    main = partial(_node_main, node)
     return fork(f"node-{node.node_id}", main, parent_death_signal=parent_death_signal, new_group=True)
 
 
@@ -205,7 +216,7 @@ def _fork_nodes(cluster: LocalCluster, *, detach: bool) -> dict[LocalNode, int]:
     return {node: fork_node(node, parent_death_signal=death_signal) for node in cluster.nodes}
 
 
-def _node_main(node: LocalNode, wrap_net: Callable[[Net], Net] | None) -> int:
+def _node_main(node: LocalNode) -> int:
     """The main function of a forked node: redirect output to its log file and run the node."""
     output = os.open(node.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     devnull = os.open(os.devnull, os.O_RDONLY)
@@ -215,7 +226,7 @@ def _node_main(node: LocalNode, wrap_net: Callable[[Net], Net] | None) -> int:
     os.close(devnull)
     set_up_logging(f"node-{node.node_id}")
     try:
-        return run_node(node.config(), wrap_net)
+        return run_node(node.config(), partial(make_partitionable, node))
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1
@@ -235,6 +246,7 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
                 )
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             click.echo("stopping")
+            stop_console(cluster)
             for node_id in stop_all(cluster):
                 click.echo(f"node {node_id} did not stop in time and was killed")
             return

@@ -35,12 +35,17 @@ _PORT_ADVICE: Final = {
 }
 
 
-def serve_node(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> int:
+def serve_node(
+    file: Path | None,
+    assignments: Sequence[str],
+    environment: Mapping[str, str],
+    wrap_net: Callable[[Net], Net] | None = None,
+) -> int:
     """Run the node until it is stopped and return its exit code. Raises ConfigError, NodeRunning and OSError."""
-    return serve_settings(read_settings(file, assignments, environment))
+    return serve_settings(read_settings(file, assignments, environment), wrap_net)
 
 
-def serve_settings(settings: Settings) -> int:
+def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Like `serve_node`, but with settings that have already been read."""
     config = node_config(BrokerProperties.of(settings.values))
     set_up_logging(f"node-{config.node_id}")
@@ -50,7 +55,7 @@ def serve_settings(settings: Settings) -> int:
         log.warning("%s", warning)
     load_roles()
     prepare_to_fork()
-    return run_node(config)
+    return run_node(config, wrap_net)
 
 
 def load_roles() -> None:
@@ -69,7 +74,7 @@ def load_roles() -> None:
 def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
-    `wrap_net` is a test hook that wraps the network between nodes.
+    `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned.
     """
     from node.runtime.roles import run_broker, run_controller
     from node.runtime.supervisor import Supervisor

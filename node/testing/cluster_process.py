@@ -17,7 +17,6 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -31,7 +30,6 @@ from node.local.free_ports import free_ports
 from node.local.up import fork_node, wait_until_in_service
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
-from node.testing.network_faults import make_partitionable
 
 #: Commands are much shorter than this, so each arrives in one read.
 _COMMAND_BYTES_MAX = 4096
@@ -108,10 +106,7 @@ class _CommandHandler:
             if node.pid is not None:
                 raise ClusterError(f"node {node.node_id} is already running (pid {node.pid})")
         # The nodes are killed when this process exits, however it exits.
-        pids = {
-            node: fork_node(node, parent_death_signal=signal.SIGKILL, wrap_net=partial(make_partitionable, node))
-            for node in nodes
-        }
+        pids = {node: fork_node(node, parent_death_signal=signal.SIGKILL) for node in nodes}
         wait_until_in_service(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
         return {"seconds": round(time.monotonic() - started_at, 3)}
 

@@ -8,7 +8,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.sim.history_checker import Kind, Operation, dump
+from client.verify.history import Kind, Operation, dump
 
 
 @dataclass(slots=True)

@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
+from client.verify.history import EXAMPLES_MAX, Anomaly, analyse
 from tests.chaos.laboratory import NODES, Lab
 from tests.chaos.load import Load
 from tests.e2e.harness import wait_for
-from tests.sim.history_checker import EXAMPLES_MAX, Anomaly, analyse
 
 #: After everything was healed; many times what it takes.
 RECOVERY_S: Final = 60.0

@@ -17,17 +17,17 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
+from client.verify.history import EXAMPLES_MAX, Kind, Operation, analyse
 from node.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
 from node.local.free_ports import free_ports
 from node.local.up import start_nodes
-from tests.sim.history_checker import EXAMPLES_MAX, Kind, Operation, analyse
 
-_BLUMFELD = (sys.executable, "-P", "-m", "node.main")
+BLUMFELD = (sys.executable, "-P", "-m", "node.main")
 
 
 def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
     """Run the command line and wait for it."""
-    return subprocess.run([*_BLUMFELD, *arguments], capture_output=True, text=True, check=check, timeout=90)
+    return subprocess.run([*BLUMFELD, *arguments], capture_output=True, text=True, check=check, timeout=90)
 
 
 @contextmanager

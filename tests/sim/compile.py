@@ -14,9 +14,9 @@ from setuptools import setup
 
 ROOT = Path(__file__).resolve().parents[2]
 _PACKAGES = ("broker", "client", "cluster", "controller", "node", "tests")
-_SIMULATOR = ("bounds", "disk", "history_checker", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
+_SIMULATOR = ("bounds", "disk", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
 _BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]
-MODULES = [*_BUILD["compiled"], *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
+MODULES = [*_BUILD["compiled"], "client/verify/history.py", *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
 #: The simulated loop returns steps of its own where asyncio's returns handles.
 _OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 

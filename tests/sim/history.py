@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from typing import Final
 
+from client.verify.history import Kind, Operation
 from cluster.ids import TopicPartition
-from tests.sim.history_checker import Kind, Operation
 
 #: Who reads everything when all is over.
 FINAL: Final = "final"

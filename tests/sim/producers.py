@@ -17,6 +17,7 @@ from typing import Any, Final
 from broker.log.producer_state import WINDOW
 from client.errors import ClientError
 from client.network.connection import Connection
+from client.verify.history import Kind
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
@@ -24,7 +25,6 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from cluster.wire.messages.transactions import InitProducerIdRequest
 from tests.sim.clients import NAMES_ONLY, PRODUCE_TIMEOUT_MS, Client
 from tests.sim.history import History, Write
-from tests.sim.history_checker import Kind
 from tests.sim.host import WALL_START_MS
 from tests.sim.invariants import Observer
 from tests.sim.loop import Violation

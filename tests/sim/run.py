@@ -15,12 +15,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
+from client.verify.history import EXAMPLES_MAX, analyse
 from cluster.ids import TopicIdPartition
 from tests.sim.bounds import IDLE_TASKS_MAX, running_tasks
 from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
-from tests.sim.history_checker import EXAMPLES_MAX, analyse
 from tests.sim.loop import Violation
 from tests.sim.scenario import Scenario
 from tests.sim.workload import Workload

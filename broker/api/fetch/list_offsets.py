@@ -7,6 +7,7 @@ tiered storage.
 
 - The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
   watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before v5.
+- With the debugging replica id, the latest offset is the log end offset, and followers answer too.
 - A lookup by timestamp returns the first readable record at or after that time.
 
 OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client can detect truncation
@@ -23,6 +24,7 @@ from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.list_offsets import (
+    DEBUGGING_REPLICA_ID,
     EARLIEST,
     EARLIEST_LOCAL,
     EARLIEST_PENDING_UPLOAD,
@@ -73,14 +75,13 @@ class OffsetsApi:
 
     @serves(LIST_OFFSETS, "1-11")
     def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> ListOffsetsResponse:
-        read_committed = request.isolation_level == READ_COMMITTED
         counts = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
         return ListOffsetsResponse(
             topics=[
                 ListOffsetsTopicResponse(
                     name=topic.name,
                     partitions=[
-                        self._list_one(topic.name, item, read_committed, context.api_version)
+                        self._list_one(topic.name, item, request, context.api_version)
                         if counts[topic.name, item.partition_index] == 1
                         else _failed(item, ErrorCode.INVALID_REQUEST)
                         for item in topic.partitions
@@ -91,13 +92,16 @@ class OffsetsApi:
         )
 
     def _list_one(
-        self, topic: str, item: ListOffsetsPartition, read_committed: bool, version: int
+        self, topic: str, item: ListOffsetsPartition, request: ListOffsetsRequest, version: int
     ) -> ListOffsetsPartitionResponse:
         if item.timestamp < 0 and _FIRST_VERSION_BY_TIMESTAMP.get(item.timestamp, version + 1) > version:
             return _failed(item, ErrorCode.UNSUPPORTED_VERSION)
         try:
             partition = self._replicas.partition(topic, item.partition_index)
-            found = self._find(partition, item, read_committed)
+            if request.replica_id == DEBUGGING_REPLICA_ID and item.timestamp == LATEST:
+                found = TimestampOffset(partition.log.log_end_offset)
+            else:
+                found = self._find(partition, item, request.isolation_level == READ_COMMITTED)
         except KafkaError as error:
             code = error.code
             if code is ErrorCode.OFFSET_NOT_AVAILABLE and version < _FIRST_VERSION_WITH_NOT_AVAILABLE:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from client.cli.cluster.health import Health
+from client.admin.health import Health
 from client.cli.output import count, table
 from cluster.printable import one_line
 from cluster.renamed import add_former_names
@@ -10,14 +10,13 @@ from cluster.renamed import add_former_names
 
 def health_text(health: Health) -> str:
     problems, unchecked = health.problems(), health.unchecked()
-    verdict = "unhealthy" if problems else "healthy as far as checked" if unchecked else "healthy"
     sizes = (
         count(len(health.cluster.brokers), "broker"),
         count(len(health.topics), "topic"),
         count(len(health.partitions), "partition"),
     )
     lines = [
-        one_line(f"{verdict}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
+        one_line(f"{health.verdict()}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
         *(f"  {one_line(problem)}" for problem in problems),
         *(f"  not checked: {subject}" for subject in unchecked),
         table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "FREE"), _broker_rows(health)),

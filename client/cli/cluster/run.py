@@ -13,8 +13,8 @@ from client.admin.admin import (
     ConfigSource,
     ResourceType,
 )
+from client.admin.health import Health, min_insync_replicas
 from client.admin.quorum import QuorumDescription
-from client.cli.cluster.health import Health
 from client.cli.cluster.health_view import health_json, health_text
 from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, fail_on_errors
 from client.cli.options import Target
@@ -62,20 +62,12 @@ async def _check(admin: Admin, timeout_ms: int) -> Health:
     quorum = await try_describe_quorum(admin, timeout_ms)
     cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
     topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
-    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
-    configs = await admin.describe_configs(resources, names=["min.insync.replicas"], timeout_ms=timeout_ms)
     return Health(
         cluster=cluster,
         quorum=quorum,
         topics=topics,
         log_dirs={each.node_id: log_dirs[each.node_id] for each in cluster.brokers if each.node_id in log_dirs},
-        min_insync={
-            resource.name: int(entry.value or 1)
-            for resource, entries in configs.items()
-            if not isinstance(entries, KafkaError)
-            for entry in entries
-            if entry.name == "min.insync.replicas"
-        },
+        min_insync=await min_insync_replicas(admin, topics, timeout_ms),
     )
 
 

@@ -16,8 +16,8 @@ from client.admin.admin import (
     ResourceType,
 )
 from client.admin.cluster import ElectionType
+from client.admin.health import is_full, is_outage
 from client.admin.quorum import QuorumDescription
-from client.cli.cluster.health import is_full, is_outage
 from client.cli.cluster.run import try_describe_quorum
 from client.cli.failures import fail_on_errors
 from client.cli.offset_search import offsets_at
@@ -149,6 +149,15 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
     if not views and not errors and style == "table":
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)
     fail_on_errors(errors)
+
+
+async def describe_topic_view(admin: Admin, name: str) -> TopicView:
+    """Return a topic with its config and guarantee, but without offsets. Raises KafkaError."""
+    topic = (await admin.describe_topics([name]))[name]
+    if isinstance(topic, KafkaError):
+        raise topic
+    quorum = await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS)
+    return _view(topic, await _configs_of(admin, name), await admin.describe_cluster(), quorum)
 
 
 async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:

@@ -25,6 +25,9 @@ EARLIEST_PENDING_UPLOAD: Final = -6
 READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 
+#: With this replica id, any replica answers with the end of its own log.
+DEBUGGING_REPLICA_ID: Final = -2
+
 
 class ListOffsetsRequest(Request["ListOffsetsResponse"], api=LIST_OFFSETS):
     replica_id: int32 = field("0+")

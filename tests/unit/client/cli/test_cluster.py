@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from client.admin.cluster import ClusterDescription, LogDir
+from client.admin.health import Health
 from client.admin.quorum import QuorumDescription, Voter
-from client.cli.cluster.health import Health
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Endpoint

@@ -1,14 +1,16 @@
-"""Evaluates a cluster's health from the data that `cluster status` collected. No I/O."""
+"""Evaluates a cluster's health from what its brokers report."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.cluster import LogDir
 from client.admin.quorum import QuorumDescription, Voter
-from client.cli.output import count
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
+from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.outage import majority
 from cluster.renamed import add_former_names
@@ -32,6 +34,28 @@ class ControllerState(StrEnum):
     UNKNOWN = "unknown"
 
 
+class PartitionState(StrEnum):
+    """The states of a partition, from best to worst."""
+
+    OK = "ok"
+    UNDER_REPLICATED = "under-replicated"
+    UNDER_MIN_ISR = "under min ISR"
+    OFFLINE = "offline"
+
+
+async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int) -> dict[str, int]:
+    """Return min.insync.replicas of each topic whose config the user may read. Raises KafkaError."""
+    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
+    configs = await admin.describe_configs(resources, names=["min.insync.replicas"], timeout_ms=timeout_ms)
+    return {
+        resource.name: int(entry.value or 1)
+        for resource, entries in configs.items()
+        if not isinstance(entries, KafkaError)
+        for entry in entries
+        if entry.name == "min.insync.replicas"
+    }
+
+
 def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
     """Return whether describing the quorum failed because no controller is active."""
     return isinstance(quorum, KafkaError) and quorum.code not in _UNCHECKED_REASONS
@@ -52,6 +76,8 @@ class Health:
     log_dirs: Mapping[int, list[LogDir] | KafkaError]
     #: min.insync.replicas by topic. Topics whose config could not be read are omitted.
     min_insync: Mapping[str, int]
+    #: Brokers that are in service but did not respond.
+    unresponsive: frozenset[int] = frozenset()
 
     @property
     def partitions(self) -> list[PartitionMetadata]:
@@ -90,6 +116,16 @@ class Health:
             return None
         return min((each.usable_bytes for each in dirs if each.usable_bytes >= 0), default=None)
 
+    def partition_state(self, topic: str, partition: PartitionMetadata) -> PartitionState:
+        if partition.leader_id < 0:
+            return PartitionState.OFFLINE
+        if len(partition.isr) < min(self.min_insync.get(topic, 1), len(partition.replicas)):
+            return PartitionState.UNDER_MIN_ISR
+        return PartitionState.UNDER_REPLICATED if len(partition.isr) < len(partition.replicas) else PartitionState.OK
+
+    def verdict(self) -> str:
+        return "unhealthy" if self.problems() else "healthy as far as checked" if self.unchecked() else "healthy"
+
     def problems(self) -> list[str]:
         """Return one sentence per problem, most severe first. The list is empty for a healthy cluster."""
         return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
@@ -120,26 +156,23 @@ class Health:
                 yield f"{len(controllers) - down} of {len(controllers)} controllers are no majority: {consequence}"
 
     def _partition_problems(self) -> Iterator[str]:
-        leaderless = under_min = under_replicated = 0
-        for topic in self.topics:
-            for partition in topic.partitions.values():
-                if partition.leader_id < 0:
-                    leaderless += 1
-                elif len(partition.isr) < min(self.min_insync.get(topic.name, 1), len(partition.replicas)):
-                    under_min += 1
-                elif len(partition.isr) < len(partition.replicas):
-                    under_replicated += 1
-        if leaderless:
+        states = Counter(
+            self.partition_state(topic.name, partition)
+            for topic in self.topics
+            for partition in topic.partitions.values()
+        )
+        if leaderless := states[PartitionState.OFFLINE]:
             yield f"{count(leaderless, 'partition')} without a leader: neither read nor written"
-        if under_min:
+        if under_min := states[PartitionState.UNDER_MIN_ISR]:
             yield f"{count(under_min, 'partition')} under min.insync.replicas: acks=all is refused"
-        if under_replicated:
+        if under_replicated := states[PartitionState.UNDER_REPLICATED]:
             yield f"{count(under_replicated, 'partition')} under-replicated"
 
     def _node_problems(self) -> Iterator[str]:
         for node_id in self.missing_brokers:
             advice = f" and holds no replica; if it is gone for good: blumfeld cluster unregister {node_id}"
             yield f"broker {node_id} is down{'' if self.replica_count(node_id) else advice}"
+        yield from (f"broker {node_id} does not respond" for node_id in sorted(self.unresponsive))
         for voter, state in self.controllers():
             if state in (ControllerState.DOWN, ControllerState.CATCHING_UP):
                 yield f"controller {voter.node_id} is {state}"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.history_checker import Kind, Operation, analyse, dump, load, main
+from client.verify.history import Kind, Operation, analyse, dump, load, lost_items
 
 P = "orders-0"
 
@@ -93,15 +93,9 @@ def test_a_history_is_the_same_after_it_was_written_down(tmp_path: Path) -> None
     assert load(dump(GOOD).splitlines()) == GOOD
 
 
-def test_the_command_tells_a_valid_history_from_an_invalid_one(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    good, bad = tmp_path / "good.jsonl", tmp_path / "bad.jsonl"
-    good.write_text(dump(GOOD))
-    bad.write_text(dump([*GOOD, read("d", (4, 99))]))
-    assert main([str(good)]) == 0
-    assert main([str(bad)]) == 1
-    assert "1 phantom-read" in capsys.readouterr().out
+def test_an_item_that_was_acknowledged_twice_must_be_stored_twice():
+    assert lost_items(["a", "b", "a", None], ["b", "x", "a", None]) == ["a"]
+    assert lost_items(["a", "a"], ["a", "a", "a"]) == []
 
 
 def test_a_line_that_is_no_operation_is_named() -> None:

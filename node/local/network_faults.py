@@ -1,16 +1,22 @@
-"""A `Net` wrapper with which a test can partition a node from the other nodes, without special privileges.
+"""A `Net` wrapper that partitions a node of a local cluster from the other nodes, without special privileges.
 
-While the node is cut off, calls to and from other nodes get no response, and a stream breaks and drops its next
-message. Clients still reach the node, and its broker and controller still reach each other.
+While the node is cut off, calls to and from other nodes get no response, and no stream can be opened. Open streams are
+aborted when the partition begins, so their messages pay nothing for this wrapper. Clients still reach the node, and its
+broker and controller still reach each other.
 """
 
 import asyncio
+import os
+import signal
 from collections.abc import Callable
+from contextlib import suppress
 
 from cluster.ids import Endpoint
-from cluster.seams import CallHandler, Net, Stream, StreamBroken, StreamHandler, Unavailable
+from cluster.seams import CallHandler, Net, Stream, StreamHandler, Unavailable
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, LocalNode
 
+#: Notifies the roles that a partition has begun. Processes without a handler ignore this signal.
+PARTITION_SIGNAL = signal.SIGURG
 #: How long an incoming stream stalls before it is closed while the node is cut off.
 _STREAM_STALL_S = 2.0
 
@@ -18,9 +24,13 @@ _STREAM_STALL_S = 2.0
 def make_partitionable(node: LocalNode, net: Net) -> Net:
     """Wrap a role's network so that it is partitioned while the file `node.partition_marker_file` exists."""
     roles = frozenset(f"{role}-{node.node_id}" for role in ("controller", "broker"))
-    return PartitionableNet(
+    wrapper = PartitionableNet(
         net, node.partition_marker_file.exists, Endpoint(HOST, node.port + CONTROLLER_PORT_OFFSET), roles
     )
+    asyncio.get_running_loop().add_signal_handler(PARTITION_SIGNAL, wrapper.abort_streams_if_partitioned)
+    with suppress(OSError):  # A node must start even if its disk is full.
+        node.partitionable_marker_file.write_text(str(os.getpgrp()))
+    return wrapper
 
 
 class PartitionableNet:
@@ -34,6 +44,15 @@ class PartitionableNet:
         self._controller = controller
         self._roles = roles
         self.max_message_bytes = net.max_message_bytes
+        self._incoming: set[Stream] = set()
+        #: The latest stream per peer and method. A role abandons a stream before it opens another of the same kind.
+        self._outgoing: dict[tuple[Endpoint, str], Stream] = {}
+
+    def abort_streams_if_partitioned(self) -> None:
+        """Abort all streams with other nodes if this node is cut off."""
+        if self._is_partitioned():
+            for stream in (*self._incoming, *self._outgoing.values()):
+                stream.abort()
 
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
         if peer == self._controller:
@@ -47,7 +66,11 @@ class PartitionableNet:
         if peer == self._controller:
             return await self._net.open(peer, method, timeout_ms)
         await self._fail_if_partitioned(peer, timeout_ms)
-        return _PartitionableStream(await self._net.open(peer, method, timeout_ms), self._is_partitioned)
+        stream = await self._net.open(peer, method, timeout_ms)
+        self._outgoing[peer, method] = stream
+        # The partition may have begun while the stream was being opened.
+        self.abort_streams_if_partitioned()
+        return stream
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
         async def handle(peer: str, request: bytes) -> bytes:
@@ -66,7 +89,11 @@ class PartitionableNet:
             elif self._is_partitioned():
                 await asyncio.sleep(_STREAM_STALL_S)
             else:
-                await handler(peer, _PartitionableStream(stream, self._is_partitioned))
+                self._incoming.add(stream)
+                try:
+                    await handler(peer, stream)
+                finally:
+                    self._incoming.discard(stream)
 
         self._net.serve_stream(method, handle)
 
@@ -81,26 +108,3 @@ class PartitionableNet:
         if self._is_partitioned():
             await asyncio.sleep(timeout_ms / 1000)
             raise Unavailable(f"{peer}: this node is cut off")
-
-
-class _PartitionableStream(Stream):
-    def __init__(self, stream: Stream, is_partitioned: Callable[[], bool]) -> None:
-        self._stream = stream
-        self._is_partitioned = is_partitioned
-
-    async def send(self, message: bytes) -> None:
-        self._check()
-        await self._stream.send(message)
-
-    async def recv(self) -> bytes:
-        message = await self._stream.recv()
-        self._check()
-        return message
-
-    def abort(self) -> None:
-        self._stream.abort()
-
-    def _check(self) -> None:
-        if self._is_partitioned():
-            self._stream.abort()
-            raise StreamBroken("this node is cut off")

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.ids import Endpoint
 from cluster.seams import StreamBroken, Unavailable
-from node.testing.network_faults import PartitionableNet
+from node.local.network_faults import PartitionableNet
 from tests.unit.controller.fakes import FakeNet, Hub, run
 
 OWN_CONTROLLER, OWN_BROKER, OTHER = (Endpoint("127.0.0.1", port) for port in (1, 2, 3))
@@ -59,7 +59,7 @@ def test_calls_between_nodes_get_no_response_until_the_node_rejoins():
 
 
 @pytest.mark.parametrize("from_inside", [True, False])
-def test_a_stream_between_nodes_breaks_with_the_next_message(from_inside):
+def test_a_stream_between_nodes_breaks_when_the_partition_begins(from_inside):
     async def scenario():
         nodes = await Nodes().start()
         net, endpoint = (nodes.broker, OTHER) if from_inside else (nodes.other, OWN_BROKER)
@@ -68,6 +68,7 @@ def test_a_stream_between_nodes_breaks_with_the_next_message(from_inside):
         await stream.send(b"a")
         assert await stream.recv() == b"a"
         nodes.cut = True
+        nodes.broker.abort_streams_if_partitioned()
 
         async def talk():
             await stream.send(b"b")

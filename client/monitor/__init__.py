@@ -1,0 +1,1 @@
+"""Samples a cluster continuously, for the console and `blumfeld watch`."""

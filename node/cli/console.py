@@ -1,0 +1,60 @@
+"""`blumfeld console`: serves the web page for any cluster."""
+
+import os
+import secrets
+import socket
+
+import click
+
+from client.cli.local import LOCAL_DIRECTORY_KEY
+from client.cli.options import HELP_OPTIONS, Target, target_options
+from node.cli.errors import reporting_errors
+
+_TOKEN_LENGTH_MIN = 16
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", type=click.IntRange(0, 65535), help="The port to listen on.  [default: 19080, or a free one]")
+@click.option("--allow-host", "names", multiple=True, metavar="NAME", help="A DNS name under which browsers reach it.")
+@click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
+@target_options
+def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int | None, target: Target) -> None:
+    """Serve a live web page for any Kafka-compatible cluster, until Ctrl-C.
+
+    The page has the rights of the client settings given here. If they include a login, or --host is not a loopback
+    address, it needs a token: BLUMFELD_CONSOLE_TOKEN, or else a random one that is part of the printed address. With
+    --dir, the page can also kill, pause and cut off nodes.
+
+    \b
+      blumfeld console -b kafka:9092
+      blumfeld console -b kafka:9093 -F admin.properties --host 0.0.0.0 --allow-host console.example.org
+    """
+    from client.cli import failures
+    from node.console.access import AccessPolicy, is_loopback
+    from node.console.server import serve
+    from node.local.console_process import TOKEN_VARIABLE, console_url, listen
+
+    token = os.environ.pop(TOKEN_VARIABLE, None) or None
+    if token is not None and not (len(token) >= _TOKEN_LENGTH_MIN and token.isascii() and _is_url_safe(token)):
+        raise click.UsageError(f"{TOKEN_VARIABLE} needs at least {_TOKEN_LENGTH_MIN} letters, digits, - or _")
+    with reporting_errors("the console cannot listen"):
+        listener = listen(host, port) if descriptor is None else socket.socket(fileno=descriptor)
+    address, bound_port = listener.getsockname()[:2]
+    if token is None and descriptor is None and (not is_loopback(address) or _has_login(target)):
+        token = secrets.token_urlsafe(24)
+    policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)))
+    if descriptor is None:
+        shown = names[0] if names else "127.0.0.1" if address in ("0.0.0.0", "::") else host
+        click.echo(f"console: {console_url(shown, bound_port, token)}")
+    local_directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)
+    failures.run(serve(target, local_directory and local_directory.absolute(), listener, policy))
+
+
+def _is_url_safe(token: str) -> bool:
+    return token.replace("-", "a").replace("_", "a").isalnum()
+
+
+def _has_login(target: Target) -> bool:
+    """Return whether the client settings may give rights that other users of this machine do not have."""
+    return str(target.config().get("security.protocol", "PLAINTEXT")).upper() != "PLAINTEXT"

@@ -1,0 +1,65 @@
+"""Decides which HTTP requests the console serves. No I/O.
+
+Any web page can make a browser send requests to a loopback address, directly or through a DNS name that it points there
+(DNS rebinding). So the Host header must be one of ours, and API requests must come from our own page.
+"""
+
+import hmac
+import ipaddress
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+
+class Refusal(NamedTuple):
+    status: int
+    message: str
+
+
+def is_loopback(host: str) -> bool:
+    address = _ip_address(host)
+    return host == "localhost" if address is None else address.is_loopback
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AccessPolicy:
+    """With a `token`, every API request must present it. `hosts` are further names for the console, in lower case."""
+
+    token: str | None = field(default=None, repr=False)
+    hosts: frozenset[str] = frozenset()
+
+    def check(self, method: str, path: str, headers: Mapping[str, str]) -> Refusal | None:
+        """Return why a request is refused, or None. The names in `headers` are in lower case."""
+        host = headers.get("host", "")
+        if not self._is_own_host(host):
+            return Refusal(403, "the console does not have this host name; to allow it, pass --allow-host NAME")
+        if not path.startswith("/api/"):
+            return None
+        is_own_origin = headers.get("origin") in (None, f"http://{host}", f"https://{host}")
+        if not is_own_origin or headers.get("sec-fetch-site") not in (None, "same-origin", "none"):
+            return Refusal(403, "the console serves only requests of its own page")
+        presented = headers.get("authorization", "").removeprefix("Bearer ")
+        if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
+            return Refusal(401, "this console needs the token that it printed at its start")
+        # A page of another origin cannot send this content type without the server's consent.
+        if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
+            return Refusal(415, "send the request with Content-Type: application/json")
+        return None
+
+    def _is_own_host(self, header: str) -> bool:
+        try:
+            name = urlsplit(f"//{header}").hostname
+        except ValueError:
+            return False
+        if not name or "@" in header or "/" in header:
+            return False
+        # An IP address cannot be rebound, and with a token the console may listen on any of them.
+        return is_loopback(name) or name in self.hosts or (self.token is not None and _ip_address(name) is not None)
+
+
+def _ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        return ipaddress.ip_address(host)
+    except ValueError:
+        return None

@@ -1,0 +1,124 @@
+"""The console's ASGI application: its routes, static files, access checks and error responses."""
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from functools import partial
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any, Final
+
+from starlette.applications import Starlette
+from starlette.datastructures import Headers, MutableHeaders
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import FileResponse, JSONResponse, Response
+from starlette.routing import Mount, Route
+from starlette.staticfiles import StaticFiles
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from client.cli.failures import EXIT_DENIED, EXIT_NOT_FOUND, EXIT_USAGE, exit_code_of, format_error
+from cluster.config.values import ConfigError
+from cluster.errors import KafkaError
+from cluster.wire.primitives import EncodeError
+from node.console import groups, overview, records, topics
+from node.console.access import AccessPolicy
+from node.console.arguments import Arguments, BadRequest
+from node.console.session import Session
+
+Handler = Callable[[Session, Arguments], Awaitable[Any]]
+
+#: The routes below /api/. A GET changes nothing in the cluster.
+ROUTES: Final[dict[tuple[str, str], Handler]] = {
+    ("GET", "status"): overview.status,
+    ("GET", "overview"): overview.overview,
+    ("POST", "node"): overview.node_action,
+    ("POST", "load/start"): overview.start_load,
+    ("POST", "load/stop"): overview.stop_load,
+    ("GET", "topics"): topics.list_topics,
+    ("GET", "topic"): topics.describe_topic,
+    ("GET", "topic/partitions"): topics.partitions,
+    ("GET", "topic/history"): topics.history,
+    ("POST", "topic/create"): topics.create,
+    ("POST", "topic/configure"): topics.configure,
+    ("POST", "records/search"): records.search,
+    ("POST", "records/send"): records.send,
+    ("GET", "groups"): groups.list_groups,
+    ("GET", "group"): groups.describe_group,
+    ("POST", "group/seek"): groups.seek,
+    ("GET", "transactions"): groups.open_transactions,
+}
+
+BODY_BYTES_MAX: Final = 2 * 2**20
+_REQUEST_TIMEOUT_S: Final = 60.0
+_STATUS_BY_EXIT_CODE: Final = {EXIT_USAGE: 400, EXIT_DENIED: 403, EXIT_NOT_FOUND: 404}
+_HEADERS: Final = {
+    # Plotly sets inline styles. Scripts come only from our own files.
+    "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; "
+    "base-uri 'none'; form-action 'none'",
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cross-origin-resource-policy": "same-origin",
+}
+
+
+def create_app(session: Session, policy: AccessPolicy) -> ASGIApp:
+    routes = [
+        *(
+            Route(f"/api/{path}", partial(_serve, session, handler), methods=[method])
+            for (method, path), handler in ROUTES.items()
+        ),
+        Route("/plotly.min.js", _plotly),
+        Mount("/", StaticFiles(directory=Path(__file__).with_name("static"), html=True)),
+    ]
+    return partial(_guard, Starlette(routes=routes), policy)
+
+
+async def _guard(app: ASGIApp, policy: AccessPolicy, scope: Scope, receive: Receive, send: Send) -> None:
+    """Apply the access policy to a request, and add the security headers to its response."""
+
+    async def send_with_headers(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            cache = "no-store" if scope["path"].startswith("/api/") else "no-cache"
+            MutableHeaders(scope=message).update({**_HEADERS, "cache-control": cache})
+        await send(message)
+
+    refusal = policy.check(scope["method"], scope["path"], Headers(scope=scope))
+    await (app if refusal is None else _error(*refusal))(scope, receive, send_with_headers)
+
+
+async def _serve(session: Session, handler: Handler, request: Request) -> Response:
+    try:
+        async with asyncio.timeout(_REQUEST_TIMEOUT_S):
+            values = await _read_json(request) if request.method == "POST" else request.query_params
+            return JSONResponse(await handler(session, Arguments(values)))
+    except (BadRequest, ConfigError, EncodeError, ClientDisconnect) as error:
+        return _error(400, str(error))
+    except KafkaError as error:
+        return _error(_STATUS_BY_EXIT_CODE.get(exit_code_of(error), 502), format_error(error))
+    except TimeoutError:
+        return _error(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")
+
+
+async def _read_json(request: Request) -> Any:
+    """Raises BadRequest."""
+    body = bytearray()
+    async for chunk in request.stream():
+        body += chunk
+        if len(body) > BODY_BYTES_MAX:
+            raise BadRequest(f"the request is larger than {BODY_BYTES_MAX // 2**20} MiB; use blumfeld produce")
+    try:
+        return json.loads(body)
+    except (ValueError, RecursionError):
+        raise BadRequest("the request body is not JSON") from None
+
+
+def _error(status: int, message: str) -> Response:
+    return JSONResponse({"error": message}, status)
+
+
+async def _plotly(request: Request) -> Response:
+    """Serve the chart library from its Python package, without importing that."""
+    spec = find_spec("plotly")
+    if spec is None or spec.origin is None:
+        return _error(404, "the charts need the package plotly")
+    return FileResponse(Path(spec.origin).parent / "package_data" / "plotly.min.js")

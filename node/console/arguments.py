@@ -1,0 +1,71 @@
+"""Typed access to the arguments of an API request. No I/O."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+INT32_MAX: Final = 2**31 - 1
+_INT64_MAX: Final = 2**63 - 1
+
+
+class BadRequest(Exception):
+    """The request cannot be served. The message is shown to the user."""
+
+
+class Arguments:
+    """The query parameters of a GET request, or the JSON object of a POST request. All methods raise BadRequest."""
+
+    def __init__(self, values: Any) -> None:
+        if not isinstance(values, Mapping):
+            raise BadRequest("the request body must be a JSON object")
+        self._values: Mapping[str, Any] = values
+
+    def has(self, name: str) -> bool:
+        return self._values.get(name) not in (None, "")
+
+    def text(self, name: str, default: str | None = None) -> str:
+        value = self._values[name] if self.has(name) else default
+        if value is None:
+            raise BadRequest(f"{name} is required")
+        return _text(name, value)
+
+    def number(self, name: str, default: int | None = None, *, low: int = 0, high: int = _INT64_MAX) -> int:
+        if not self.has(name) and default is not None:
+            return default
+        return _number(name, self._values.get(name), low, high)
+
+    def flag(self, name: str) -> bool:
+        return self._values.get(name) in (True, "true")
+
+    def texts(self, name: str) -> dict[str, str | None]:
+        """Return an object whose values are strings or null."""
+        items = self._object(name).items()
+        return {_text(name, key): None if value is None else _text(name, value) for key, value in items}
+
+    def offsets(self, name: str) -> dict[int, int]:
+        """Return an object that maps partition numbers to offsets."""
+        items = self._object(name).items()
+        return {_number(name, key, 0, INT32_MAX): _number(name, value, 0, _INT64_MAX) for key, value in items}
+
+    def _object(self, name: str) -> Mapping[str, Any]:
+        value = self._values.get(name) or {}
+        if not isinstance(value, dict):
+            raise BadRequest(f"{name} must be an object")
+        return value
+
+
+def _text(name: str, value: Any) -> str:
+    if not isinstance(value, str):
+        raise BadRequest(f"{name} must be a string")
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise BadRequest(f"{name} is not valid Unicode") from None
+    return value
+
+
+def _number(name: str, value: Any, low: int, high: int) -> int:
+    if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) < 20:
+        value = int(value)
+    if type(value) is not int or not low <= value <= high:
+        raise BadRequest(f"{name} must be a whole number from {low:,} to {high:,}")
+    return value

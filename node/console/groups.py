@@ -1,0 +1,92 @@
+"""The API of the pages for consumer groups and transactions."""
+
+import asyncio
+import time
+from dataclasses import asdict
+from typing import Any, Final
+
+from client.admin.groups import GroupListing
+from client.admin.transactions import OPEN_STATES
+from client.cli.group.view import LagView, group_json, lag_json
+from client.cli.offset_search import offsets_at
+from client.cli.position import Position, PositionError, parse_position
+from client.config import CONSUMER_KEYS
+from client.consumer.consumer import Consumer
+from client.offsets import OffsetAndMetadata
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from node.console.arguments import Arguments, BadRequest
+from node.console.session import Session
+
+#: Lists show at most this many groups or transactions, as each needs requests of its own.
+_LISTED_MAX: Final = 100
+
+
+async def list_groups(session: Session, arguments: Arguments) -> dict[str, Any]:
+    admin, text = session.admin, arguments.text("filter", "").lower()
+    groups = [group for group in await admin.list_groups() if text in group.group_id.lower()]
+    snapshot = (await session.current_monitor()).snapshot
+    ends = snapshot.high_watermarks if snapshot else {}
+
+    async def row(group: GroupListing) -> dict[str, Any]:
+        try:
+            committed = await admin.list_group_offsets(group.group_id)
+        except KafkaError:
+            committed = {}
+        lags = [max(0, ends[key] - each.offset) for key, each in committed.items() if key in ends]
+        return asdict(group) | {"lag": sum(lags) if lags else None, "topics": sorted({key.topic for key in committed})}
+
+    return {"total": len(groups), "groups": await asyncio.gather(*map(row, groups[:_LISTED_MAX]))}
+
+
+async def describe_group(session: Session, arguments: Arguments) -> dict[str, Any]:
+    admin, name = session.admin, arguments.text("name")
+    group = (await admin.describe_groups([name]))[name]
+    if isinstance(group, KafkaError):
+        raise group
+    lags = await admin.group_lag(name)
+    return group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
+
+
+async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Move a group's offsets in one topic. With `dry_run`, only return the new offsets."""
+    admin, name, topic = session.admin, arguments.text("name"), arguments.text("topic")
+    position = position_of(arguments, "to")
+    async with Consumer(session.config_for(CONSUMER_KEYS), allow_auto_create_topics=False) as consumer:
+        numbers = (await consumer.partitions_for(topic)).partitions
+        ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
+        offsets = await offsets_at(consumer, position, ends)
+    committed = await admin.list_group_offsets(name, offsets)
+    if not arguments.flag("dry_run"):
+        group = (await admin.describe_groups([name]))[name]
+        if not isinstance(group, KafkaError) and group.members:
+            raise BadRequest("the group has members, which would keep their positions; stop them first")
+        results = await admin.alter_group_offsets(name, {key: OffsetAndMetadata(at) for key, at in offsets.items()})
+        for error in results.values():
+            if error is not None:
+                raise error
+    moves = [
+        {"partition": key.partition, "from": committed[key].offset if key in committed else None, "to": offset}
+        for key, offset in sorted(offsets.items())
+    ]
+    return {"moves": moves}
+
+
+async def open_transactions(session: Session, arguments: Arguments) -> dict[str, Any]:
+    admin = session.admin
+    listed = await admin.list_transactions(states=OPEN_STATES)
+    described = await admin.describe_transactions([each.transactional_id for each in listed[:_LISTED_MAX]])
+    rows = [
+        asdict(each) | {"partitions": [f"{topic}/{number}" for topic, number in sorted(each.partitions)]}
+        for each in described.values()
+        if not isinstance(each, KafkaError) and each.state in OPEN_STATES
+    ]
+    return {"total": len(listed), "transactions": rows}
+
+
+def position_of(arguments: Arguments, name: str) -> Position:
+    """Parse a position as the commands do, such as `beginning`, `42` or `10m`. Raises BadRequest."""
+    try:
+        return parse_position(arguments.text(name), round(time.time() * 1000))
+    except (PositionError, ValueError) as error:
+        raise BadRequest(str(error)) from None

@@ -1,0 +1,111 @@
+"""The API of the cluster page: the live state, faults for a local cluster, and the test load."""
+
+import asyncio
+import time
+from collections import Counter
+from dataclasses import asdict
+from typing import Any, Final
+
+from client.admin.health import PartitionState
+from client.cli.failures import format_error
+from client.monitor.snapshot import Snapshot
+from client.monitor.timeline import Source
+from node.console.arguments import Arguments, BadRequest
+from node.console.session import Session
+from node.local import faults
+from node.local.cluster import ClusterError, load
+
+PAGE_SIZE: Final = 50
+_EVENTS_SHOWN: Final = 60
+
+
+async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the verdict that every page shows."""
+    monitor = await session.current_monitor()
+    view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
+    if monitor.error is not None:
+        return view | {"verdict": "unreachable", "problems": [format_error(monitor.error)]}
+    if monitor.snapshot is None:
+        return view | {"verdict": "connecting"}
+    health = monitor.snapshot.health
+    return view | {"verdict": health.verdict(), "problems": health.problems(), "unchecked": health.unchecked()}
+
+
+async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the nodes, one page of partitions, the curves, the timeline and the test load."""
+    view = {"status": await status(session, arguments)}
+    monitor, processes = session.monitor, _process_states(session)
+    snapshot = monitor.snapshot
+    nodes = {node.id: asdict(node) for node in snapshot.nodes} if snapshot else {}
+    return view | {
+        "time_ms": round(time.time() * 1000),
+        "nodes": [
+            nodes.get(node_id, {"id": node_id}) | {"process": processes.get(node_id)}
+            for node_id in sorted({*nodes, *processes})
+        ],
+        "partitions": snapshot and partition_page(snapshot, arguments),
+        "points": [asdict(point) for point in monitor.points if point.time_ms > arguments.number("since_ms", 0)],
+        "events": [asdict(event) for event in reversed(monitor.timeline.events[-_EVENTS_SHOWN:])],
+        "has_causes": monitor.has_history,
+        "load": session.load.view(),
+    }
+
+
+def partition_page(snapshot: Snapshot, arguments: Arguments) -> dict[str, Any]:
+    """Return one page of the partitions that match the arguments, and their number by state."""
+    if arguments.has("name"):
+        rows = [row for row in snapshot.partitions if row.topic == arguments.text("name")]
+    else:
+        text, internal = arguments.text("filter", "").lower(), arguments.flag("internal")
+        rows = [row for row in snapshot.partitions if (internal or not row.internal) and text in row.topic.lower()]
+    states = Counter(row.state for row in rows)
+    if arguments.flag("problems"):
+        rows = [row for row in rows if row.state is not PartitionState.OK]
+    page = min(arguments.number("page", 0), max(0, len(rows) - 1) // PAGE_SIZE)
+    return {
+        "states": states,
+        "total": len(rows),
+        "page": page,
+        "page_size": PAGE_SIZE,
+        "rows": [asdict(row) for row in rows[page * PAGE_SIZE : (page + 1) * PAGE_SIZE]],
+    }
+
+
+async def node_action(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Kill, stop, start, pause, resume, cut off or reconnect a node of a local cluster."""
+    node_id, action = arguments.number("node"), arguments.text("action")
+    if session.local_directory is None:
+        raise BadRequest("nodes can be controlled only in a cluster of `blumfeld up`: blumfeld console --dir DIR")
+    if action not in faults.ACTIONS:
+        raise BadRequest(f"action must be one of {', '.join(faults.ACTIONS)}")
+    time_ms = round(time.time() * 1000)
+    try:
+        await asyncio.to_thread(faults.apply, load(session.local_directory), action, node_id)
+    except (ClusterError, OSError) as error:
+        raise BadRequest(str(error)) from None
+    session.monitor.timeline.add(time_ms, Source.ACTION, f"you {faults.ACTIONS[action].past_tense} node {node_id}")
+    session.monitor.hurry()
+    return {}
+
+
+async def start_load(session: Session, arguments: Arguments) -> dict[str, Any]:
+    acks = arguments.text("acks", "all")
+    if acks not in ("all", "1"):
+        raise BadRequest("acks must be all or 1")
+    session.load.start(acks)
+    return {}
+
+
+async def stop_load(session: Session, arguments: Arguments) -> dict[str, Any]:
+    session.load.stop()
+    return {}
+
+
+def _process_states(session: Session) -> dict[int, faults.ProcessState]:
+    """Return the state of each node's processes, or nothing if the cluster is not local or no longer exists."""
+    if session.local_directory is None:
+        return {}
+    try:
+        return {node.node_id: faults.state_of(node) for node in load(session.local_directory).nodes}
+    except (ClusterError, OSError):
+        return {}

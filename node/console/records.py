@@ -1,0 +1,198 @@
+"""The API for searching and sending records.
+
+One search reads for a bounded time and returns a cursor with which the page continues it. A record is shortened as soon
+as it has matched, so memory is bounded by one fetch response.
+"""
+
+import codecs
+import heapq
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from client.cli.offset_search import offsets_at
+from client.cli.position import AtOffset, Last
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting
+from client.consumer.consumer import Consumer
+from client.consumer.record_reader import ConsumerRecord
+from client.producer.producer import Producer
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.printable import printable
+from node.console.arguments import Arguments, BadRequest
+from node.console.groups import position_of
+from node.console.session import Session
+
+RESULTS_MAX: Final = 50
+#: The page gets at most this much of a value, and of a key or a header.
+VALUE_BYTES_MAX: Final = 16 * 1024
+_FIELD_BYTES_MAX: Final = 1024
+_HEADERS_MAX: Final = 32
+#: A search returns after this time, with what it has found so far.
+_SEARCH_S: Final = 2.0
+#: A filtered search of the newest records covers about this many.
+_NEWEST_SEARCHED: Final = 20_000
+_FETCH_BYTES_MAX: Final = 4 * 2**20
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordFilter:
+    """Selects records by substrings of their bytes. An empty field matches every record."""
+
+    key: bytes = b""
+    #: A header's name, or `name=part of its value`.
+    header: str = ""
+    #: A part of the key or the value.
+    text: bytes = b""
+
+    def matches(self, record: ConsumerRecord) -> bool:
+        key = record.key or b""
+        if self.key not in key or (self.text not in key and self.text not in (record.value or b"")):
+            return False
+        name, _, part = self.header.partition("=")
+        return not name or any(each == name and part.encode() in (value or b"") for each, value in record.headers)
+
+
+async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the matching records from `cursor`, or else from the position `from`, which may also be `newest`."""
+    topic = arguments.text("topic")
+    wanted = RecordFilter(
+        key=arguments.text("key", "").encode(),
+        header=arguments.text("header", ""),
+        text=arguments.text("text", "").encode(),
+    )
+    settings: dict[str, Setting] = {
+        "allow.auto.create.topics": False,
+        "auto.offset.reset": "earliest",
+        "fetch.max.bytes": _FETCH_BYTES_MAX,
+        "fetch.max.wait.ms": 100,
+        "isolation.level": "read_uncommitted" if arguments.flag("uncommitted") else "read_committed",
+    }
+    async with session.searches, Consumer(session.config_for(CONSUMER_KEYS) | settings) as consumer:
+        numbers = list((await consumer.partitions_for(topic)).partitions)
+        if arguments.has("partition"):
+            numbers = [arguments.number("partition", high=len(numbers) - 1)]
+        ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
+        is_newest = arguments.text("from", "newest") == "newest"
+        starts = await _start_offsets(consumer, arguments, ends, is_filtered=wanted != RecordFilter())
+        return await _scan(consumer, starts, ends, wanted, keep_newest=is_newest)
+
+
+async def _start_offsets(
+    consumer: Consumer, arguments: Arguments, ends: Mapping[TopicPartition, int], *, is_filtered: bool
+) -> dict[TopicPartition, int]:
+    if cursor := arguments.offsets("cursor"):
+        return {partition: min(cursor.get(partition.partition, 0), end) for partition, end in ends.items()}
+    if arguments.text("from", "newest") == "newest":
+        each = max(RESULTS_MAX, _NEWEST_SEARCHED // len(ends)) if is_filtered else RESULTS_MAX
+        return await offsets_at(consumer, Last(each), ends)
+    position = position_of(arguments, "from")
+    if isinstance(position, AtOffset):
+        # An offset need not exist in every partition. One below the log start falls back to the first record.
+        return {partition: min(position.offset, end) for partition, end in ends.items()}
+    return await offsets_at(consumer, position, ends)
+
+
+async def _scan(
+    consumer: Consumer,
+    starts: Mapping[TopicPartition, int],
+    ends: Mapping[TopicPartition, int],
+    wanted: RecordFilter,
+    *,
+    keep_newest: bool,
+) -> dict[str, Any]:
+    """Read until the ends, the time limit, or (unless `keep_newest`) RESULTS_MAX matches."""
+    cursor = dict(starts)
+    unfinished = {partition for partition, offset in starts.items() if offset < ends[partition]}
+    consumer.assign(unfinished)
+    for partition in unfinished:
+        consumer.seek(partition, starts[partition])
+    # A heap of (timestamp, partition, offset, view), so that the oldest match is dropped first.
+    matches: list[tuple[int, int, int, dict[str, Any]]] = []
+    scanned = matched = 0
+    deadline_s = time.monotonic() + _SEARCH_S
+    while unfinished and time.monotonic() < deadline_s and (keep_newest or matched < RESULTS_MAX):
+        records = await consumer.poll(100, max_records=2000)
+        for record in records:
+            if not keep_newest and matched == RESULTS_MAX:
+                break
+            scanned += 1
+            cursor[TopicPartition(record.topic, record.partition)] = record.offset + 1
+            if wanted.matches(record):
+                matched += 1
+                order = (record.timestamp, record.partition, record.offset)
+                if len(matches) < RESULTS_MAX:
+                    heapq.heappush(matches, (*order, record_view(record)))
+                elif order > matches[0][:3]:
+                    heapq.heapreplace(matches, (*order, record_view(record)))
+        else:
+            # The position also moves past transaction markers and aborted records.
+            for partition in list(unfinished):
+                cursor[partition] = await consumer.position(partition)
+                if cursor[partition] >= ends[partition]:
+                    unfinished.remove(partition)
+                    consumer.pause(partition)
+    return {
+        "records": [match[3] for match in sorted(matches, key=lambda match: match[:3])],
+        "scanned": scanned,
+        "omitted": matched - len(matches),
+        "remaining": sum(max(0, ends[partition] - offset) for partition, offset in cursor.items()),
+        "cursor": {partition.partition: offset for partition, offset in cursor.items()},
+    }
+
+
+def record_view(record: ConsumerRecord) -> dict[str, Any]:
+    headers = [
+        {"name": printable(name[:_FIELD_BYTES_MAX]), "value": bytes_view(value, _FIELD_BYTES_MAX)}
+        for name, value in record.headers[:_HEADERS_MAX]
+    ]
+    return {
+        "partition": record.partition,
+        "offset": record.offset,
+        "timestamp": record.timestamp,
+        "key": bytes_view(record.key, _FIELD_BYTES_MAX),
+        "value": bytes_view(record.value, VALUE_BYTES_MAX),
+        "headers": headers,
+        "header_count": len(record.headers),
+    }
+
+
+def bytes_view(data: bytes | None, bytes_max: int) -> dict[str, Any] | None:
+    """Return the size and the first `bytes_max` bytes, as `text` if they are printable UTF-8 and else as `hex`."""
+    if data is None:
+        return None
+    head, truncated = data[:bytes_max], len(data) > bytes_max
+    view: dict[str, Any] = {"size": len(data), "truncated": truncated}
+    try:
+        # The cut may fall inside a character.
+        text = codecs.getincrementaldecoder("utf-8")().decode(head, final=not truncated)
+    except UnicodeDecodeError:
+        return view | {"hex": head.hex()}
+    return view | ({"text": text} if printable(text) == text else {"hex": head.hex()})
+
+
+async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Send one record. Its value is text, or hexadecimal digits if `hex` is set, or null if `tombstone` is set."""
+    topic, text = arguments.text("topic"), arguments.text("value", "")
+    try:
+        value = bytes.fromhex(text) if arguments.flag("hex") else text.encode()
+    except ValueError:
+        raise BadRequest("the value is not hexadecimal: write pairs of digits, such as 00 ff 1a") from None
+    # A producer would create a missing topic.
+    described = (await session.admin.describe_topics([topic]))[topic]
+    if isinstance(described, KafkaError):
+        raise described
+    high = len(described.partitions) - 1
+    timeouts = {"max.block.ms": 10_000, "delivery.timeout.ms": 15_000, "request.timeout.ms": 10_000}
+    async with Producer(session.config_for(PRODUCER_KEYS) | timeouts) as producer:
+        written = await producer.send_and_wait(
+            topic,
+            None if arguments.flag("tombstone") else value,
+            key=arguments.text("key").encode() if arguments.has("key") else None,
+            partition=arguments.number("partition", high=high) if arguments.has("partition") else None,
+            headers=[
+                (name, None if each is None else each.encode()) for name, each in arguments.texts("headers").items()
+            ],
+        )
+    return {"partition": written.partition, "offset": written.offset}

@@ -1,0 +1,43 @@
+"""Runs the console's application with uvicorn."""
+
+import asyncio
+import socket
+from pathlib import Path
+from typing import Final
+
+import uvicorn
+
+from client.cli.options import Target
+from node.console.access import AccessPolicy
+from node.console.app import create_app
+from node.console.session import Session
+
+#: Further connections get the status 503.
+_CONNECTIONS_MAX: Final = 200
+
+
+async def serve(target: Target, local_directory: Path | None, listener: socket.socket, policy: AccessPolicy) -> None:
+    """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
+    session = Session(target, local_directory)
+    config = uvicorn.Config(
+        create_app(session, policy),
+        interface="asgi3",
+        lifespan="off",
+        ws="none",
+        log_level="warning",
+        proxy_headers=False,
+        server_header=False,
+        limit_concurrency=_CONNECTIONS_MAX,
+        timeout_graceful_shutdown=1,
+    )
+    server = uvicorn.Server(config)
+
+    def stop(_: "asyncio.Task[None]") -> None:
+        server.should_exit = True
+
+    async with session.running() as monitoring:
+        # Without the monitor, the page would show an old state as current.
+        monitoring.add_done_callback(stop)
+        await server.serve([listener])
+        if monitoring.done():
+            monitoring.result()

@@ -1,0 +1,81 @@
+"""The state that all requests of one console share: its clients, its monitor and its test load."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from client.admin.admin import Admin
+from client.cli.options import Target
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
+from client.monitor.monitor import Monitor
+from client.network.client import Cluster
+from node.console.load import LoadRunner
+
+#: The monitor stops when no page has asked for its data for this long.
+_IDLE_S: Final = 15.0
+#: A page waits at most this long for the first sample after an idle time.
+_FIRST_SAMPLE_S: Final = 5.0
+#: Maximum number of concurrent record searches, each of which may hold a large fetch response.
+_SEARCHES_MAX: Final = 2
+
+
+class Session:
+    """`local_directory` holds the cluster if it is a local one. The constructor raises ConfigError."""
+
+    def __init__(self, target: Target, local_directory: Path | None) -> None:
+        self.local_directory = local_directory
+        self.bootstrap_servers = target.bootstrap_servers
+        self._config = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}, client_id="blumfeld-console")
+        self._admin_config = self.config_for({key: None for key in PRODUCER_KEYS if key in CONSUMER_KEYS})
+        self.monitor = Monitor(self._admin_config)
+        self.load = LoadRunner(self._config, self.monitor)
+        self.searches = asyncio.Semaphore(_SEARCHES_MAX)
+        self._cluster = Cluster(client_config(self._admin_config))
+        self._viewed_s = 0.0
+        self._viewed = asyncio.Event()
+        self._is_current = asyncio.Event()
+
+    @property
+    def admin(self) -> Admin:
+        """The client for the user's requests. It uses the broker that the monitor found to be current."""
+        self._cluster.preferred_broker = self.monitor.source
+        return Admin(cluster=self._cluster)
+
+    def config_for(self, keys: Mapping[str, object]) -> dict[str, Setting]:
+        """Return the settings for a client that knows `keys`, without a group or a transactional id."""
+        excluded = ("group.id", "group.instance.id", "transactional.id")
+        return {name: value for name, value in self._config.items() if name in keys and name not in excluded}
+
+    async def current_monitor(self) -> Monitor:
+        """Keep the monitor running, and wait briefly for a sample if it was idle."""
+        self._viewed_s = time.monotonic()
+        self._viewed.set()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._is_current.wait(), _FIRST_SAMPLE_S)
+        return self.monitor
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator["asyncio.Task[None]"]:
+        """Run the monitor for a block, and close all clients afterwards. Yield the monitor's task."""
+        task = asyncio.create_task(self._monitor_while_viewed())
+        try:
+            yield task
+        finally:
+            task.cancel()
+            await asyncio.wait([task])
+            await self.load.close()
+            await self.monitor.close()
+            await self._cluster.close()
+
+    async def _monitor_while_viewed(self) -> None:
+        while True:
+            if time.monotonic() > self._viewed_s + _IDLE_S and not self.load.is_active:
+                self._is_current.clear()
+                self._viewed.clear()
+                await self._viewed.wait()
+            await self.monitor.sample()
+            self._is_current.set()
+            await self.monitor.wait_for_next_sample()

@@ -1,0 +1,55 @@
+// Requests to the console's server.
+
+const TOKEN_KEY = "blumfeld.token";
+
+export class ApiError extends Error {
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+export const setToken = (token) => localStorage.setItem(TOKEN_KEY, token);
+
+export const get = (path, parameters = {}) => request(`api/${path}?${new URLSearchParams(parameters)}`, {});
+
+export const post = (path, body = {}) => request(`api/${path}`, { method: "POST", body: JSON.stringify(body) });
+
+async function request(url, options) {
+  const token = encodeURIComponent(localStorage.getItem(TOKEN_KEY) ?? "");
+  const headers = { "Content-Type": "application/json", Authorization: `Bearer ${token}` };
+  let response;
+  try {
+    response = await fetch(url, { ...options, headers, signal: AbortSignal.timeout(70_000) });
+  } catch {
+    throw new ApiError(0, "The console's server does not respond -> start it again: blumfeld up, or blumfeld console");
+  }
+  const body = await response
+    .json()
+    .catch(() => ({ error: `The console's server failed with status ${response.status}` }));
+  if (!response.ok) throw new ApiError(response.status, body.error);
+  return body;
+}
+
+/** Call `step` now and again `intervalMs` after each call, while the tab is visible and until `signal` is aborted. */
+export function poll(signal, intervalMs, step) {
+  let wake = () => {};
+  let again = false;
+  const now = () => {
+    again = true;
+    wake();
+  };
+  document.addEventListener("visibilitychange", now, { signal });
+  (async () => {
+    while (!signal.aborted) {
+      again = false;
+      const delayMs = document.hidden ? intervalMs : ((await step()) ?? intervalMs);
+      if (again) continue;
+      await new Promise((resolve) => {
+        wake = resolve;
+        setTimeout(resolve, delayMs);
+      });
+    }
+  })();
+  return now;
+}

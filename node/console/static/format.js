@@ -1,0 +1,64 @@
+// Formats numbers, times and payloads as text.
+
+const UNKNOWN = "–";
+
+export const number = (value) => (value == null ? UNKNOWN : value.toLocaleString("en-US"));
+
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+export function bytes(size) {
+  if (size == null) return UNKNOWN;
+  const power = Math.min(4, Math.floor(Math.log2(size || 1) / 10));
+  return `${(size / 1024 ** power).toFixed(power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+export const duration = (ms) => (ms < 10_000 ? `${number(Math.round(ms))} ms` : `${number(Math.round(ms / 1000))} s`);
+
+/** The local time with milliseconds, preceded by the date unless it is today. */
+export function time(ms) {
+  const date = new Date(ms);
+  if (ms < 0 || Number.isNaN(date.getTime())) return UNKNOWN;
+  const clock = date.toLocaleTimeString("en-GB", {
+    hour: "2-digit",
+    minute: "2-digit",
+    second: "2-digit",
+    fractionalSecondDigits: 3,
+  });
+  return date.toDateString() === new Date().toDateString() ? clock : `${date.toLocaleDateString("sv")} ${clock}`;
+}
+
+export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase());
+
+export function hexDump(hex) {
+  const lines = hex.match(/.{1,32}/g) ?? [];
+  const ascii = (pair) => (pair >= "20" && pair <= "7e" ? String.fromCharCode(parseInt(pair, 16)) : ".");
+  return lines
+    .map((line, index) => {
+      const pairs = line.match(/../g);
+      return `${(index * 16).toString(16).padStart(6, "0")}  ${pairs.join(" ").padEnd(47)}  ${pairs.map(ascii).join("")}`;
+    })
+    .join("\n");
+}
+
+/**
+ * Return the [kind, text] tokens of an indented copy of a JSON object or array, or null for other text. The tokens come
+ * from the text itself, because parsing would round large numbers and drop repeated keys.
+ */
+export function jsonTokens(text) {
+  try {
+    if (typeof JSON.parse(text) !== "object") return null;
+  } catch {
+    return null;
+  }
+  const words = text.match(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g);
+  let depth = 0;
+  const newline = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return words.map((word, index) => {
+    if (word === "{" || word === "[") depth++;
+    if (word === "}" || word === "]") depth--;
+    if (word === "{" || word === "[" || word === ",") return ["", word + newline()];
+    if (word === "}" || word === "]") return ["", newline() + word];
+    if (word === ":") return ["", ": "];
+    return [words[index + 1] === ":" ? "json-key" : word[0] === '"' ? "json-string" : "json-literal", word];
+  });
+}

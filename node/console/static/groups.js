@@ -1,0 +1,204 @@
+// The pages of consumer groups and open transactions.
+
+import { get, poll, post } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import {
+  card,
+  checkbox,
+  dialog,
+  empty,
+  field,
+  heading,
+  link,
+  pager,
+  pill,
+  search,
+  stat,
+  table,
+  timeline,
+  toast,
+} from "./widgets.js";
+
+const PAGE_SIZE = 50;
+
+const truncation = (shown, total, advice) =>
+  total > shown && h("p.muted", `The first ${shown} of ${format.number(total)}. ${advice}`);
+
+export function groupsPage({ show, guard, signal }) {
+  let filter = "";
+  const refresh = poll(signal, 3000, () =>
+    guard(async () => {
+      const { groups, total } = await get("groups", { filter });
+      const row = (group) => [
+        group.group_id,
+        link("groups", group.group_id),
+        pill(group.state),
+        group.type || "classic",
+        group.topics.join(", ") || "–",
+        format.number(group.lag),
+      ];
+      const onchange = (text) => {
+        filter = text;
+        refresh();
+      };
+      const advice = filter
+        ? "Change the filter."
+        : ["Start one with ", h("code", "blumfeld consume orders --group billing")];
+      show(
+        heading("Groups"),
+        card(
+          "All groups",
+          search("Filter by name", onchange),
+          total ? table(["Name", "State", "Protocol", "Topics", "#Lag"], groups.map(row)) : empty("No groups", advice),
+          truncation(groups.length, total, "Use the filter."),
+        ),
+      );
+    }),
+  );
+}
+
+export function groupPage({ show, guard, signal }, name) {
+  let page = 0;
+  const refresh = poll(signal, 2000, () => guard(async () => render(await get("group", { name }))));
+
+  function render(group) {
+    const assignment = (member) =>
+      Object.entries(member.partitions)
+        .map(([topic, numbers]) => `${topic}/${numbers.join(",")}`)
+        .join("  ") || "–";
+    const memberRow = (member) => [
+      member.member,
+      member.instance ?? member.member,
+      member.client,
+      member.host,
+      assignment(member),
+    ];
+    const offsetRow = (each) => [
+      `${each.topic}/${each.partition}`,
+      [link("topics", each.topic), h("span.muted", `/${each.partition}`)],
+      format.number(each.current_offset),
+      format.number(each.log_end_offset),
+      format.number(each.lag),
+      each.member ?? "–",
+    ];
+    const events = group.why
+      .toReversed()
+      .map((each) => ({ time_ms: each.timestamp, source: `generation ${each.generation}`, title: each.text }));
+    const goTo = (number) => {
+      page = number;
+      render(group);
+    };
+    const offsets = [
+      table(
+        ["Partition", "#Committed", "#End", "#Lag", "Member"],
+        group.partitions.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(offsetRow),
+      ),
+      pager({ page, page_size: PAGE_SIZE, total: group.partitions.length }, goTo),
+    ];
+    show(
+      heading(
+        [h("a", { href: "#/groups" }, "Groups"), h("span.muted", " / "), name],
+        h("button.primary", { onclick: () => moveOffsets(group) }, "Move offsets"),
+      ),
+      h(
+        "div.split",
+        h(
+          "div.stack",
+          card(
+            "Summary",
+            pill(group.state),
+            h(
+              "dl.stats",
+              stat("Lag", format.number(group.total_lag)),
+              stat("Members", group.members.length),
+              stat("Protocol", group.type),
+              stat("Coordinator", `node ${group.coordinator}`),
+            ),
+          ),
+          card(
+            "Members",
+            null,
+            group.members.length
+              ? table(["Member", "Client", "Host", "Partitions"], group.members.map(memberRow))
+              : empty("No members", "The group's offsets can be moved now."),
+          ),
+          card(
+            "Offsets",
+            null,
+            group.partitions.length ? offsets : empty("No offsets", "The group has committed nothing yet."),
+          ),
+        ),
+        h(
+          "aside",
+          card(
+            "Why it rebalanced",
+            null,
+            events.length
+              ? timeline(events)
+              : empty(
+                  "No causes known",
+                  "Blumfeld's coordinators report those since their start. Apache Kafka reports none.",
+                ),
+          ),
+        ),
+      ),
+    );
+  }
+
+  function moveOffsets(group) {
+    const topics = [...new Set(group.partitions.map((each) => each.topic))];
+    const fields = [
+      field("Topic", h("input", { name: "topic", value: topics[0] ?? "", list: "group-topics", required: true })),
+      h(
+        "datalist",
+        { id: "group-topics" },
+        topics.map((value) => h("option", { value })),
+      ),
+      field(
+        "To: beginning, end, an offset, -100, 10m, or 2026-03-01T12:00Z",
+        h("input", { name: "to", value: "beginning", required: true }),
+      ),
+      checkbox("Only show the new offsets", { name: "dry_run", checked: true }),
+    ];
+    dialog(`Move the offsets of ${name}`, "Move", fields, async (values) => {
+      const { moves } = await post("group/seek", { ...values, name });
+      if (values.dry_run)
+        return table(
+          ["Partition", "#From", "#To"],
+          moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
+        );
+      toast(`Moved the offsets of ${format.count(moves.length, "partition")}`);
+      refresh();
+    });
+  }
+}
+
+export function transactionsPage({ show, guard, signal }) {
+  const row = (each) => [
+    each.transactional_id,
+    each.transactional_id,
+    pill(each.state),
+    each.start_time == null ? "–" : format.duration(Math.max(0, Date.now() - each.start_time)),
+    format.duration(each.timeout_ms),
+    `${each.producer_id}, epoch ${each.producer_epoch}`,
+    each.partitions.slice(0, 10).join("  ") + (each.partitions.length > 10 ? " …" : ""),
+  ];
+  poll(signal, 2000, () =>
+    guard(async () => {
+      const { transactions, total } = await get("transactions");
+      const content = transactions.length
+        ? table(["Transactional id", "State", "#Open for", "#Timeout", "Producer", "Partitions"], transactions.map(row))
+        : empty("No transaction is open", "An open transaction holds back read_committed consumers until it ends.");
+      show(
+        heading("Transactions"),
+        card(
+          "Open transactions",
+          null,
+          content,
+          total > 100 && truncation(transactions.length, total, "For all: blumfeld transaction list"),
+        ),
+      );
+    }),
+  );
+}

@@ -1,0 +1,129 @@
+// The frame of the console: navigation, the health verdict, the theme and the token.
+
+import { get, poll, setToken } from "./api.js";
+import { clusterPage } from "./cluster.js";
+import { h, update } from "./dom.js";
+import { groupPage, groupsPage, transactionsPage } from "./groups.js";
+import { topicPage, topicsPage } from "./topics.js";
+import { card, field, notice, pill, valuesOf } from "./widgets.js";
+
+const THEME_KEY = "blumfeld.theme";
+/** Section -> its title, its page, and the page of one of its items. */
+const SECTIONS = {
+  cluster: ["Cluster", clusterPage],
+  topics: ["Topics", topicsPage, topicPage],
+  groups: ["Groups", groupsPage, groupPage],
+  transactions: ["Transactions", transactionsPage],
+};
+
+const main = document.getElementById("page");
+let section = "cluster";
+let status = { verdict: "connecting", bootstrap_servers: "", problems: [] };
+let current = new AbortController();
+
+function showHeader() {
+  const tab = ([name, [title]]) => h("a", { href: `#/${name}`, "aria-current": name === section && "page" }, title);
+  update(
+    document.getElementById("header"),
+    h("a.brand", { href: "#/cluster" }, h("img", { src: "logo.svg", alt: "" }), "Blumfeld"),
+    h("nav", { "aria-label": "Sections" }, Object.entries(SECTIONS).map(tab)),
+    h("span.address", status.bootstrap_servers),
+    h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(status.verdict)),
+    h("button.theme", { onclick: toggleTheme, "aria-label": "Switch between light and dark" }, "◐"),
+  );
+}
+
+function showStatus(latest) {
+  status = { ...status, ...latest };
+  showHeader();
+}
+
+function applyTheme(theme) {
+  document.documentElement.dataset.theme =
+    theme ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
+}
+
+function toggleTheme() {
+  localStorage.setItem(THEME_KEY, document.documentElement.dataset.theme === "dark" ? "light" : "dark");
+  applyTheme(localStorage.getItem(THEME_KEY));
+}
+
+function askForToken() {
+  current.abort();
+  const onsubmit = (event) => {
+    event.preventDefault();
+    setToken(
+      valuesOf(event.target)
+        .token.trim()
+        .replace(/.*#token=/, ""),
+    );
+    navigate();
+  };
+  showStatus({ verdict: "locked" });
+  const advice = h(
+    "p",
+    "The console printed its token when it started. With Compose, see ",
+    h("code", "docker compose logs console"),
+  );
+  const form = h(
+    "form.fields",
+    { onsubmit },
+    field("Token", h("input", { name: "token", type: "password", required: true })),
+    h("button.primary", "Open"),
+  );
+  main.replaceChildren(card("This console needs a token", null, advice, form));
+}
+
+/** Return what a page needs: functions to show content and report errors, and a signal that ends the page. */
+function pageContext(signal) {
+  const failure = h("div.failure");
+  const content = h("div.stack");
+  main.replaceChildren(failure, content);
+  /** Run a step that loads data. If it fails, show the error and dim the content, which is now out of date. */
+  async function guard(step) {
+    let error;
+    await step().catch((caught) => (error = caught));
+    if (signal.aborted) return;
+    if (error?.status === 401) return askForToken();
+    if (error?.status === 0) showStatus({ verdict: "disconnected" });
+    if (error && error.status == null) reportError(error);
+    update(failure, error && notice("bad", error.message));
+    content.classList.toggle("stale", Boolean(error));
+  }
+  return { signal, guard, showStatus, show: (...children) => update(content, children) };
+}
+
+function navigate() {
+  if (location.hash.startsWith("#token=")) {
+    setToken(location.hash.slice("#token=".length));
+    history.replaceState(null, "", location.pathname);
+  }
+  current.abort();
+  current = new AbortController();
+  const [name, ...path] = location.hash.slice(2).split("/").map(decodePart);
+  section = Object.hasOwn(SECTIONS, name) ? name : "cluster";
+  const [title, listPage, itemPage] = SECTIONS[section];
+  document.title = `${path[0] || title} · Blumfeld`;
+  showHeader();
+  const context = pageContext(current.signal);
+  (path[0] && itemPage ? itemPage : listPage)(context, ...path);
+  if (section !== "cluster") {
+    const onError = (error) => (error.status === 401 ? askForToken() : showStatus({ verdict: "disconnected" }));
+    poll(current.signal, 2000, () => get("status").then(showStatus, onError));
+  }
+}
+
+function decodePart(part) {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    return part;
+  }
+}
+
+applyTheme(localStorage.getItem(THEME_KEY));
+addEventListener("hashchange", () => {
+  navigate();
+  main.focus({ preventScroll: true });
+});
+navigate();

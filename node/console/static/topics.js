@@ -1,0 +1,195 @@
+// The list of topics, and one topic with its partitions, configuration and history.
+
+import { get, poll, post } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { recordsTab } from "./records.js";
+import {
+  card,
+  checkbox,
+  dialog,
+  empty,
+  field,
+  heading,
+  link,
+  notice,
+  pager,
+  pairs,
+  partitionTable,
+  pill,
+  replicaLegend,
+  search,
+  table,
+  timeline,
+  toast,
+} from "./widgets.js";
+
+const PAGE_SIZE = 50;
+const TABS = { records: recordsTab, partitions: partitionsTab, configuration: configurationTab, history: historyTab };
+
+export function topicsPage({ show, guard, signal }) {
+  const query = { filter: "", internal: false, page: 0 };
+  let topics = [];
+  poll(signal, 2000, () =>
+    guard(async () => {
+      ({ topics } = await get("topics"));
+      render({});
+    }),
+  );
+
+  function render(changes) {
+    Object.assign(query, changes);
+    const matches = topics.filter(
+      (topic) => (query.internal || !topic.internal) && topic.name.toLowerCase().includes(query.filter.toLowerCase()),
+    );
+    const row = (topic) => [
+      topic.name,
+      link("topics", topic.name),
+      format.number(topic.partitions),
+      topic.replicas,
+      format.bytes(topic.size_bytes),
+      pill(topic.state),
+    ];
+    const rows = matches.slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE).map(row);
+    const tools = [
+      search("Filter by name", (filter) => render({ filter, page: 0 })),
+      checkbox("Internal", { onchange: (event) => render({ internal: event.target.checked, page: 0 }) }),
+    ];
+    show(
+      heading("Topics", h("button.primary", { onclick: createTopic }, "Create topic")),
+      card(
+        "All topics",
+        tools,
+        rows.length
+          ? table(["Name", "#Partitions", "#Replicas", "#Size of one copy", "State"], rows)
+          : empty("No topics", query.filter ? "Change the filter." : "Create one with the button above."),
+        pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
+      ),
+    );
+  }
+}
+
+async function createTopic() {
+  const { nodes } = await get("overview").catch(() => ({ nodes: [] }));
+  const number = (name, value) => h("input", { name, value, type: "number", min: 1, required: true });
+  const fields = [
+    field("Name", h("input", { name: "name", required: true, autocomplete: "off" })),
+    h(
+      "div.fields",
+      field("Partitions", number("partitions", 3)),
+      field("Replicas", number("replicas", Math.min(3, nodes.filter((node) => node.broker).length) || 1)),
+    ),
+    field(
+      "Configuration, one key=value per line",
+      h("textarea", { name: "configs", rows: 3, placeholder: "retention.ms=86400000" }),
+    ),
+  ];
+  dialog("Create a topic", "Create", fields, async (values) => {
+    await post("topic/create", { ...values, configs: pairs(values.configs) });
+    location.hash = `#/topics/${encodeURIComponent(values.name)}`;
+  });
+}
+
+export function topicPage(page, name, tab = "records") {
+  const tabLink = (each) =>
+    h("a", { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" }, each);
+  const frame = () => [
+    heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name]),
+    h("nav.tabs", { "aria-label": "Topic" }, Object.keys(TABS).map(tabLink)),
+  ];
+  const show = (...content) => page.show(frame(), content);
+  show();
+  (Object.hasOwn(TABS, tab) ? TABS[tab] : recordsTab)({ ...page, show }, name);
+}
+
+function partitionsTab({ show, guard, signal }, name) {
+  let page = 0;
+  const refresh = poll(signal, 1000, () =>
+    guard(async () => {
+      const view = await get("topic/partitions", { name, page });
+      const goTo = (number) => {
+        page = number;
+        refresh();
+      };
+      show(
+        card(
+          "Partitions",
+          replicaLegend(),
+          view?.total
+            ? [partitionTable(view.rows), pager(view, goTo)]
+            : empty("No partitions", "The topic does not exist, or this user may not describe it."),
+        ),
+      );
+    }),
+  );
+}
+
+function configurationTab({ show, guard, signal }, name) {
+  const refresh = poll(signal, 5000, () =>
+    guard(async () => {
+      const topic = await get("topic", { name });
+      const configs = topic.configs.toSorted((a, b) => b.overridden - a.overridden);
+      const row = (entry) => [
+        entry.name,
+        [h("code", entry.name), " ", entry.overridden && h("span.pill.accent", "set for this topic")],
+        h("code", entry.value ?? "–"),
+        h("button", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
+      ];
+      show(
+        card(
+          "Guarantee",
+          `${format.count(topic.partitions, "partition")}, ${format.count(topic.replicas, "replica")}`,
+          h("p", topic.guarantee),
+        ),
+        card(
+          "Configuration",
+          null,
+          configs.length
+            ? table(["Key", "Value", "#Change"], configs.map(row))
+            : empty("No configuration", "This user may not read it."),
+        ),
+      );
+    }),
+  );
+
+  function edit(entry) {
+    const fields = [
+      field("Value", h("input", { name: "value", value: entry.value ?? "" })),
+      entry.overridden && checkbox("Reset to the cluster's default", { name: "reset" }),
+    ];
+    dialog(entry.name, "Save", fields, async ({ value, reset }) => {
+      await post("topic/configure", { name, configs: { [entry.name]: reset ? null : value } });
+      toast(`Saved ${entry.name}`);
+      refresh();
+    });
+  }
+}
+
+function historyTab({ show, guard, signal }, name) {
+  const event = (decision) => {
+    const reason = [decision.rule, ...decision.rejected.map(([node, why]) => `not ${node}: ${why}`)]
+      .filter(Boolean)
+      .join("; ");
+    return {
+      time_ms: decision.timestamp_ms,
+      source: "decision",
+      title: decision.text,
+      changes: [{ text: decision.cause, reason }],
+    };
+  };
+  poll(signal, 3000, () =>
+    guard(async () => {
+      const { decisions, error } = await get("topic/history", { name });
+      const content = decisions.length
+        ? timeline(decisions.map(event))
+        : empty("No decisions", "The controller's history has nothing recent about this topic.");
+      show(
+        card(
+          "Decisions of the controller",
+          h("code.muted", `blumfeld explain ${name}`),
+          error ? notice("warn", error) : content,
+        ),
+      );
+    }),
+  );
+}

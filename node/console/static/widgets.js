@@ -1,0 +1,226 @@
+// The parts that several pages share.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+
+const TONES = {
+  good: ["healthy", "healthy as far as checked", "ok", "in service", "Stable", "running"],
+  warn: [
+    "under-replicated",
+    "not responding",
+    "catching up",
+    "paused",
+    "cut off",
+    "PreparingRebalance",
+    "CompletingRebalance",
+    "Reconciling",
+    "unhealthy",
+  ],
+  bad: ["unreachable", "offline", "under min ISR", "down", "stopped", "disconnected"],
+};
+
+export const toneOf = (state) => Object.keys(TONES).find((tone) => TONES[tone].includes(state)) ?? "plain";
+
+export const pill = (state, text = state) => h("span.pill", { class: toneOf(state) }, text);
+
+export const link = (page, name, text = name) => h("a", { href: `#/${page}/${encodeURIComponent(name)}` }, text);
+
+export function card(title, tools, ...content) {
+  return h(
+    "section.card",
+    { "data-key": title, "aria-label": title },
+    h("div.card-head", h("h2", title), h("div.tools", tools)),
+    content,
+  );
+}
+
+export const heading = (title, ...tools) => h("div.heading", h("h1", title), h("div.tools", tools));
+
+export const empty = (title, ...advice) => h("div.empty", h("strong", title), h("p", advice));
+
+/** Show a message. The part after an arrow is its cure. */
+export function notice(tone, ...messages) {
+  const lines = messages.map((message) => message.split(" -> "));
+  return h(
+    "div.notice",
+    { class: tone, role: "alert", "data-key": `notice-${tone}` },
+    lines.map(([problem, ...cure]) =>
+      h("p", format.sentence(problem), cure.length > 0 && h("span.cure", format.sentence(cure.join(" -> ")))),
+    ),
+  );
+}
+
+export const stat = (label, value, tone) =>
+  h("div.stat", { class: tone, "data-key": label }, h("dt", label), h("dd", value));
+
+/** `columns` are titles; one that begins with "#" is right-aligned. Each row is [key, ...cells]. */
+export function table(columns, rows) {
+  const align = (index) => (columns[index].startsWith("#") ? "numeric" : "");
+  return h(
+    "div.scroll",
+    { tabindex: 0 },
+    h(
+      "table",
+      h(
+        "thead",
+        h(
+          "tr",
+          columns.map((title, index) => h("th", { class: align(index), scope: "col" }, title.replace("#", ""))),
+        ),
+      ),
+      h(
+        "tbody",
+        rows.map(([key, ...cells]) =>
+          h(
+            "tr",
+            { "data-key": `row ${key}` },
+            cells.map((cell, index) => h("td", { class: align(index) }, cell)),
+          ),
+        ),
+      ),
+    ),
+  );
+}
+
+export function pager({ page, page_size: size, total }, goTo) {
+  const button = (text, target, disabled) => h("button", { disabled, onclick: () => goTo(target) }, text);
+  const range = `${format.number(page * size + 1)}–${format.number(Math.min(total, (page + 1) * size))} of ${format.number(total)}`;
+  return (
+    total > size &&
+    h(
+      "div.pager",
+      range,
+      button("Previous", page - 1, page === 0),
+      button("Next", page + 1, (page + 1) * size >= total),
+    )
+  );
+}
+
+export const field = (label, input) => h("label.field", h("span", label), input);
+
+export const checkbox = (label, attributes) => h("label.check", h("input", { type: "checkbox", ...attributes }), label);
+
+export const search = (label, onchange) =>
+  h("input", {
+    type: "search",
+    placeholder: label,
+    "aria-label": label,
+    oninput: (event) => onchange(event.target.value),
+  });
+
+/** Return a form's fields as an object, with true for a ticked checkbox. */
+export function valuesOf(form) {
+  const entries = [...new FormData(form)].map(([name, value]) => [
+    name,
+    form.elements[name].type === "checkbox" || value,
+  ]);
+  return Object.fromEntries(entries);
+}
+
+/** Parse lines of `key=value`. */
+export function pairs(text) {
+  const lines = text.split("\n").filter((line) => line.trim());
+  const invalid = lines.find((line) => !line.includes("="));
+  if (invalid) throw new Error(`"${invalid}" is not key=value`);
+  return Object.fromEntries(
+    lines.map((line) => [line.slice(0, line.indexOf("=")).trim(), line.slice(line.indexOf("=") + 1)]),
+  );
+}
+
+/** Open a modal form. It closes when `submit` succeeds without returning content, and shows its error or content. */
+export function dialog(title, action, fields, submit) {
+  const outcome = h("div");
+  const button = h("button.primary", action);
+  const onsubmit = async (event) => {
+    event.preventDefault();
+    button.disabled = true;
+    try {
+      const content = await submit(valuesOf(event.target));
+      if (content) outcome.replaceChildren(content);
+      else element.close();
+    } catch (error) {
+      outcome.replaceChildren(notice("bad", error.message));
+    }
+    button.disabled = false;
+  };
+  const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
+  const form = h("form", { onsubmit }, h("h2", title), fields, outcome, h("div.tools", cancel, button));
+  const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
+  document.body.append(element);
+  element.showModal();
+}
+
+let toastTimer;
+
+export function toast(text) {
+  const element = document.getElementById("toast");
+  element.textContent = format.sentence(text);
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => element.replaceChildren(), 6000);
+}
+
+export function partitionTable(rows) {
+  const replica = (row, { id, in_sync: inSync, lag }) => {
+    const role = id === row.leader ? "leader" : inSync ? "in sync" : "out of sync";
+    const title = `Node ${id}: ${role}${lag ? `, ${format.count(lag, "offset")} behind` : ""}`;
+    return h(
+      "span.replica",
+      { class: role.replaceAll(" ", "-"), title, role: "img", "aria-label": title },
+      id,
+      lag > 0 && h("small", `−${format.number(lag)}`),
+    );
+  };
+  return table(
+    ["Partition", "Replicas", "#Leader", "#Epoch", "#High watermark", "#Size", "State"],
+    rows.map((row) => [
+      `${row.topic}/${row.partition}`,
+      [link("topics", row.topic), h("span.muted", `/${row.partition}`)],
+      h(
+        "span.replicas",
+        row.replicas.map((each) => replica(row, each)),
+      ),
+      row.leader < 0 ? "none" : row.leader,
+      row.epoch,
+      format.number(row.high_watermark),
+      format.bytes(row.size_bytes),
+      pill(row.state),
+    ]),
+  );
+}
+
+export const replicaLegend = () =>
+  h(
+    "p.legend",
+    ["leader", "in sync", "out of sync"].map((role) =>
+      h("span", h("i.replica", { class: role.replaceAll(" ", "-") }), role),
+    ),
+    h("span", "−n: offsets behind"),
+  );
+
+/** Render events of the form { time_ms, source, title, changes: [{ text, reason }], omitted }. */
+export function timeline(events) {
+  const SHOWN = 4;
+  const change = ({ text, reason }) => h("li", text, reason && h("span.reason", reason));
+  const item = ({ time_ms: timeMs, source, title, changes = [], omitted = 0 }, index) => {
+    const hidden = changes.slice(SHOWN);
+    const repeats = events.slice(index + 1).filter((other) => other.time_ms === timeMs).length;
+    return h(
+      "li.event",
+      { class: source, "data-key": `${timeMs} ${repeats}` },
+      h(
+        "time",
+        format.time(timeMs),
+        h("span.source", { decision: "controller", observation: "observed" }[source] ?? source),
+      ),
+      h("strong", format.sentence(title)),
+      h("ul", changes.slice(0, SHOWN).map(change)),
+      hidden.length > 0 &&
+        h(
+          "details",
+          h("summary", `${format.number(hidden.length + omitted)} more`),
+          h("ul", hidden.map(change), omitted > 0 && h("li", "See blumfeld explain for the rest.")),
+        ),
+    );
+  };
+  return h("ol.timeline", { tabindex: 0, "aria-label": "Events, newest first" }, events.map(item));
+}

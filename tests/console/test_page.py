@@ -1,0 +1,165 @@
+"""The console's page in Chromium, on a real cluster. CONSOLE_PICTURE names a file for the picture of a failover."""
+
+import os
+import re
+import shutil
+
+import pytest
+
+from tests.e2e.consoles import cluster_with_console, standalone_console
+from tests.e2e.harness import blumfeld
+
+playwright = pytest.importorskip("playwright.sync_api", reason="run: make console")
+expect = playwright.expect
+expect.set_options(timeout=30_000)
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    with cluster_with_console(tmp_path_factory.mktemp("lab")) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def browser():
+    chromium = shutil.which(os.environ.get("CHROMIUM", "chromium"))
+    assert chromium, "install Chromium, or set CHROMIUM to its path"
+    with playwright.sync_playwright() as driver:
+        yield driver.chromium.launch(executable_path=chromium, args=["--disable-gpu", "--disable-quic"])
+
+
+@pytest.fixture
+def page(browser):
+    """A page that fails the test if it has a script error, or loads anything from elsewhere."""
+    problems = []
+    page = browser.new_page(viewport={"width": 1360, "height": 940}, device_scale_factor=1.5)
+    page.on("pageerror", lambda error: problems.append(error))
+    page.on("console", lambda message: "Content Security Policy" in message.text and problems.append(message.text))
+    page.on("request", lambda request: request.url.startswith("http://127.0.0.1:") or problems.append(request.url))
+    yield page
+    page.close()
+    assert not problems
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def stat(page, label):
+    return page.locator(".stat", has_text=label).locator("dd")
+
+
+def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(lab, page):
+    cluster, console = lab
+    page.goto(console.url)
+    expect(page.get_by_text("No topics yet")).to_be_visible()
+    button(page, "Start test load").click()
+    expect(stat(page, "Acknowledged")).to_have_text(re.compile(r"^1,\d{3}$|^[2-9],\d{3}$"))
+    leader = cluster.leader("test-load")
+    row = page.get_by_role("row", name="test-load/0")
+    expect(row.get_by_role("img", name=f"Node {leader}: leader")).to_be_visible()
+
+    button(page, f"Kill node {leader}").click()
+    expect(row.get_by_role("img", name=re.compile(f"Node {leader}: out of sync, .* behind"))).to_be_visible()
+    expect(row.get_by_role("img", name=re.compile(f"Node [^{leader}]: leader"))).to_be_visible()
+    timeline = page.get_by_role("region", name="Timeline")
+    expect(timeline).to_contain_text(f"You killed node {leader}")
+    expect(timeline.locator(".event.decision", has_text=f"test-load/0: leader {leader} →")).to_contain_text("fenced")
+    expect(page.locator("#throughput .scatterlayer path.js-line").first).to_be_attached()
+    expect(timeline).to_contain_text("Writes resumed after")
+    if picture := os.environ.get("CONSOLE_PICTURE"):
+        page.wait_for_timeout(6000)
+        page.screenshot(path=picture)
+
+    button(page, f"Start node {leader}").click()
+    expect(page.locator("header")).to_contain_text(re.compile(r"(?<!un)healthy"))
+    button(page, "Stop and check").click()
+    expect(page.get_by_text("Everything was read again: 0 lost, 0 duplicated, 0 out of order.")).to_be_visible()
+    expect(stat(page, "Lost")).to_have_text("0")
+    expect(stat(page, "Longest stall")).to_have_text(re.compile(r"^[1-9][\d,]* m?s$"))
+
+
+def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(lab, page):
+    page.goto(f"{lab[1].url}#/topics")
+    button(page, "Create topic").focus()
+    page.keyboard.press("Enter")
+    expect(page.get_by_label("Name", exact=True)).to_be_focused()
+    page.keyboard.type("not valid\n")
+    expect(page.get_by_role("alert")).to_contain_text("INVALID_TOPIC")
+    page.get_by_label("Name", exact=True).fill("notes")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("No records")).to_be_visible()
+
+    button(page, "Send record").press("Enter")
+    value = f'{{"id":12345678901234567890,"note":"{MARKUP}"}}'
+    for text in (MARKUP, "", value, "", "", f"{MARKUP}={MARKUP}", ""):
+        page.keyboard.type(text)
+        page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    page.locator(".record summary").press("Enter")
+    expect(page.locator(".record pre").nth(1)).to_have_text(
+        f'{{\n  "id": 12345678901234567890,\n  "note": "{MARKUP}"\n}}'
+    )
+    expect(page.locator(".record h3").last).to_contain_text("Header <img src")
+    expect(page.locator("main img")).to_have_count(0)
+
+    page.get_by_label("Follow").check()
+    lab[1].post("records/send", topic="notes", value="00ff41", hex=True)
+    page.locator(".record", has_text="0x00ff41").click()
+    expect(page.locator("pre.hex")).to_contain_text("00 ff 41")
+
+    page.get_by_role("link", name="configuration").click()
+    button(page, "Edit retention.ms").click()
+    page.get_by_label("Value").fill("123456789")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("row", name="set for this topic 123456789")).to_be_visible()
+    page.get_by_role("link", name="history").click()
+    expect(page.locator(".timeline")).to_contain_text("123456789")
+
+
+def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab, page):
+    cluster, console = lab
+    name = f"a/b %zz #{MARKUP}"
+    cluster.create_topic("bills")
+    console.post("records/send", topic="bills", value="a")
+    console.post("group/seek", name=name, topic="bills", to="end")
+    page.goto(f"{console.url}#/groups")
+    page.get_by_role("link", name=name).click()
+    expect(stat(page, "Lag")).to_have_text("0")
+    button(page, "Move offsets").click()
+    button(page, "Move").click()
+    expect(page.get_by_role("dialog").get_by_role("row", name="0 1 0")).to_be_visible()
+    page.get_by_label("Only show the new offsets").uncheck()
+    button(page, "Move").click()
+    expect(stat(page, "Lag")).to_have_text("1")
+    page.get_by_role("link", name="Transactions").click()
+    expect(page.get_by_text("No transaction is open")).to_be_visible()
+
+
+def test_a_thousand_partitions_fit_a_phone_in_the_dark(lab, page):
+    cluster, console = lab
+    blumfeld("topic", "create", "wide", "-p", "1000", "-r", "1", "-b", cluster.bootstrap, "--timeout=60s")
+    page.set_viewport_size({"width": 375, "height": 720})
+    page.emulate_media(color_scheme="dark")
+    page.goto(console.url)
+    page.get_by_label("Filter by topic").fill("wide")
+    expect(page.get_by_text("1–50 of 1,000")).to_be_visible()
+    button(page, "Next").click()
+    expect(page.get_by_role("row", name="wide/99")).to_be_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") == 375
+    expect(page.locator("html")).to_have_attribute("data-theme", "dark")
+    button(page, "Switch between light and dark").click()
+    expect(page.locator("html")).to_have_attribute("data-theme", "light")
+
+
+def test_the_page_asks_for_the_token_and_reports_a_stopped_server(lab, page, monkeypatch):
+    monkeypatch.setenv("BLUMFELD_CONSOLE_TOKEN", "a-token-of-the-test")
+    with standalone_console("-b", lab[0].bootstrap) as console:
+        page.goto(console.url.partition("#")[0])
+        page.get_by_label("Token", exact=True).fill(console.token)
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("article", name="Node 3")).to_be_visible()
+        expect(button(page, "Kill node 3")).to_have_count(0)
+    expect(page.get_by_role("alert")).to_contain_text("does not respond")

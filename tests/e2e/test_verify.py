@@ -1,0 +1,53 @@
+"""`blumfeld verify` finds real losses and no others, and `blumfeld chaos` undoes its faults."""
+
+import json
+import signal
+import subprocess
+from contextlib import contextmanager
+
+from client.verify.history import analyse, load, lost_values
+from node.local import faults
+from tests.e2e.harness import BLUMFELD, blumfeld
+
+
+@contextmanager
+def verifying(cluster, *options):
+    """Run `verify` while the block runs. Yield a function that waits for a line, and the result once it has ended."""
+    command = [*BLUMFELD, "verify", "-b", cluster.bootstrap, "--duration=10m", "--rate=200", "--format=json", *options]
+    result = {}
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+
+        def wait_for_line(text):
+            assert any(text in line for line in process.stderr), f"verify ended without {text!r}"
+
+        try:
+            wait_for_line("sent ")
+            yield wait_for_line, result
+        finally:
+            process.send_signal(signal.SIGINT)
+        output, errors = process.communicate(timeout=90)
+    assert output, errors
+    result.update(json.loads(output), code=process.returncode)
+
+
+def test_verify_finds_the_records_that_an_isolated_leader_acknowledged_with_acks_1(cluster, tmp_path):
+    cluster.create_topic("risky")
+    leader = cluster.node(cluster.leader("risky"))
+    with verifying(cluster, "-t", "risky", "--acks=1", f"--history={tmp_path / 'history'}") as (wait_for_line, result):
+        faults.cut_off(leader)
+        wait_for_line("sent ")
+        faults.rejoin(leader)
+        cluster.wait_full_isr("risky")
+    assert (result["code"], result["lost"] > 0) == (11, True), result
+    saved = load((tmp_path / "history").read_text().splitlines())
+    assert len(lost_values(analyse(saved, dense=False))) == result["lost"]
+
+
+def test_transactions_lose_nothing_under_chaos(cluster):
+    with verifying(cluster, "--transactions") as (_, result):
+        chaos = blumfeld("chaos", "--dir", str(cluster.local.directory), "--duration=7s", "--interval=2s", "--seed=1")
+    assert "node" in chaos.stdout.splitlines()[1]
+    assert {faults.state_of(node) for node in cluster.local.nodes} == {faults.ProcessState.RUNNING}
+    assert (result["code"], result["lost"], result["duplicated"], result["violations"]) == (0, 0, 0, {}), result
+    assert result["acknowledged"] > 0
+    assert result["aborted"] > 0
