@@ -37,10 +37,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["sim JOBS=4", "package", "test-compiled", "interop PICK='not long'", "compose"]
+        target: ["sim JOBS=4", "package", "console", "test-compiled", "interop PICK='not long'", "compose"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
       - run: make ${{ matrix.target }}
+        env:
+          CHROMIUM: google-chrome

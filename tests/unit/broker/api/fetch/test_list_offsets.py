@@ -61,6 +61,18 @@ def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
     assert (answer.error_code, answer.offset, answer.timestamp, answer.leader_epoch) == (0, 6, -1, 5)
 
 
+def test_the_debugging_replica_id_gets_the_log_end_also_from_a_follower(tmp_path):
+    broker = broker_with(tmp_path)
+    partition = broker.replicas.partition("t", 0)
+    partition.append(batch("not committed"), 1, WALL_MS)
+    request = asked(LATEST)
+    request.replica_id = -2
+    assert found(broker, request).offset == 7
+    partition.on_image(partition_image(epoch=8, leader=2), 0)
+    assert found(broker, request).offset == 7
+    assert found(broker, asked(LATEST)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
 def test_read_committed_sees_offsets_up_to_the_last_stable_offset(tmp_path: Path) -> None:
     """KIP-98."""
     broker = broker_with(tmp_path)
