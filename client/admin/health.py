@@ -109,6 +109,13 @@ class Health:
     def replica_count(self, node_id: int) -> int:
         return sum(node_id in partition.replicas for partition in self.partitions)
 
+    def size_bytes(self, node_id: int) -> int | None:
+        """Return the size of all logs on the broker, or None if unknown."""
+        dirs = self.log_dirs.get(node_id)
+        if dirs is None or isinstance(dirs, KafkaError):
+            return None
+        return sum(replica.size_bytes for each in dirs for replica in each.replicas.values())
+
     def free_bytes(self, node_id: int) -> int | None:
         """Return the free space on the broker's fullest disk, or None if unknown."""
         dirs = self.log_dirs.get(node_id, [])

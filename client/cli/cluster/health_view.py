@@ -3,7 +3,7 @@
 from typing import Any
 
 from client.admin.health import Health
-from client.cli.output import count, table
+from client.cli.output import count, format_size, table
 from cluster.printable import one_line
 from cluster.renamed import add_former_names
 
@@ -19,7 +19,7 @@ def health_text(health: Health) -> str:
         one_line(f"{health.verdict()}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
         *(f"  {one_line(problem)}" for problem in problems),
         *(f"  not checked: {subject}" for subject in unchecked),
-        table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "FREE"), _broker_rows(health)),
+        table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "SIZE", "FREE"), _broker_rows(health)),
     ]
     controllers = [(str(voter.node_id), str(voter.endpoint or "-"), state) for voter, state in health.controllers()]
     if controllers:
@@ -46,6 +46,7 @@ def health_json(health: Health) -> dict[str, Any]:
                 "rack": broker.rack,
                 "leads": health.leader_count(broker.node_id),
                 "holds": health.replica_count(broker.node_id),
+                "size_bytes": health.size_bytes(broker.node_id),
                 "free_bytes": health.free_bytes(broker.node_id),
             }
             for broker in health.cluster.brokers
@@ -69,16 +70,11 @@ def _broker_rows(health: Health) -> list[tuple[str, ...]]:
                 (broker and broker.rack) or "-",
                 str(health.leader_count(node_id)),
                 str(health.replica_count(node_id)),
-                "down" if node_id in missing else _size(health.free_bytes(node_id)),
+                format_size(health.size_bytes(node_id)),
+                "down" if node_id in missing else format_size(health.free_bytes(node_id)),
             )
         )
     return rows
-
-
-def _size(size_bytes: int | None) -> str:
-    if size_bytes is None:
-        return "?"
-    return f"{size_bytes / 2**30:,.1f} GiB" if size_bytes >= 2**30 else f"{size_bytes / 2**20:,.0f} MiB"
 
 
 add_former_names(__name__)

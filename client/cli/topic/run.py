@@ -15,7 +15,7 @@ from client.admin.admin import (
     NewTopic,
     ResourceType,
 )
-from client.admin.cluster import ElectionType
+from client.admin.cluster import ElectionType, LogDir
 from client.admin.health import is_full, is_outage
 from client.admin.quorum import QuorumDescription
 from client.cli.cluster.run import try_describe_quorum
@@ -137,6 +137,10 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
         if style != "kafka":
             # Without a controller a dead leader is never replaced, so use a short timeout.
             views = await _with_offsets(admin, views, _OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
+            log_dirs = await admin.describe_log_dirs(
+                [broker.node_id for broker in cluster.brokers], timeout_ms=_OPTIONAL_TIMEOUT_MS
+            )
+            views = [_with_sizes(view, log_dirs) for view in views]
     if is_outage(quorum):
         echo("no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
     if style == "json":
@@ -344,6 +348,22 @@ async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: in
 
     starts, ends = await asyncio.gather(offsets(EARLIEST), offsets(LATEST))
     return [replace(view, starts=starts[view.topic.name], ends=ends[view.topic.name]) for view in views]
+
+
+def _with_sizes(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> TopicView:
+    """Add the sizes of the leaders' logs and the least free space, as far as the brokers reported them."""
+    sizes: dict[int, int] = {}
+    free: set[tuple[int, int]] = set()
+    for partition in view.topic.partitions.values():
+        for node_id in partition.replicas:
+            dirs = log_dirs.get(node_id, [])
+            for log_dir in [] if isinstance(dirs, KafkaError) else dirs:
+                replica = log_dir.replicas.get(TopicPartition(view.topic.name, partition.partition))
+                if replica is not None and log_dir.usable_bytes >= 0:
+                    free.add((log_dir.usable_bytes, node_id))
+                if replica is not None and node_id == partition.leader_id and not replica.is_future:
+                    sizes[partition.partition] = replica.size_bytes
+    return replace(view, sizes=sizes, least_free=min(free, default=None))
 
 
 def _with_spelling_hints(error: KafkaError, keys: Collection[str]) -> Exception:

@@ -4,11 +4,11 @@ The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for s
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from client.admin.admin import ConfigEntry, ConfigSource
-from client.cli.output import as_json, join_ids, table
+from client.cli.output import as_json, format_size, join_ids, table
 from client.cli.topic.guarantee import Controllers, Durability
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.ids import format_uuid
@@ -28,6 +28,10 @@ class TopicView:
     brokers: Mapping[int, Broker]
     starts: Mapping[int, int]
     ends: Mapping[int, int]
+    #: The bytes in each partition's log on its leader. Omits partitions whose leader did not report it.
+    sizes: Mapping[int, int] = field(default_factory=dict)
+    #: The free space on the fullest disk that holds a replica, with the id of its broker; None if unknown.
+    least_free: tuple[int, int] | None = None
     controllers: Controllers | None = None
     #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.
     is_config_complete: bool = True
@@ -52,6 +56,11 @@ class TopicView:
     def guarantee(self) -> str:
         caveat = " Settings that this user may not read are assumed to have Kafka's defaults."
         return self.durability.describe() + ("" if self.is_config_complete else caveat)
+
+    @property
+    def size_bytes(self) -> int | None:
+        """The size of one copy of the topic, or None if that of a partition is unknown."""
+        return sum(self.sizes.values()) if len(self.sizes) == len(self.topic.partitions) else None
 
     @property
     def own_configs(self) -> dict[str, str]:
@@ -80,6 +89,12 @@ def format_description(view: TopicView, *, wide: bool) -> str:
     others = {name: value for name, value in view.own_configs.items() if name not in DURABILITY_KEYS}
     if others:
         lines.append("config  " + " ".join(f"{name}={value}" for name, value in others.items()))
+    if view.least_free is not None:
+        free_bytes, node_id = view.least_free
+        lines.append(
+            f"disk  {format_size(view.size_bytes)} per copy; the fullest disk with a replica, on {_node(node_id)}, "
+            f"has {format_size(free_bytes)} free"
+        )
     lines.append(_partitions(view, wide=wide))
     return "\n".join(lines)
 
@@ -111,6 +126,8 @@ def topic_json(view: TopicView) -> dict[str, Any]:
         "flush": view.durability.flush,
         "guarantee": view.guarantee,
         "configs": view.own_configs,
+        "size_bytes": view.size_bytes,
+        "free_bytes": None if view.least_free is None else view.least_free[0],
         "partitions": [
             {
                 "partition": partition.partition,
@@ -121,6 +138,7 @@ def topic_json(view: TopicView) -> dict[str, Any]:
                 "offline": list(partition.offline_replicas),
                 "start_offset": view.starts.get(partition.partition),
                 "end_offset": view.ends.get(partition.partition),
+                "size_bytes": view.sizes.get(partition.partition),
                 "state": format_state(partition, view.durability.min_insync_replicas),
             }
             for partition in view.topic.partitions.values()
@@ -213,7 +231,7 @@ def _replicas(view: TopicView, *, wide: bool) -> str:
 
 
 def _partitions(view: TopicView, *, wide: bool) -> str:
-    columns = ["P", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"]
+    columns = ["P", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "SIZE"]
     if wide:
         columns += ["RECORDS", "OFFLINE", "ADDRESS"]
     columns.append("STATE")
@@ -228,6 +246,7 @@ def _partitions(view: TopicView, *, wide: bool) -> str:
             join_ids(partition.isr),
             _offset(start),
             _offset(end),
+            format_size(view.sizes.get(partition.partition)),
         ]
         if wide:
             row += [

@@ -113,9 +113,9 @@ def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run
     assert lines[1].endswith("Records are on disk before they count: power loss loses none.")
     assert lines[2:] == [
         "config  retention.ms=60000",
-        "P  LEADER  EPOCH  REPLICAS  ISR    START  END  STATE",
-        "0  n1      0      1,2,3     1,2,3  0      5    ok",
-        "1  -       4      2,3,1     2,3,1  ?      ?    no leader: it can be neither read nor written; see "
+        "P  LEADER  EPOCH  REPLICAS  ISR    START  END  SIZE  STATE",
+        "0  n1      0      1,2,3     1,2,3  0      5    ?     ok",
+        "1  -       4      2,3,1     2,3,1  ?      ?    ?     no leader: it can be neither read nor written; see "
         "blumfeld topic elect --help",
     ]
 
