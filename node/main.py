@@ -16,6 +16,8 @@ COMMANDS = {
     "console": "Serve a live web page for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",
     "verify": "Check any cluster for lost, duplicated, reordered records.",
+    "explain": "Show what changed in a cluster, when and why.",
+    "doctor": "Find out why a client cannot use a cluster.",
     "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
     "config": "Check a server.properties; look up its keys.",
@@ -40,6 +42,7 @@ _MODULES = {
         name: f"client.cli.{name}.command"
         for name in ("cluster", "topic", "group", "transaction", "user", "acl", "quota", "feature", "verify", "watch")
     },
+    **{name: f"client.cli.{name}.command" for name in ("explain", "doctor")},
     **{name: f"client.cli.records.{name}" for name in ("produce", "consume", "cat")},
     "salvage": "node.salvage.commands",
     "chaos": "node.cli.chaos",

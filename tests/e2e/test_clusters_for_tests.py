@@ -48,7 +48,7 @@ def test_with_its_own_node(blumfeld_cluster):
 def test_the_next_test_finds_a_whole_cluster_and_a_failure_tells_why_the_leader_changed(tmp_path):
     told = pytest_on(tmp_path, BROKEN)
     assert "1 failed, 3 passed" in told, told
-    assert re.search(r"test_that_kills_and_fails-\w+/0 leader \d, in sync .*: broker \d was fenced: ", told), told
+    assert re.search(r"test_that_kills_and_fails-\w+/0: leader \d → \d .*, because broker \d was fenced: ", told), told
 
 
 def test_a_cluster_that_runs_already_is_not_broken(tmp_path):

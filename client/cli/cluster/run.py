@@ -38,7 +38,7 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
     async with Admin(target.config()) as admin:
         while True:
             try:
-                health = await _check(admin, timeout_ms)
+                health = await check_health(admin, timeout_ms)
             except KafkaError:
                 if not wait or not deadline.remaining_ms():
                     raise
@@ -53,7 +53,7 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
         raise CommandFailed(f"the cluster is not healthy: {problems[0]}", EXIT_UNHEALTHY)
 
 
-async def _check(admin: Admin, timeout_ms: int) -> Health:
+async def check_health(admin: Admin, timeout_ms: int) -> Health:
     """Collect the cluster's health. Raises KafkaError if no broker is reachable."""
     await admin.open(timeout_ms)
     # Make the calls that may wait for a failover first, so that the later calls see the state after it.

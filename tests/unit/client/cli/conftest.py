@@ -10,6 +10,8 @@ from click.testing import CliRunner, Result
 
 from client.cli.acl.command import acl
 from client.cli.cluster.command import cluster
+from client.cli.doctor.command import doctor
+from client.cli.explain.command import explain
 from client.cli.feature.command import feature
 from client.cli.group.command import group
 from client.cli.options import SERVERS_VARIABLE
@@ -34,6 +36,8 @@ COMMANDS: dict[str, click.Command] = {
     "user": user,
     "acl": acl,
     "quota": quota,
+    "explain": explain,
+    "doctor": doctor,
 }
 
 Run = Callable[..., Result]

@@ -1,0 +1,72 @@
+"""Tests of `doctor`. tests/e2e/test_monitoring.py runs it on real clusters, also with TLS and logins."""
+
+import socket
+
+import pytest
+
+from client.admin.health import Health
+from client.cli.doctor.addresses import broker_findings
+from client.cli.doctor.findings import Severity
+from client.cli.doctor.probe import Failure, Probe, Step
+from client.cli.doctor.resilience import health_findings
+from client.network.metadata import Broker, ClusterDescription, PartitionMetadata, TopicMetadata
+from cluster.ids import ZERO_UUID, Endpoint
+
+
+def described(*hosts, cluster_id="ours"):
+    brokers = tuple(Broker(number, Endpoint(host, 9092)) for number, host in enumerate(hosts, 1))
+    return ClusterDescription(cluster_id=cluster_id, controller_id=1, brokers=brokers)
+
+
+def test_a_reachable_cluster_passes(run):
+    result = run("doctor")
+    assert result.exit_code == 0, result.output
+    assert result.stdout.count(": reachable at 127.0.0.1") == 3
+
+
+def test_each_bad_bootstrap_address_is_reported_with_its_own_cause(run, fake):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        bad = f"127.0.0.1:{closed.getsockname()[1]},a..b:1"
+        unreachable, partly = run("doctor", "-b", bad), run("doctor", "-b", f"{bad},{fake.bootstrap_servers}")
+    assert (unreachable.exit_code, partly.exit_code) == (1, 10)
+    assert "nothing listens on this port" in unreachable.stdout
+    assert "the name a..b does not resolve" in unreachable.stdout
+
+
+@pytest.mark.parametrize(
+    ("hosts", "address", "result", "text"),
+    [
+        (["localhost"], "127.0.0.1", Failure(Step.CONNECT, "refused"), "means the client's own machine"),
+        (["kafka"], "192.0.2.2", Failure(Step.CONNECT, "refused"), "refused"),
+        (["kafka"], "192.0.2.2", described(cluster_id="theirs"), "leads to another cluster"),
+        (["kafka", "kafka"], "192.0.2.2", described(), "brokers 1,2 advertise the same address"),
+    ],
+)
+def test_a_wrong_advertised_address_is_a_problem_whose_cure_names_the_setting(hosts, address, result, text):
+    cluster = described(*hosts)
+    bootstrap = Probe(Endpoint("bootstrap", 9092), ("192.0.2.1",), cluster)
+    probes = [Probe(broker.endpoint, (address,), result) for broker in cluster.brokers]
+    finding, *_ = broker_findings(bootstrap, cluster, probes)
+    assert finding.severity is Severity.PROBLEM
+    assert text in finding.text
+    assert "advertised.listeners of broker 1" in finding.cure
+
+
+@pytest.mark.parametrize(
+    ("replicas", "isr", "min_insync", "effect", "cure"),
+    [
+        ((1, 2, 3), (1, 2, 3), 2, None, None),
+        ((1, 2, 3), (1, 2), 2, "writes with acks=all", "start broker 3"),
+        ((1, 2, 3), (1, 2, 3), 3, "writes with acks=all", "min.insync.replicas=2"),
+        ((1,), (1,), 2, "reads and writes", "add replicas"),
+    ],
+)
+def test_a_topic_that_one_more_failure_stops_is_a_warning(replicas, isr, min_insync, effect, cure):
+    topic = TopicMetadata("orders", ZERO_UUID, False, {0: PartitionMetadata(0, 1, 0, replicas, isr)})
+    health = Health(cluster=described("a", "b", "c"), topics=[topic], log_dirs={}, min_insync={"orders": min_insync})
+    warnings = [finding for finding in health_findings(health) if finding.severity is Severity.WARNING]
+    assert len(warnings) == (effect is not None)
+    for warning in warnings:
+        assert f"one more failure stops {effect}" in warning.text
+        assert cure in warning.cure
