@@ -6,7 +6,7 @@ then write the clean-shutdown marker.
 """
 
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
 
 from broker.api.admin.store_renewals import StoreReader
@@ -19,6 +19,9 @@ from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
+from broker.metrics.cluster_metrics import cluster_metrics
+from broker.metrics.node_metrics import network_metrics, replica_metrics
+from broker.metrics.offset_reports import OffsetReports
 from broker.network.connection import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
 from broker.network.sasl_setup import SaslSetup
@@ -35,11 +38,13 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.readiness import out_of_sync
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
+from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
+from cluster.metrics import Metric
 from cluster.seams import Clock, Disk, Net, Rng, Spawner
 from cluster.storage import FREE_BYTES_MIN
 
@@ -66,7 +71,7 @@ class BrokerServer:
     `fail_stop` ends the process at once, with a message. `await_room` does the same, but the node restarts the broker
     when its disk has free space. `files_max` is the process's limit of open files. `secure_port` creates the port for a
     listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
-    certificates, and `fetch` reads a URL.
+    certificates, and `fetch` reads a URL. Requests are timed only if `latencies` is given.
     """
 
     def __init__(
@@ -84,7 +89,9 @@ class BrokerServer:
         secure_port: Callable[[BoundListener], SecurePort | None] | None = None,
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
         read_stores: StoreReader | None = None,
+        latencies: RequestLatencies | None = None,
     ) -> None:
+        self._latencies = latencies
         self._read_stores = read_stores
         self._config = config
         self._properties = config.properties
@@ -137,6 +144,7 @@ class BrokerServer:
                 client_quotas=self._client_quotas,
                 secure_port=None if secure_port is None else secure_port(listener),
                 authenticator=self._sasl.authenticator(listener),
+                latencies=latencies,
             )
             for listener in config.listeners
         ]
@@ -146,6 +154,7 @@ class BrokerServer:
         self._link: ControllerLink | None = None
         self._maintenance: LogMaintenance | None = None
         self._apis: ApiTable | None = None
+        self._offset_reports: OffsetReports | None = None
 
     @property
     def image(self) -> MetadataImage:
@@ -228,6 +237,22 @@ class BrokerServer:
         if link.controller_id is None:
             return "it reaches no active controller, so it cannot know whether it is in sync"
         return out_of_sync(link.image, self._config.node_id)
+
+    def metrics(self) -> Iterator[Metric]:
+        """Yield the metrics of this broker."""
+        if self._replicas is not None:
+            yield from replica_metrics(self._replicas)
+        if self._latencies is not None:
+            names = [listener.advertised.name for listener in self._listeners]
+            yield from network_metrics({name: self._connections.count_on(name) for name in names}, self._latencies)
+
+    async def cluster_metrics(self) -> list[Metric]:
+        """Return the metrics of the whole cluster, or none if this broker's metadata may be out of date."""
+        link = self._link
+        if link is None or self._offset_reports is None or link.is_fenced or link.controller_id is None:
+            return []
+        image = link.image
+        return list(cluster_metrics(image, await self._offset_reports.collect(image)))
 
     async def _bind(self, listener: ClientListener) -> Listener:
         """Bind the listener and return the address to advertise."""
@@ -319,6 +344,9 @@ class BrokerServer:
             client_quotas=self._client_quotas,
             access=self._access,
             read_stores=self._read_stores,
+        )
+        self._offset_reports = OffsetReports(
+            net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=ApiTable(coordinators.handlers)
         )
         isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
         self._maintenance = maintenance = LogMaintenance(

@@ -1,19 +1,21 @@
 """Assemble, start and stop a controller: its state machine, its quorum and its RPC service."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from cluster.config.node import NodeConfig
 from cluster.ids import format_uuid
 from cluster.metadata.commands import Bootstrap, UserCredential
 from cluster.metadata.image import MetadataImage
+from cluster.metrics import Metric
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
 from controller.history.service import HistoryService
 from controller.liveness import LivenessSettings
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
+from controller.metrics import ControllerMetrics
 from controller.proposals import Proposer, StampDefaults
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
@@ -68,7 +70,7 @@ class ControllerServer:
         self._sessions = Sessions(net, clock, spawner, proposer, liveness_settings(config))
         self._rebalancer = Rebalancer(clock, proposer, rebalance_settings(config))
         self._history = HistoryService(machine.history, net, clock)
-        fan_out.attach(self._sessions, self._rebalancer, self._history)
+        fan_out.attach(self._sessions, self._rebalancer)
         self._service = ControllerService(
             net=net,
             clock=clock,
@@ -79,6 +81,8 @@ class ControllerServer:
             rebalancer=self._rebalancer,
             bootstrap=bootstrap_command(config, rng),
         )
+        self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)
+        fan_out.entry_listeners += [lambda _: self._history.on_entry(), self._metrics.on_entry]
 
     @property
     def image(self) -> MetadataImage:
@@ -88,6 +92,15 @@ class ControllerServer:
     @property
     def is_active(self) -> bool:
         return self._service.is_active
+
+    def why_not_ready(self) -> str | None:
+        """Return why this controller is not a working member of the quorum, or None if it is."""
+        if self._quorum.leader_id is None:
+            return "it knows no leader of the quorum"
+        return "it is still copying the metadata" if self._quorum.is_joining else None
+
+    def metrics(self) -> Iterator[Metric]:
+        return self._metrics.collect(self.image)
 
     async def start(self) -> None:
         """Start listening, recover from the disk and join the quorum. Raises OSError or the quorum's storage errors."""

@@ -7,6 +7,7 @@ watchers. The first active controller bootstraps the cluster.
 
 import asyncio
 import logging
+from collections.abc import Callable
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import (
@@ -37,7 +38,6 @@ from cluster.metadata.records import MetadataEntry
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
-from controller.history.service import HistoryService
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
 from controller.rebalancer import Rebalancer
@@ -59,25 +59,24 @@ _RESPONSE = codec(SubmitResponse)
 
 
 class MetadataFanOut:
-    """Forwards metadata changes to the log, the sessions, the rebalancer and the history service, in that order."""
+    """Forwards metadata changes to the log, the sessions, the rebalancer and any entry listeners, in that order."""
 
     def __init__(self, metadata_log: MetadataLog) -> None:
         self._log = metadata_log
         self._sessions: Sessions | None = None
         self._rebalancer: Rebalancer | None = None
-        self._history: HistoryService | None = None
+        self.entry_listeners: list[Callable[[MetadataEntry], None]] = []
 
-    def attach(self, sessions: Sessions, rebalancer: Rebalancer, history: HistoryService) -> None:
+    def attach(self, sessions: Sessions, rebalancer: Rebalancer) -> None:
         """Add the remaining observers. They depend on the quorum, which is constructed after this object."""
         self._sessions = sessions
         self._rebalancer = rebalancer
-        self._history = history
 
     def on_entry(self, entry: MetadataEntry, image: MetadataImage) -> None:
         self._log.on_entry(entry, image)
         self._notify(image)
-        if self._history is not None:
-            self._history.on_entry()
+        for listener in self.entry_listeners:
+            listener(entry)
 
     def on_snapshot(self, image: MetadataImage) -> None:
         self._log.on_snapshot(image)

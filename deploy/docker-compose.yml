@@ -6,6 +6,7 @@
 #
 # BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3 and CONSOLE_PORT override the host ports.
 # BLUMFELD_CONSOLE_TOKEN replaces the random token.
+# METRICS_LISTENER=:9404 makes each node serve its metrics in the network; see monitoring/prometheus.yml.
 
 x-node: &node
   image: blumfeld
@@ -28,6 +29,7 @@ services:
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node-1:9092,HOST://127.0.0.1:${PORT_1:-19092}
+      KAFKA_BLUMFELD_METRICS_LISTENER: ${METRICS_LISTENER:-}
     ports:
       - "127.0.0.1:${PORT_1:-19092}:19092"
     volumes:
@@ -40,6 +42,7 @@ services:
     environment:
       KAFKA_NODE_ID: 2
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node-2:9092,HOST://127.0.0.1:${PORT_2:-19093}
+      KAFKA_BLUMFELD_METRICS_LISTENER: ${METRICS_LISTENER:-}
     ports:
       - "127.0.0.1:${PORT_2:-19093}:19092"
     volumes:
@@ -52,6 +55,7 @@ services:
     environment:
       KAFKA_NODE_ID: 3
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node-3:9092,HOST://127.0.0.1:${PORT_3:-19094}
+      KAFKA_BLUMFELD_METRICS_LISTENER: ${METRICS_LISTENER:-}
     ports:
       - "127.0.0.1:${PORT_3:-19094}:19092"
     volumes:

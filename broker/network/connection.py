@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, cast
 from broker.api.produce.bursts import Burst, find_burst
 from broker.quotas.client_quotas import ClientBuckets
 from broker.quotas.request_throttle import RequestThrottle
+from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import (
     BurstRejected,
@@ -114,6 +115,7 @@ class _Slot:
 
     __slots__ = (
         "_connection",
+        "api_key",
         "buckets",
         "buffers",
         "burst",
@@ -121,6 +123,7 @@ class _Slot:
         "deferred",
         "requests",
         "size",
+        "started_s",
         "version",
     )
 
@@ -146,6 +149,9 @@ class _Slot:
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: The pending response, which is cancelled if the connection closes first.
         self.deferred: DeferredResponse[Any] | Task | None = None
+        #: The API and the time of dispatch, if the latency is measured; otherwise `api_key` is -1.
+        self.api_key = -1
+        self.started_s = 0.0
 
     def deliver(self, response: Response | Encoded) -> None:
         """Take the handler's response."""
@@ -167,7 +173,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         spawner: Spawner,
         throttle: RequestThrottle,
         receive: Receive | None = None,
+        latencies: RequestLatencies | None = None,
     ) -> None:
+        self._latencies = latencies
+        #: When the current request was dispatched, if latencies are measured.
+        self._dispatched_s = 0.0
         self._request_throttle = throttle
         self._quotas = throttle.client_quotas
         #: Whether the client has exceeded a quota, so that no request is read for a while.
@@ -412,6 +422,8 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def _dispatch(self, frame: memoryview, position: int) -> int:
         """Serve the request at `position`, or the burst that starts with it. Returns the number of bytes consumed."""
+        if self._latencies is not None:
+            self._dispatched_s = self._latencies.now_s()
         size = SIZE_SIZE + len(frame)
         api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
         route = self._table.get(api_key)
@@ -489,6 +501,8 @@ class ClientConnection(asyncio.BufferedProtocol):
     def _fill_when_ready(self, slot: _Slot, route: Route, result: HandlerResult[Any]) -> None:
         """Fill `slot` with the handler's response, now or when it is ready."""
         assert result is not None, "a request without a response has no slot"
+        if self._latencies is not None:
+            slot.api_key, slot.started_s = route.api.key, self._dispatched_s
         if isinstance(result, DeferredResponse):
             slot.deferred = result
             result.deliver_to(slot.deliver)
@@ -586,6 +600,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         size = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
         slot.size += size
         self._queued_bytes += size
+        latencies = self._latencies
+        if latencies is not None and slot.api_key >= 0:
+            latencies.by_api_key[slot.api_key].observe(latencies.now_s() - slot.started_s, slot.requests)
 
     def _close_with_error(self, reason: str) -> None:
         """Close the connection because of a bad request. Responses that are ready are still sent."""

@@ -14,6 +14,7 @@ from broker.network.sasl_session import SaslAuthenticator
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas, ConnectionSource
 from broker.quotas.request_throttle import RequestThrottle
+from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener
 from cluster.ids import Endpoint
@@ -71,6 +72,9 @@ class Connections:
 
     def __len__(self) -> int:
         return len(self._open)
+
+    def count_on(self, listener: str) -> int:
+        return sum(source.listener == listener for source in self._open.values())
 
     def start(self) -> None:
         """Start the periodic check for idle connections."""
@@ -172,6 +176,7 @@ class ClientListener:
         client_quotas: ClientQuotas,
         secure_port: SecurePort | None = None,
         authenticator: SaslAuthenticator | None = None,
+        latencies: RequestLatencies | None = None,
     ) -> None:
         assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"
         assert (listener.sasl is None) == (authenticator is None), "a SASL listener needs an authenticator"
@@ -182,6 +187,7 @@ class ClientListener:
         if authenticator is not None:
             self._receive = lambda connection, _: authenticator.receive(connection)
         self._listener = listener
+        self._latencies = latencies
         self._client_quotas = client_quotas
         self._table = table
         self._connections = connections
@@ -245,4 +251,5 @@ class ClientListener:
             spawner=self._spawner,
             throttle=RequestThrottle(self._client_quotas),
             receive=self._receive,
+            latencies=self._latencies,
         )

@@ -127,6 +127,8 @@ class CloseConnection(Exception):
 class BurstBatches(bytearray):
     """The records field of a merged Produce request: the batches of all requests in a burst. See `bursts`."""
 
+    request_count = 1
+
 
 class BurstRejected(Exception):
     """Raised by a handler that has appended none of a burst's batches. The requests are then served one by one."""

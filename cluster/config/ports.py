@@ -39,6 +39,11 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
         protection = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
         protection = protection if link.protocol == "PLAINTEXT" else _node_security(link)
         yield f"controller at {config.controller_bind}: {protection}"
+    if config.metrics_bind is not None:
+        yield (
+            f"metrics at {config.metrics_bind}: not encrypted, read-only; {_anyone(config.metrics_bind.host)} may read "
+            "the names, sizes and offsets of all topics and groups"
+        )
 
 
 def _client_security(listener: BoundListener) -> str:

@@ -147,6 +147,11 @@ def keys(words: tuple[str, ...]) -> None:
 @click.option(
     "--console-port", type=click.IntRange(0, 65535), help="Port of the console.  [default: 19080, or a free one]"
 )
+@click.option(
+    "--metrics-port",
+    type=click.IntRange(1, 65000),
+    help="Serve the first node's metrics and health checks on this port; the others use the next ports.",
+)
 @click.option("--no-console", is_flag=True, help="Do not serve the console.")
 def up(
     nodes: int | None,
@@ -157,6 +162,7 @@ def up(
     secure: bool,
     detach: bool,
     console_port: int | None,
+    metrics_port: int | None,
     no_console: bool,
 ) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.
@@ -184,6 +190,7 @@ def up(
                 with_sasl=secure,
                 console_port=console_port,
                 with_console=not no_console,
+                metrics_port=metrics_port,
             )
         )
 

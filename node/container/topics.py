@@ -71,7 +71,7 @@ def main() -> int:
     """Create the topics and return the exit code."""
     settings = read_container(os.environ)
     config = node_config(BrokerProperties.of(settings.node.values))
-    set_up_logging(f"topics-{config.node_id}")
+    set_up_logging(f"topics-{config.node_id}", config)
     endpoint = plaintext_listener(config)
     if endpoint is None:
         log.warning("KAFKA_CREATE_TOPICS is ignored: this node has no PLAINTEXT broker listener")

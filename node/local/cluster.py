@@ -171,6 +171,16 @@ def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
     _write_properties(node, node.settings() | dict(settings))
 
 
+def set_metrics_ports(cluster: LocalCluster, first_port: int) -> None:
+    """Give the nodes consecutive metrics ports. Raises ClusterError if the cluster already uses one of them."""
+    ports = range(first_port, first_port + len(cluster.nodes))
+    for node in cluster.nodes:
+        if node.port in ports or node.port + CONTROLLER_PORT_OFFSET in ports:
+            raise ClusterError(f"ports {ports[0]} to {ports[-1]} include one of node {node.node_id}; choose others")
+    for node, port in zip(cluster.nodes, ports, strict=True):
+        reconfigure_node(node, {"blumfeld.metrics.listener": f"{HOST}:{port}"})
+
+
 def secure(cluster: LocalCluster) -> None:
     """Enable mutual TLS between the nodes, generating certificates unless they already exist."""
     key_stores = {node.node_id: node.directory / "node.pem" for node in cluster.nodes}

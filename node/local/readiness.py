@@ -11,6 +11,7 @@ from cluster.outage import NO_LEADER, NO_MAJORITY
 from cluster.wire.headers import decode_response, encode_request
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.schema import Request, Response
+from node.runtime.logs import as_text_line
 
 ResponseT = TypeVar("ResponseT", bound=Response)
 
@@ -86,7 +87,7 @@ def latest_problem_in_log(log_file: Path, since_s: float) -> str | None:
     try:
         with log_file.open("rb") as file:
             file.seek(max(0, log_file.stat().st_size - _LOG_BYTES_MAX))
-            lines = file.read().decode(errors="replace").splitlines()
+            lines = map(as_text_line, file.read().decode(errors="replace").splitlines())
     except OSError:
         return None
     start = datetime.now() - timedelta(seconds=since_s)

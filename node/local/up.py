@@ -28,6 +28,7 @@ from node.local.cluster import (
     load,
     reconfigure,
     secure,
+    set_metrics_ports,
     start_node,
     stop_all,
 )
@@ -45,7 +46,7 @@ from node.local.secure_clients import (
     secure_clients,
 )
 from node.runtime.build import describe_build
-from node.runtime.logs import set_up_logging
+from node.runtime.logs import as_text_line, set_up_logging
 from node.runtime.processes import SignalQueue, describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import check_port, check_ports, load_roles, run_node
 
@@ -67,6 +68,7 @@ def run_up(
     with_sasl: bool = False,
     console_port: int | None = None,
     with_console: bool = False,
+    metrics_port: int | None = None,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -81,12 +83,14 @@ def run_up(
             check_secure_allowed(directory, settings)
         cluster = _find_or_create(directory.absolute(), nodes, port, settings)
         try:
+            if metrics_port is not None:
+                set_metrics_ports(cluster, metrics_port)
             for node in cluster.nodes:
                 check_ports(node.config())
                 node.partition_marker_file.unlink(missing_ok=True)
             if with_console and console_port:
                 check_port("console", Endpoint(HOST, console_port))
-        except OSError:
+        except (OSError, ClusterError):
             if is_new:
                 # Remove the cluster file, so that the cluster can be created again on other ports.
                 (directory / CLUSTER_FILE).unlink()
@@ -111,6 +115,8 @@ def run_up(
             _print_client_settings(directory, rewrite_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
+        if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
+            click.echo(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
         if with_console:
             # A secured cluster's console acts as its super user, so other users of this machine must not reach it.
             needs_token = has_secure_clients(directory)
@@ -171,6 +177,7 @@ def _tail(node: LocalNode) -> str:
         lines = node.log_file.read_text(errors="replace").splitlines()[-LOG_LINES_MAX:]
     except OSError:
         return "  (no log file)"
+    lines = [as_text_line(line) for line in lines]
     reasons = [line for line in lines if " CRITICAL " in line or "cannot start" in line]
     return "\n".join("  " + line for line in (reasons[-2:] or lines[-5:]))
 
@@ -224,9 +231,10 @@ def _node_main(node: LocalNode) -> int:
         os.dup2(source, target)
     os.close(output)
     os.close(devnull)
-    set_up_logging(f"node-{node.node_id}")
     try:
-        return run_node(node.config(), partial(make_partitionable, node))
+        config = node.config()
+        set_up_logging(f"node-{node.node_id}", config)
+        return run_node(config, partial(make_partitionable, node))
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1

@@ -1,6 +1,6 @@
-"""The entry points of a node's controller and broker processes.
+"""The entry points of a node's controller, broker and monitor processes.
 
-Each builds the real adapters, runs its role on an event loop, and stops it on SIGTERM.
+Each role builds the real adapters, runs its role on an event loop, and stops it on SIGTERM.
 """
 
 import asyncio
@@ -10,7 +10,9 @@ import logging
 import os
 import resource
 import signal
-from collections.abc import Awaitable, Callable
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from typing import Protocol
 
 import uvloop
@@ -19,6 +21,7 @@ from broker.log.log_dir import check_owner
 from broker.metadata.link.session import RegistrationRefused
 from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
+from broker.requests.latencies import RequestLatencies
 from broker.server import BrokerServer, StartRefused
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.tls import CertificateStores
@@ -27,6 +30,7 @@ from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
 from cluster.metadata.messages import SESSION, WATCH
+from cluster.metrics import Metric, limit_series
 from cluster.net import web
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
@@ -37,6 +41,7 @@ from controller.kafka_clients import KafkaClientRefusal
 from controller.raft import transport
 from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
+from node.monitoring.channel import Channel, Report, Request
 from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED
@@ -76,7 +81,7 @@ class Server(Protocol):
     async def stop(self) -> None: ...
 
 
-def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None) -> int:
+def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
     def build() -> Server:
@@ -94,12 +99,14 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None) -> in
             is_new=data_owner is None,
         )
         auth.image = lambda: server.image
+        if channel is not None:
+            channel.serve(partial(_report, config, server), spawner)
         return server
 
-    return _run(f"controller-{config.node_id}", build)
+    return _run("controller", config, build)
 
 
-def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None) -> int:
+def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
     """Run this node's broker until SIGTERM and return the exit code."""
 
     def build() -> Server:
@@ -118,13 +125,40 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None) -> int:
             secure_port=_port_factory(config, net),
             fetch=web.fetch,
             read_stores=_read_stores,
+            latencies=None if channel is None else RequestLatencies(time.perf_counter),
         )
         auth.image = lambda: server.image
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             spawner.spawn(report_readiness(readiness_file, server.why_not_ready), "readiness")
+        if channel is not None:
+            channel.serve(partial(_report, config, server), spawner)
         return server
 
-    return _run(f"broker-{config.node_id}", build)
+    return _run("broker", config, build)
+
+
+def run_monitor(config: NodeConfig, channels: Mapping[str, Channel]) -> int:
+    """Serve this node's metrics port until the process is killed. Return an exit code if that is not possible."""
+    # Imported after the fork, so that no other process loads the HTTP server and prometheus_client.
+    from node.monitoring.server import serve_metrics
+
+    set_up_logging(f"monitor-{config.node_id}", config)
+    try:
+        serve_metrics(config, channels)
+    except OSError as error:
+        log.error("blumfeld.metrics.listener=%s cannot be served: %s", config.metrics_bind, error)
+    return EXIT_REFUSED
+
+
+async def _report(config: NodeConfig, server: BrokerServer | ControllerServer, request: Request) -> Report:
+    """Respond to a request of the monitor."""
+    metrics: Iterable[Metric] = ()
+    if request is Request.METRICS:
+        metrics = server.metrics()
+    elif request is Request.CLUSTER_METRICS and isinstance(server, BrokerServer):
+        metrics = await server.cluster_metrics()
+    series_max = config.properties.integer("blumfeld.metrics.series.max")
+    return Report(os.getpid(), server.why_not_ready(), limit_series(metrics, series_max))
 
 
 def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
@@ -161,8 +195,9 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
     return LoopNet(name, _STREAMS, GrpcNet(name), auth), auth
 
 
-def _run(name: str, build: Callable[[], Server]) -> int:
-    set_up_logging(name)
+def _run(role: str, config: NodeConfig, build: Callable[[], Server]) -> int:
+    name = f"{role}-{config.node_id}"
+    set_up_logging(name, config)
     _set_up_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_serve(name, build))

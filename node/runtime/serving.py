@@ -48,7 +48,7 @@ def serve_node(
 def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Like `serve_node`, but with settings that have already been read."""
     config = node_config(BrokerProperties.of(settings.values))
-    set_up_logging(f"node-{config.node_id}")
+    set_up_logging(f"node-{config.node_id}", config)
     for origin in settings.origins:
         log.info("settings %s", origin)
     for warning in settings.warnings:
@@ -76,7 +76,8 @@ def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -
 
     `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned.
     """
-    from node.runtime.roles import run_broker, run_controller
+    from node.monitoring.channel import Channel
+    from node.runtime.roles import run_broker, run_controller, run_monitor
     from node.runtime.supervisor import Supervisor
 
     log.info("blumfeld %s, %s", VERSION, describe_build())
@@ -85,11 +86,19 @@ def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -
     for warning in config.properties.warnings:
         log.warning("%s", warning)
     lock = _lock_log_dir(config)
+    roles = config.properties.list("process.roles")
+    channels = {} if config.metrics_bind is None else {role: Channel() for role in roles}
     try:
         check_ports(config)
-        controller, broker = partial(run_controller, wrap_net=wrap_net), partial(run_broker, wrap_net=wrap_net)
-        return Supervisor(config, controller, broker).run()
+        return Supervisor(
+            config,
+            partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
+            partial(run_broker, wrap_net=wrap_net, channel=channels.get("broker")),
+            partial(run_monitor, channels=channels) if channels else None,
+        ).run()
     finally:
+        for channel in channels.values():
+            channel.close()
         os.close(lock)
 
 
@@ -122,6 +131,8 @@ def check_ports(config: NodeConfig) -> None:
         ports.append(("CONTROLLER", config.controller_bind))
     if config.node_bind is not None:
         ports.append(("blumfeld.node.port", config.node_bind))
+    if config.metrics_bind is not None:
+        ports.append(("blumfeld.metrics.listener", config.metrics_bind))
     for name, endpoint in ports:
         check_port(name, endpoint)
 

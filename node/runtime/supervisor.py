@@ -2,7 +2,8 @@
 
 The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
 parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
-have failed. A role that exits because the disk is full is restarted once there is free space.
+have failed. A role that exits because the disk is full is restarted once there is free space. A node with a metrics
+port has a third child, the monitor, whose failure never stops the node.
 """
 
 import logging
@@ -22,20 +23,28 @@ log = logging.getLogger(__name__)
 CONTROLLER_RESTARTS_PER_MINUTE = 5
 #: Delay before the controller is restarted.
 CONTROLLER_RESTART_DELAY_S = 0.1
+#: Minimum time between two starts of the monitor.
+MONITOR_RESTART_INTERVAL_S = 5.0
 #: Time allowed for each role to shut down before it is killed.
 BROKER_STOP_TIMEOUT_S = 20.0
 CONTROLLER_STOP_TIMEOUT_S = 5.0
+MONITOR_STOP_TIMEOUT_S = 1.0
 
 RoleMain = Callable[[NodeConfig], int]
 
 
 class Supervisor:
-    """Supervises one node. `controller_main` and `broker_main` run in the children and return their exit codes."""
+    """Supervises one node. The functions run in the children and return their exit codes."""
 
-    def __init__(self, config: NodeConfig, controller_main: RoleMain, broker_main: RoleMain) -> None:
+    def __init__(
+        self, config: NodeConfig, controller_main: RoleMain, broker_main: RoleMain, monitor_main: RoleMain | None = None
+    ) -> None:
         self._config = config
         self._controller_main = controller_main
         self._broker_main = broker_main
+        self._monitor_main = monitor_main
+        self._monitor: int | None = None
+        self._next_monitor_start = 0.0
         self._controller: int | None = None
         self._broker: int | None = None
         self._restart_times: list[float] = []
@@ -50,6 +59,7 @@ class Supervisor:
         if self._config.is_broker:
             self._start_broker()
         while True:
+            self._start_monitor_if_due()
             received = self._signals.wait(1.0)
             if received in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
                 log.info("node %d is stopping: %s", self._config.node_id, signal.Signals(received).name)
@@ -78,8 +88,17 @@ class Supervisor:
     def _start_broker(self) -> None:
         self._broker = self._fork("broker", self._broker_main)
 
+    def _start_monitor_if_due(self) -> None:
+        if self._monitor_main is not None and self._monitor is None and monotonic() >= self._next_monitor_start:
+            self._next_monitor_start = monotonic() + MONITOR_RESTART_INTERVAL_S
+            self._monitor = self._fork("monitor", self._monitor_main)
+
     def _on_exit(self, pid: int, code: int) -> str | None:
         """Handle a child's exit. Return the reason if the node must stop, else None."""
+        if pid == self._monitor:
+            self._monitor = None
+            log.error("monitor %d exited (%s) and will be restarted", self._config.node_id, describe_exit(code))
+            return None
         if pid == self._broker:
             self._broker = None
             if code == EXIT_DISK_FULL:
@@ -120,7 +139,8 @@ class Supervisor:
         """Stop the broker first, because it needs the controllers to move its partition leaderships."""
         self._terminate(self._broker, BROKER_STOP_TIMEOUT_S, "broker")
         self._terminate(self._controller, CONTROLLER_STOP_TIMEOUT_S, "controller")
-        self._broker = self._controller = None
+        self._terminate(self._monitor, MONITOR_STOP_TIMEOUT_S, "monitor")
+        self._broker = self._controller = self._monitor = None
 
     def _terminate(self, pid: int | None, timeout_s: float, role: str) -> None:
         if pid is None:
@@ -131,6 +151,8 @@ class Supervisor:
             exited = [exited_pid for exited_pid, _ in reap()]
             if self._controller in exited:
                 self._controller = None
+            if self._monitor in exited:
+                self._monitor = None
             if pid in exited:
                 return
             self._signals.wait(min(0.5, deadline - monotonic()))

@@ -385,6 +385,12 @@ class _Fetch(DeferredResponse[FetchResponse]):
     def _data(self, part: _PartitionFetch) -> PartitionData:
         if self._read_committed and not part.is_done:
             self._find_aborted(part)
+        if part.partition is not None:
+            traffic = part.partition.traffic
+            traffic.fetch_requests += 1
+            traffic.bytes_out += part.size
+            if part.is_done and part.data.error_code and part.data.error_code not in _ERRORS_WITH_HINTS:
+                traffic.failed_fetch_requests += 1
         if part.buffers:
             # The list may hold file ranges as well as buffers. The encoder passes both through unchanged, and
             # `ClientConnection` can send both.

@@ -11,7 +11,7 @@ from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatch
 from broker.log.partition_log import AppendInfo
 from broker.log.validator import AppendOrigin, RecordsRejected
 from broker.replication.partition import Partition
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.batch import HEADER, HEADER_SIZE, MAGIC, BatchHeader
 from cluster.seams import Buffer, Clock
@@ -77,9 +77,21 @@ class Appender:
 
         Raises KafkaError only if nothing was appended. A later failure is reported in `response`.
         """
-        info = self._replicas.append(
-            partition, records, acks, self._clock.wall_ms(), origin=origin, transaction_verified=transaction_verified
-        )
+        traffic, wall_ms = partition.traffic, self._clock.wall_ms()
+        try:
+            info = self._replicas.append(
+                partition, records, acks, wall_ms, origin=origin, transaction_verified=transaction_verified
+            )
+        except KafkaError as error:
+            # The requests of a rejected burst are counted when they are served one by one.
+            if origin is not AppendOrigin.BURST and error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                traffic.produce_requests += 1
+                traffic.failed_produce_requests += 1
+            raise
+        traffic.produce_requests += 1
+        if not info.duplicate:
+            traffic.bytes_in += len(records)
+            traffic.records_in += info.last_offset - info.base_offset + 1
         if pending is not None:
             try:
                 pending.wait_for(partition, info.last_offset + 1, response)

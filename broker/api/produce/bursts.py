@@ -120,7 +120,9 @@ def find_burst(
     if len(batches) < REQUESTS_MIN:
         return None
     burst.size = position
-    partition = PartitionProduceData(index=topic.partition_data[0].index, records=BurstBatches(b"".join(batches)))
+    merged = BurstBatches(b"".join(batches))
+    merged.request_count = len(batches)
+    partition = PartitionProduceData(index=topic.partition_data[0].index, records=merged)
     topics = [TopicProduceData(name=topic.name, topic_id=topic.topic_id, partition_data=[partition])]
     return burst, ProduceRequest(acks=first.acks, timeout_ms=first.timeout_ms, topic_data=topics)
 

@@ -16,7 +16,7 @@ first batch of a transaction in a partition, which waits for the coordinator (`v
 
 from collections.abc import Iterable
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from broker.api.produce.appender import Appender, Replicas
 from broker.api.produce.pending_produce import PendingProduce
@@ -139,6 +139,8 @@ class ProduceApi:
             self._appender.append(
                 topic_key, partition, records, acks, pending, response, origin=origin, transaction_verified=False
             )
+            if is_burst:
+                partition.traffic.produce_requests += cast(BurstBatches, data.records).request_count - 1
         except KafkaError as error:
             if is_burst:
                 raise BurstRejected from None

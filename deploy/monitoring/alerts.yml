@@ -1,0 +1,79 @@
+# Prometheus alerting rules for one cluster that is scraped as in prometheus.yml.
+groups:
+  - name: blumfeld
+    rules:
+      - alert: BlumfeldNodeDown
+        expr: up{job="blumfeld"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond. See: blumfeld cluster status"
+
+      - alert: BlumfeldRoleDown
+        expr: blumfeld_role_up{job="blumfeld"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} of {{ $labels.instance }} does not respond. See the node's log and its disk."
+
+      - alert: BlumfeldNoActiveController
+        expr: (sum(kafka_controller_kafkacontroller_activecontrollercount{job="blumfeld"}) or vector(0)) != 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} controllers are active. Without one, no failover is possible: start a majority of them."
+
+      - alert: BlumfeldBrokerFenced
+        expr: sum(kafka_controller_kafkacontroller_fencedbrokercount{job="blumfeld"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} brokers are out of service. See: blumfeld explain node ID"
+
+      - alert: BlumfeldOfflinePartitions
+        expr: sum(kafka_controller_kafkacontroller_offlinepartitionscount{job="blumfeld"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no leader and can be neither read nor written. See: blumfeld explain"
+
+      - alert: BlumfeldUnderMinIsr
+        expr: sum(kafka_server_replicamanager_underminisrpartitioncount{job="blumfeld"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions refuse writes with acks=all. See: blumfeld doctor"
+
+      - alert: BlumfeldUnderReplicated
+        expr: sum(kafka_server_replicamanager_underreplicatedpartitions{job="blumfeld"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions have a replica that is not in sync. See: blumfeld topic describe"
+
+      - alert: BlumfeldOfflineReplicas
+        expr: kafka_server_replicamanager_offlinereplicacount{job="blumfeld"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} logs on {{ $labels.instance }} are damaged or cannot be opened. See the node's log."
+
+      - alert: BlumfeldUncleanElection
+        expr: sum(increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="blumfeld"}[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A replica that was not in sync became leader, so records may be lost. See: blumfeld explain"
+
+      - alert: BlumfeldDiskAlmostFull
+        expr: blumfeld_disk_free_bytes{job="blumfeld"} / blumfeld_disk_size_bytes{job="blumfeld"} < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free. Add space or lower retention."
+
+      - alert: BlumfeldConsumerLag
+        expr: max by (consumergroup, topic) (kafka_consumergroup_lag_sum{job="blumfeld-cluster"}) > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} is {{ $value }} offsets behind in {{ $labels.topic }}."

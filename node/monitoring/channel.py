@@ -1,0 +1,108 @@
+"""Carries the monitor's requests to a role's process, and the responses back.
+
+The supervisor creates a channel before it forks, so both processes inherit it, also after a restart. Each request is a
+datagram that carries one end of a new socket pair, to which the role writes its response as JSON. A response that comes
+late therefore cannot be mistaken for that of another request.
+"""
+
+import asyncio
+import json
+import logging
+import socket
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from enum import StrEnum
+from typing import Any, Final, NamedTuple
+
+from cluster.metrics import Metric
+from cluster.seams import Spawner
+
+log = logging.getLogger(__name__)
+
+_TIMEOUT_S: Final = 4.0
+_REQUEST_BYTES_MAX: Final = 64
+_READ_BYTES: Final = 2**20
+
+
+class Request(StrEnum):
+    STATUS = "status"
+    METRICS = "metrics"
+    CLUSTER_METRICS = "cluster-metrics"
+
+
+class Report(NamedTuple):
+    """A role's response. `metrics` is empty for STATUS."""
+
+    pid: int
+    why_not_ready: str | None
+    metrics: list[Metric]
+
+
+Reporter = Callable[[Request], Awaitable[Report]]
+
+
+class Channel:
+    def __init__(self) -> None:
+        self._monitor_end, self._role_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self._monitor_end.setblocking(False)
+        self._role_end.setblocking(False)
+
+    def close(self) -> None:
+        self._monitor_end.close()
+        self._role_end.close()
+
+    async def call(self, request: Request) -> Report | None:
+        """In the monitor: return the role's report, or None if the role is not running or does not respond in time."""
+        try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                pid, why_not_ready, metrics = await self._exchange(request)
+        except (OSError, ValueError):
+            return None
+        return Report(pid, why_not_ready, [Metric._make(metric) for metric in metrics])
+
+    async def _exchange(self, request: Request) -> Any:
+        ours, theirs = socket.socketpair()
+        with ours:
+            with theirs:
+                socket.send_fds(self._monitor_end, [request.encode()], [theirs.fileno()])
+            ours.setblocking(False)
+            response = bytearray()
+            while data := await asyncio.get_running_loop().sock_recv(ours, _READ_BYTES):
+                response += data
+        return json.loads(response)
+
+    def serve(self, reporter: Reporter, spawner: Spawner) -> None:
+        """In the role: respond to requests on the running event loop."""
+
+        def on_request() -> None:
+            with suppress(OSError):
+                request, descriptors, _, _ = socket.recv_fds(self._role_end, _REQUEST_BYTES_MAX, 1)
+                # There is no descriptor if this process has reached its limit of open files.
+                for descriptor in descriptors:
+                    connection = socket.socket(fileno=descriptor)
+                    spawner.spawn(_respond(connection, reporter, Request(request.decode())), "monitor-request")
+
+        asyncio.get_running_loop().add_reader(self._role_end, on_request)
+
+
+async def _respond(connection: socket.socket, reporter: Reporter, request: Request) -> None:
+    with connection:
+        connection.setblocking(False)
+        if _is_abandoned(connection):
+            return
+        try:
+            response = json.dumps(await reporter(request)).encode()
+        except Exception:
+            # Reporting changes no state, so its failure is no reason to stop the role.
+            log.exception("the monitor's request for %s failed", request)
+            return
+        with suppress(OSError):
+            await asyncio.get_running_loop().sock_sendall(connection, response)
+
+
+def _is_abandoned(connection: socket.socket) -> bool:
+    """Return whether the monitor has stopped waiting. Requests queue up while a role is busy or restarting."""
+    try:
+        return not connection.recv(1)
+    except OSError as error:
+        return not isinstance(error, BlockingIOError)

@@ -1,0 +1,110 @@
+"""The responses of the metrics port: /metrics, /metrics/cluster, /livez and /readyz."""
+
+import asyncio
+import os
+from collections.abc import Iterator, Mapping
+from http import HTTPStatus
+from typing import Final, NamedTuple
+
+from client import VERSION
+from cluster.await_shared import await_shared
+from cluster.config.node import NodeConfig
+from cluster.host.disk import HostDisk
+from cluster.metrics import Metric, gauge
+from node.monitoring.channel import Channel, Report, Request
+from node.monitoring.exposition import render
+
+_METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+
+
+class Page(NamedTuple):
+    status: HTTPStatus
+    body: bytes
+    content_type: str = "text/plain; charset=utf-8"
+
+
+def text_page(status: HTTPStatus, text: str) -> Page:
+    return Page(status, f"{text}\n".encode())
+
+
+class Endpoints:
+    """`channels` has a channel for each role of the node, by the role's name."""
+
+    def __init__(self, config: NodeConfig, channels: Mapping[str, Channel]) -> None:
+        self._config = config
+        self._channels = channels
+        self._handlers = {
+            "/metrics": self._metrics,
+            "/metrics/cluster": self._cluster_metrics,
+            "/livez": self._liveness,
+            "/readyz": self._readiness,
+        }
+        self._in_flight: dict[str, asyncio.Future[Page]] = {}
+
+    async def get(self, path: str) -> Page:
+        """Return the page at `path`. Concurrent requests share one response, which limits the work of the roles."""
+        if path not in self._handlers:
+            return text_page(HTTPStatus.NOT_FOUND, f"not found; this port serves {', '.join(self._handlers)}")
+        if path not in self._in_flight:
+            self._in_flight[path] = asyncio.ensure_future(self._handlers[path]())
+            self._in_flight[path].add_done_callback(lambda _: self._in_flight.pop(path))
+        return await await_shared(self._in_flight[path])
+
+    async def _reports(self, request: Request) -> dict[str, Report | None]:
+        reports = await asyncio.gather(*(channel.call(request) for channel in self._channels.values()))
+        return dict(zip(self._channels, reports, strict=True))
+
+    async def _metrics(self) -> Page:
+        reports = await self._reports(Request.METRICS)
+        received = {role: report for role, report in reports.items() if report is not None}
+        metrics = [*self._node_metrics(reports), *(metric for each in received.values() for metric in each.metrics)]
+        pids = {role: report.pid for role, report in received.items()} | {"monitor": os.getpid()}
+        return Page(HTTPStatus.OK, render(metrics, pids), _METRICS_TYPE)
+
+    def _node_metrics(self, reports: Mapping[str, Report | None]) -> Iterator[Metric]:
+        node = [(self._config.node_id, VERSION, 1)]
+        yield Metric("blumfeld_node_info", "gauge", "The id and version of this node.", ("node_id", "version"), node)
+        responding = [(role, int(report is not None)) for role, report in reports.items()]
+        yield Metric("blumfeld_role_up", "gauge", "1 if the role's process responds.", ("role",), responding)
+        yield gauge("blumfeld_node_ready", "1 if /readyz succeeds.", int(not _reasons_not_ready(reports)))
+        disk = HostDisk(self._config.log_dir)
+        try:
+            size_bytes, free_bytes = disk.size_bytes(), disk.free_bytes()
+        except OSError:
+            size_bytes = None
+        yield gauge(
+            "kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(size_bytes is None)
+        )
+        if size_bytes is not None:
+            yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)
+            yield gauge("blumfeld_disk_free_bytes", "The usable space in the file system of log.dir.", free_bytes)
+
+    async def _cluster_metrics(self) -> Page:
+        if "broker" not in self._channels:
+            return text_page(HTTPStatus.NOT_FOUND, "only a node with the broker role serves the cluster's metrics")
+        report = await self._channels["broker"].call(Request.CLUSTER_METRICS)
+        if report is None or not report.metrics:
+            reason = "the broker does not respond, or is not connected to an active controller; scrape another node"
+            return text_page(HTTPStatus.SERVICE_UNAVAILABLE, reason)
+        return Page(HTTPStatus.OK, render(report.metrics, {}), _METRICS_TYPE)
+
+    async def _liveness(self) -> Page:
+        reports = await self._reports(Request.STATUS)
+        return _verdict([f"the {role} does not respond" for role, report in reports.items() if report is None])
+
+    async def _readiness(self) -> Page:
+        return _verdict(_reasons_not_ready(await self._reports(Request.STATUS)))
+
+
+def _reasons_not_ready(reports: Mapping[str, Report | None]) -> list[str]:
+    return [
+        f"the {role} does not respond" if report is None else f"the {role} is not ready: {report.why_not_ready}"
+        for role, report in reports.items()
+        if report is None or report.why_not_ready is not None
+    ]
+
+
+def _verdict(problems: list[str]) -> Page:
+    return (
+        text_page(HTTPStatus.SERVICE_UNAVAILABLE, "\n".join(problems)) if problems else text_page(HTTPStatus.OK, "ok")
+    )

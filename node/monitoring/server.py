@@ -1,0 +1,64 @@
+"""The entry point of the monitor process, which serves `Endpoints` over HTTP. Only that process imports this module."""
+
+import logging
+import signal
+import socket
+import threading
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from http import HTTPStatus
+from typing import Any, Final
+
+import uvicorn
+
+from cluster.config.node import NodeConfig
+from node.monitoring.channel import Channel
+from node.monitoring.endpoints import Endpoints, text_page
+
+log = logging.getLogger(__name__)
+
+#: Beyond this many connections, requests get 503.
+_CONNECTIONS_MAX: Final = 256
+
+
+def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel]) -> None:
+    """Serve the metrics port until the process is killed. Raises OSError if the port cannot be bound."""
+    bind = config.metrics_bind
+    assert bind is not None, "the monitor runs only on a node with a metrics port"
+    family = socket.AF_INET6 if ":" in bind.host else socket.AF_INET
+    listening = socket.create_server((bind.host, bind.port), family=family)
+    # Ctrl-C and hangups reach the whole process group, but the monitor must report until the roles have stopped.
+    for number in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, signal.SIG_IGN)
+    # Anyone who reaches the port could otherwise fill the log with warnings about invalid requests.
+    logging.getLogger("uvicorn").setLevel(logging.ERROR)
+    settings = uvicorn.Config(
+        partial(_respond, Endpoints(config, channels)),
+        interface="asgi3",
+        lifespan="off",
+        ws="none",
+        log_config=None,
+        access_log=False,
+        server_header=False,
+        proxy_headers=False,
+        limit_concurrency=_CONNECTIONS_MAX,
+    )
+    log.info("metrics and health checks are served at http://%s", bind)
+    # Outside the main thread, uvicorn installs no signal handlers.
+    thread = threading.Thread(target=uvicorn.Server(settings).run, args=([listening],))
+    thread.start()
+    thread.join()
+
+
+async def _respond(
+    endpoints: Endpoints, scope: Mapping[str, Any], _receive: object, send: Callable[[Any], Awaitable[None]]
+) -> None:
+    """The ASGI application."""
+    headers = [(b"allow", b"GET, HEAD"), (b"x-content-type-options", b"nosniff")]
+    if scope["method"] in ("GET", "HEAD"):
+        page = await endpoints.get(scope["path"])
+    else:
+        page = text_page(HTTPStatus.METHOD_NOT_ALLOWED, "use GET")
+    headers += [(b"content-type", page.content_type.encode()), (b"content-length", b"%d" % len(page.body))]
+    await send({"type": "http.response.start", "status": int(page.status), "headers": headers})
+    await send({"type": "http.response.body", "body": page.body})

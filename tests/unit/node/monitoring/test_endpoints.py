@@ -1,0 +1,86 @@
+"""Tests of the metrics port's responses, with roles that respond over real channels."""
+
+import asyncio
+import os
+import subprocess
+import sys
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from cluster.metrics import LatencyHistogram, Metric
+from node.monitoring import channel
+from node.monitoring.channel import Channel, Report
+from node.monitoring.endpoints import Endpoints
+from tests.unit.broker.api.rig import LoopSpawner
+
+
+def get(tmp_path, path, **reports):
+    """Get `path` from a node with the given roles. A report may also be an exception, or None for a silent role."""
+
+    async def main():
+        channels = {role: Channel() for role in reports}
+        for role, report in reports.items():
+
+            async def respond(_request, report=report):
+                if isinstance(report, Exception):
+                    raise report
+                return report
+
+            if report is not None:
+                channels[role].serve(respond, LoopSpawner())
+        try:
+            return await Endpoints(node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), channels).get(path)
+        finally:
+            for each in channels.values():
+                each.close()
+
+    page = asyncio.run(main())
+    return page.status, page.body.decode()
+
+
+def report(*metrics, why_not_ready=None):
+    return Report(os.getpid(), why_not_ready, list(metrics))
+
+
+def test_a_node_that_is_catching_up_is_live_but_not_ready(tmp_path):
+    roles = {"controller": report(), "broker": report(why_not_ready="it is not in the ISR")}
+    assert get(tmp_path, "/livez", **roles) == (200, "ok\n")
+    assert get(tmp_path, "/readyz", **roles) == (503, "the broker is not ready: it is not in the ISR\n")
+
+
+@pytest.mark.parametrize("broker", [None, RuntimeError("a bug")])
+def test_a_role_without_a_report_fails_the_checks_but_not_the_scrape(tmp_path, monkeypatch, broker):
+    monkeypatch.setattr(channel, "_TIMEOUT_S", 0.01)
+    assert get(tmp_path, "/livez", broker=broker) == (503, "the broker does not respond\n")
+    assert get(tmp_path, "/metrics/cluster", broker=broker)[0] == 503
+    status, text = get(tmp_path, "/metrics", broker=broker)
+    assert status == 200
+    assert 'blumfeld_role_up{role="broker"} 0.0' in text
+    assert "blumfeld_disk_free_bytes" in text
+
+
+def test_labels_stay_text_and_buckets_are_cumulative(tmp_path):
+    name, histogram = 'a"} 1\nfake{x="\\ é', LatencyHistogram()
+    histogram.observe(0.001, 2)
+    histogram.observe(60)
+    metric = Metric("wait_seconds", "histogram", "", ("group",), [(name, histogram.value)])
+    _, text = get(tmp_path, "/metrics/cluster", broker=report(metric))
+    (family,) = text_string_to_metric_families(text)
+    assert {sample.labels["group"] for sample in family.samples} == {name}
+    values = {sample.labels.get("le", sample.name): sample.value for sample in family.samples}
+    assert [values[key] for key in ("0.0005", "0.001", "10.0", "+Inf", "wait_seconds_sum")] == [0, 2, 2, 3, 60.002]
+
+
+@pytest.mark.parametrize("address", ["9404", ":0", ":70000", "http://127.0.0.1:9404", ":9092"])
+def test_an_unusable_metrics_address_is_refused(address):
+    with pytest.raises(ConfigError, match=r"^blumfeld\.metrics\.listener: "):
+        node_config(BrokerProperties.of({"blumfeld.metrics.listener": address}))
+
+
+def test_the_roles_import_neither_an_http_server_nor_prometheus_client():
+    code = "import sys, node.runtime.roles; print({'uvicorn', 'http.server', 'prometheus_client'} & set(sys.modules))"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"
