@@ -22,12 +22,9 @@ SALVAGE_ADVICE: Final = "`blumfeld salvage --help` explains how to restore the o
 
 
 def recovery_advice(disk: Disk, path: str) -> str:
-    """Return advice for the operator when the voter's file at `path` is corrupt or missing."""
-    return (
-        f"move the directory {disk.full_path(path.rpartition('/')[0])} away, so that this controller copies the "
-        "metadata from "
-        "the other controllers; if there are none, see `blumfeld salvage --help`"
-    )
+    """Return advice for the operator when the file at `path` is damaged and no other voter has a copy."""
+    directory = disk.full_path(path.rpartition("/")[0])
+    return f"restore the directory {directory} from a backup, or see `blumfeld salvage --help`"
 
 
 class StorageFailed(ExpectedFatalError):
@@ -36,6 +33,14 @@ class StorageFailed(ExpectedFatalError):
 
 class StorageCorrupt(ExpectedFatalError):
     """The stored data is corrupt, so the voter must not start. The message says how to recover."""
+
+
+class StorageDamaged(StorageCorrupt):
+    """The voter's own files are damaged or incomplete. A voter with peers replaces them with the majority's copy."""
+
+    def __init__(self, damage: str, advice: str) -> None:
+        super().__init__(f"{damage}: {advice}")
+        self.damage = damage
 
 
 def sync_each(barrier: Barrier) -> None:

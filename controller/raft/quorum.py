@@ -108,6 +108,8 @@ class PySyncObjQuorum:
     async def start(self) -> None:
         """Recover from the disk and join the quorum. Raises StorageCorrupt or StorageFailed."""
         self._voter.start()
+        if self._voter.damage_at_start:
+            log.error("%s. This controller copies the metadata from the others", self._voter.damage_at_start)
         self._role = self._voter.role
         stored = self._voter.founding_id
         # The first round replays the journal, which repairs a corrupt founding id (the random id chosen when the
@@ -168,6 +170,7 @@ class PySyncObjQuorum:
 
     async def _run(self) -> None:
         voter, transport = self._voter, self._transport
+        scrubbed_ms = self._clock.now_ms()
         try:
             while not self._is_stopping:
                 for event in transport.take_events():
@@ -182,6 +185,11 @@ class PySyncObjQuorum:
                 self._log_outage()
                 if voter.is_compaction_due:
                     await _sync_each(voter.compact())
+                if self._clock.now_ms() - scrubbed_ms >= self._settings.scrub_interval_ms:
+                    if voter.has_damaged_files():
+                        log.error("raft: the journal or the snapshot is damaged on disk, and is rewritten from memory")
+                        await _sync_each(voter.rewrite_files())
+                    scrubbed_ms = self._clock.now_ms()
                 await self._wait_for_work()
         finally:
             voter.abandon_proposals()

@@ -45,6 +45,8 @@ class RaftSettings:
     retained_entries: int = 500
     snapshot_chunk_bytes: int = 256 * 1024
     snapshot_bytes_max: int = 1024 * 1024 * 1024
+    #: How often a running voter verifies its journal and snapshot, and rewrites them from memory if they are damaged.
+    scrub_interval_ms: int = 30_000
 
     dial_timeout_ms: int = 1000
     redial_min_ms: int = 50

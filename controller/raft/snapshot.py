@@ -1,7 +1,7 @@
 """Store the state machine's snapshot in the file `snapshot`, and reassemble a snapshot received in chunks.
 
-An unreadable snapshot is never treated as missing: the voter refuses to start, because it could otherwise become leader
-with an empty state. The state itself is opaque to this module.
+An unreadable snapshot is never treated as missing: the voter could otherwise become leader with an empty state.
+The state itself is opaque to this module.
 """
 
 from struct import Struct
@@ -9,11 +9,11 @@ from typing import Final
 
 import crc32c
 
-from cluster.seams import Disk, File
+from cluster.seams import Disk, File, Unreadable
 from cluster.value_class import value_class
 from controller.raft.barrier import (
     Barrier,
-    StorageCorrupt,
+    StorageDamaged,
     StorageFailed,
     recovery_advice,
     rename_into_place,
@@ -65,7 +65,7 @@ class SnapshotStore:
         self._size_bytes_max = size_bytes_max
 
     def load(self) -> Snapshot | None:
-        """Return the stored snapshot, or None if there is none. Raises StorageCorrupt if it is corrupt. Blocks."""
+        """Return the stored snapshot, or None if there is none. Raises StorageDamaged if it is corrupt. Blocks."""
         try:
             if not self._disk.exists(self._path):
                 return None
@@ -77,6 +77,8 @@ class SnapshotStore:
                 data = file.pread(size, 0)
             finally:
                 file.close()
+        except Unreadable as error:
+            raise self._corrupt("the disk cannot read it") from error
         except OSError as error:
             raise StorageFailed(f"reading {self._path}: {error}") from error
         try:
@@ -84,9 +86,16 @@ class SnapshotStore:
         except ValueError as error:
             raise self._corrupt(str(error)) from error
 
-    def _corrupt(self, reason: str) -> StorageCorrupt:
-        path = self._disk.full_path(self._path)
-        return StorageCorrupt(f"raft snapshot {path}: {reason}: {recovery_advice(self._disk, self._path)}")
+    def is_intact(self) -> bool:
+        """Return whether the file exists and matches its checksum. Blocks."""
+        try:
+            return self.load() is not None
+        except StorageDamaged:
+            return False
+
+    def _corrupt(self, reason: str) -> StorageDamaged:
+        damage = f"raft snapshot {self._disk.full_path(self._path)}: {reason}"
+        return StorageDamaged(damage, recovery_advice(self._disk, self._path))
 
     def save(self, snapshot: Snapshot) -> Barrier:
         """Replace the snapshot atomically. The old snapshot is kept until the new one is durable."""

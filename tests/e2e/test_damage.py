@@ -327,21 +327,16 @@ def journal(cluster: Cluster) -> Path:
     return data(cluster, VICTIM) / "__cluster_metadata" / "raft" / "journal"
 
 
-def test_a_damaged_journal_keeps_its_node_out_until_it_is_taken_away(cluster: Cluster) -> None:
+def test_a_controller_with_a_damaged_journal_copies_the_metadata_from_the_others(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "journal")
     fill(cluster, "journal")
     cluster.kill(VICTIM)
-    whole = journal(cluster).read_bytes()
-    for position in (3, 20, len(whole) // 2):
-        flip(journal(cluster), position)
-        said = refusal(cluster)
-        assert "raft journal" in said
-        assert "its controller refused to run" in said
-        journal(cluster).write_bytes(whole)
-    journal(cluster).unlink()
+    flip(journal(cluster), 100)
+    damaged = journal(cluster).read_bytes()
     said_before = len(log_text(cluster, VICTIM))
     cluster.start(VICTIM)
     cluster.wait_full_isr("journal")
+    assert (journal(cluster).parents[1] / "raft.damaged-1" / "journal").read_bytes() == damaged
     # Until then there would be no majority without node 1.
     wait_for(lambda: "can vote again" in log_text(cluster, VICTIM)[said_before:] or None, "a voter that caught up")
     cluster.kill(1)

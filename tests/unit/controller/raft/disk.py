@@ -144,7 +144,12 @@ class MemoryDisk:
         self.folders.add(path)
 
     def rename(self, source: str, target: str) -> None:
-        self.names[target] = self.names.pop(source)
+        if source in self.folders:
+            self.folders = self.folders - {source} | {target}
+            for name in [name for name in self.names if name.startswith(f"{source}/")]:
+                self.names[target + name.removeprefix(source)] = self.names.pop(name)
+        else:
+            self.names[target] = self.names.pop(source)
         self.step()
 
     def unlink(self, path: str) -> None:

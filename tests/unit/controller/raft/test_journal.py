@@ -9,7 +9,7 @@ from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMember
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
-CURE = "move the directory /disk/.* away"
+CURE = "restore the directory /disk/.* from a backup"
 PATH = "journal"
 IDENTITY = Identity(1, (1, 2, 3))
 

@@ -170,6 +170,56 @@ def test_a_corrupt_founding_file_is_restored_without_reporting_a_foreign_quorum(
         assert caplog.text.count("/disk/raft/founding was damaged") == len(damaged)
 
 
+def flip_a_bit(disk, path):
+    data = bytearray(disk.read(path))
+    data[len(data) // 3] ^= 4
+    disk.put(path, bytes(data))
+    return bytes(data)
+
+
+async def propose_past_a_snapshot(cluster):
+    commands = [b"%d" % number for number in range(70)]
+    for command in commands:
+        await (await cluster.leader()).propose(command, 1000)
+    await asyncio.sleep(2)
+    return commands
+
+
+@pytest.mark.parametrize("name", ["journal", "snapshot"])
+def test_a_voter_with_a_damaged_file_keeps_it_aside_and_votes_only_after_it_has_copied_from_a_majority(name):
+    async def story(cluster):
+        commands = await propose_past_a_snapshot(cluster)
+        for node_id in cluster.voters:
+            await cluster.kill(node_id)
+        damaged = flip_a_bit(cluster.disks[1], f"raft/{name}")
+        await cluster.start(1, 2)
+        await asyncio.sleep(10)
+        assert not any(process.quorum.is_leader for process in cluster.processes.values())
+        await cluster.start(3)
+        await asyncio.sleep(10)
+        await cluster.kill(2)
+        await (await cluster.leader()).propose(b"last", 1000)
+        await asyncio.sleep(1)
+        assert cluster.processes[1].machine.commands == [*commands, b"last"]
+        assert cluster.disks[1].read(f"raft.damaged-1/{name}") == damaged
+
+    scenario(3, story)
+
+
+@pytest.mark.parametrize("name", ["journal", "snapshot"])
+def test_a_running_voter_rewrites_a_damaged_file_from_memory(name):
+    async def story(cluster):
+        commands = await propose_past_a_snapshot(cluster)
+        flip_a_bit(cluster.disks[1], f"raft/{name}")
+        await asyncio.sleep(RaftSettings().scrub_interval_ms / 1000 + 1)
+        await cluster.kill(1)
+        await cluster.start(1)
+        await asyncio.sleep(1)
+        assert cluster.processes[1].machine.commands == commands
+
+    scenario(1, story)
+
+
 def test_empty_voters_beside_a_survivor_log_why_there_is_no_leader(caplog):
     async def story(cluster):
         await (await cluster.leader()).propose(b"first", 1000)

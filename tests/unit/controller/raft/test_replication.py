@@ -11,7 +11,7 @@ from controller.raft.snapshot import Snapshot, encode_snapshot
 from tests.unit.controller.raft.disk import Killed
 from tests.unit.controller.raft.rig import Rig, Violation
 
-CURE = "move the directory /disk/.* away"
+CURE = "restore the directory /disk/.* from a backup"
 COMPACT = RaftSettings(snapshot_entries=20, retained_entries=3, snapshot_chunk_bytes=64)
 
 

@@ -8,7 +8,7 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.snapshot import IncomingSnapshot, Snapshot, SnapshotStore, decode_snapshot, encode_snapshot
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
-CURE = "move the directory /disk/.* away"
+CURE = "restore the directory /disk/.* from a backup"
 PATH = "snapshot"
 SOURCE = (1, 7, 30, 6)
 
