@@ -10,6 +10,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+from broker.metrics.offset_reports import REPORT_OFFSETS
 from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.peers import ASK
 from cluster.metadata.history import QUERY_HISTORY
@@ -23,7 +24,7 @@ from tests.unit.cluster.security.certificate_authority import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
 
-METHODS = (ASK, FOLLOW_METHOD, PROBE, QUERY_HISTORY, SESSION, STATUS, SUBMIT, WATCH, RAFT)
+METHODS = (ASK, FOLLOW_METHOD, PROBE, QUERY_HISTORY, REPORT_OFFSETS, SESSION, STATUS, SUBMIT, WATCH, RAFT)
 AUTHORITY = Authority()
 NODE = AUTHORITY.issue("kafka")
 MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from blumfeld.sync import Admin
 from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
@@ -57,6 +58,8 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path,
                     blumfeld("topic", "elect", topic, "--dir", str(tmp_path))
                 assert node_id in {leader for leader, _ in cluster.partitions("orders").values()}
                 write_in_a_transaction(cluster.bootstrap, "copies", 3)
+                with Admin(bootstrap_servers=f"127.0.0.1:{cluster.node(node_id).port}") as admin:
+                    assert admin.describe_history(topic="orders")[0].text == "topic orders was created"
                 before = len(load.times)
                 wait_for(lambda before=before: len(load.times) > before + 30 or None, "writes to every partition")
         load.check()

@@ -89,6 +89,8 @@ async def test_a_burst_is_one_append_and_each_request_gets_its_own_offset(tmp_pa
     assert leader.appends == 1
     assert leader.client.answered == [0, 1, 2, 3, 4]
     assert results(leader.client, version) == [(ErrorCode.NONE, offset) for offset in (0, 2, 4, 6, 8)]
+    traffic = leader.partitions[0].traffic
+    assert (traffic.produce_requests, traffic.records_in) == (5, 10)
 
 
 @pytest.mark.parametrize("codec", CompressionType)
