@@ -44,7 +44,13 @@ def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
 
 @click.command()
 @_settings_options
-@click.option("--partitionable", is_flag=True, hidden=True, help="Obey `blumfeld node cut`; for nodes of `up`.")
+@click.option(
+    "--partitionable",
+    envvar="BLUMFELD_PARTITIONABLE",
+    is_flag=True,
+    hidden=True,
+    help="Obey `blumfeld node cut`; for nodes of `up`.",
+)
 def serve(
     file: Path | None,
     config_option: Path | None,

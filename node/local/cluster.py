@@ -249,7 +249,9 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
     blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
     with node.log_file.open("ab") as output:
         return subprocess.Popen(
-            [*blumfeld, "serve", "--no-environment", "--partitionable", "-c", str(node.properties_file)],
+            [*blumfeld, "serve", "--no-environment", "-c", str(node.properties_file)],
+            # A variable instead of the flag, because the upgrade test starts earlier releases in this way too.
+            env={**os.environ, "BLUMFELD_PARTITIONABLE": "1"},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
