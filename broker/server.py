@@ -314,6 +314,7 @@ class BrokerServer:
             spawner=self._spawner,
             table=self._table,
             access=self._access,
+            unsent_bytes=lambda: self._connections.unsent_bytes,
         )
         LeaderStreams(
             net=self._net,

@@ -141,6 +141,7 @@ class ErrorCode(IntEnum):
     VOTER_NOT_FOUND = 127
     INVALID_REGULAR_EXPRESSION = 128
     REBOOTSTRAP_REQUIRED = 129
+    SHARE_SESSION_LIMIT_REACHED = 133
 
     @property
     def retriable(self) -> bool:
@@ -182,6 +183,7 @@ _RETRIABLE = frozenset(
         106,
         122,
         123,
+        133,
     )
 )
 

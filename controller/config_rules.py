@@ -6,6 +6,7 @@ done by the broker that receives the request.
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Final
 
 from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
@@ -19,9 +20,10 @@ from cluster.metadata.records import ResourceType
 #: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
 #: - 2: the feature `transaction.version`.
 #: - 3: users, ACLs and quotas.
-#: - 4: the feature `share.version`.
+#: - 4: the feature `share.version`; the keys of share groups and of dead-letter topics.
 RULES: Final = 4
 SECURITY_RULES: Final = 3
+_SHARE_RULES: Final = 4
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
     (
@@ -44,6 +46,17 @@ _STATIC_UNDER_RULES_0: Final = frozenset(
         "producer.id.expiration.ms",
     )
 )
+
+#: The prefixes of the keys that rules version 4 added.
+_ADDED_IN_RULES_4: Final = ("errors.deadletterqueue.", "group.share.", "share.coordinator.")
+#: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
+_BOUNDS_BEFORE_RULES_4: Final = {
+    "share.delivery.count.limit": (2, 10),
+    "share.heartbeat.interval.ms": (5000, 15_000),
+    "share.partition.max.record.locks": (100, 4000),
+    "share.record.lock.duration.ms": (15_000, 60_000),
+    "share.session.timeout.ms": (45_000, 60_000),
+}
 
 VALUE_CHARS_MAX = 4096
 NAME_CHARS_MAX = 249
@@ -75,6 +88,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     """
     table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
+    if key is not None and rules < _SHARE_RULES:
+        key = _key_before_rules_4(key)
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:
@@ -89,6 +104,13 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     if not key.dynamic:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is read at startup and cannot be changed dynamically")
     return key
+
+
+def _key_before_rules_4(key: Key) -> Key | None:
+    if key.name.startswith(_ADDED_IN_RULES_4):
+        return None
+    bounds = _BOUNDS_BEFORE_RULES_4.get(key.name)
+    return key if bounds is None else replace(key, minimum=bounds[0], maximum=bounds[1])
 
 
 def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> None:

@@ -1,4 +1,4 @@
-"""Builds a broker's group and transaction coordinators.
+"""Builds a broker's group, transaction and share coordinators.
 
 This is only the wiring: their internal topics, their request handlers, and the connections to other brokers.
 """
@@ -10,14 +10,15 @@ from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.guards.access import AccessControl
+from broker.api.share.setup import Replicas, ShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
 from broker.coordinator.groups.consumer.config import consumer_config
 from broker.coordinator.groups.coordinator import group_coordinator
 from broker.coordinator.groups.group import GroupConfig, GroupContext
-from broker.coordinator.internal_topics import InternalTopic, offsets_topic, transactions_topic
-from broker.coordinator.runtime import Replicas
+from broker.coordinator.groups.share.config import share_config
+from broker.coordinator.internal_topics import InternalTopic, offsets_topic, share_state_topic, transactions_topic
 from broker.coordinator.transactions.coordinator import transaction_coordinator
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
@@ -31,11 +32,11 @@ from cluster.config.properties import BrokerProperties
 from cluster.metadata.commands import NewTopic
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, Net, Rng, Spawner
-from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 
 class BrokerCoordinators:
-    """The two coordinators of a broker, and their request handlers.
+    """The coordinators of a broker, and their request handlers.
 
     `table` returns this broker's APIs, some of which other brokers call. `access` authorizes clients.
     """
@@ -52,6 +53,7 @@ class BrokerCoordinators:
         spawner: Spawner,
         table: Callable[[], ApiTable],
         access: AccessControl | None,
+        unsent_bytes: Callable[[], int],
     ) -> None:
         properties = config.properties
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
@@ -68,6 +70,7 @@ class BrokerCoordinators:
                 rng,
                 may_describe_topic=None if access is None else access.may_describe_topic,
                 consumer=consumer_config(properties),
+                share=share_config(properties),
             ),
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
@@ -93,13 +96,33 @@ class BrokerCoordinators:
 
         offsets = internal_topic(offsets_topic(CONSUMER_OFFSETS, properties))
         transactions = internal_topic(transactions_topic(properties))
+        share_state = internal_topic(share_state_topic(properties))
+        self.share_groups = ShareGroups(
+            broker_id=config.node_id,
+            properties=properties,
+            groups=self._groups,
+            replicas=replicas,
+            controller=controller,
+            peers=peers,
+            clock=clock,
+            spawner=spawner,
+            create_topic=share_state.create,
+            unsent_bytes=unsent_bytes,
+            access=access,
+        )
         self.handlers = (
+            *self.share_groups.handlers,
             CoordinatorsApi(
-                images=controller, create={CONSUMER_OFFSETS: offsets.create, TRANSACTION_STATE: transactions.create}
+                images=controller,
+                create={
+                    CONSUMER_OFFSETS: offsets.create,
+                    TRANSACTION_STATE: transactions.create,
+                    SHARE_GROUP_STATE: share_state.create,
+                },
             ),
             CommittedOffsetsApi(groups=self._groups),
             TxnOffsetsApi(groups=self._groups, txn_verifier=self.txn_verifier),
-            GroupsApi(groups=self._groups),
+            GroupsApi(groups=self._groups, delete_share_group=self.share_groups.delete_group),
             ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
             ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),
             TransactionsApi(
@@ -114,6 +137,7 @@ class BrokerCoordinators:
         """Apply `image`. The replicas must have applied it already."""
         self._groups.on_image(image)
         self._transactions.on_image(image)
+        self.share_groups.coordinator.on_image(image)
 
 
 def _transaction_config(properties: BrokerProperties) -> TransactionConfig:

@@ -22,7 +22,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.seams import Clock, Spawner
 from cluster.single_flight import SingleFlight
-from cluster.topic_names import TRANSACTION_STATE
+from cluster.topic_names import SHARE_GROUP_STATE, TRANSACTION_STATE
 
 log = logging.getLogger(__name__)
 
@@ -63,6 +63,25 @@ def transactions_topic(properties: BrokerProperties) -> NewTopic:
             ConfigValue(key="min.insync.replicas", value=str(properties.integer("transaction.state.log.min.isr"))),
             ConfigValue(key="segment.bytes", value=str(properties.integer("transaction.state.log.segment.bytes"))),
             ConfigValue(key="unclean.leader.election.enable", value="false"),
+        ),
+    )
+
+
+def share_state_topic(properties: BrokerProperties) -> NewTopic:
+    """Return the topic of the share coordinator as configured."""
+
+    def setting(name: str) -> int:
+        return properties.integer(f"share.coordinator.state.topic.{name}")
+
+    return NewTopic(
+        name=SHARE_GROUP_STATE,
+        partitions=setting("num.partitions"),
+        replication_factor=setting("replication.factor"),
+        configs=(
+            ConfigValue(key="cleanup.policy", value="compact"),
+            ConfigValue(key="compression.type", value="producer"),
+            ConfigValue(key="min.insync.replicas", value=str(setting("min.isr"))),
+            ConfigValue(key="segment.bytes", value=str(setting("segment.bytes"))),
         ),
     )
 

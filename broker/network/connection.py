@@ -22,6 +22,7 @@ from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import (
     BurstRejected,
+    CloseCallbacks,
     CloseConnection,
     DeferredResponse,
     Encoded,
@@ -204,6 +205,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._host = ""
         #: The context of the last request. It is reused while API version and client id stay the same.
         self._context: RequestContext | None = None
+        self._close_callbacks: CloseCallbacks = {}
         self._received = ReceiveBuffer(IDLE_SIZE)
         #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
         self._saw_large_frame = False
@@ -281,6 +283,8 @@ class ClientConnection(asyncio.BufferedProtocol):
                     deferred.abandon()
                 case task:
                     task.cancel()
+        while self._close_callbacks:
+            self._close_callbacks.popitem()[1]()
         if self._files is not None:
             self._files.close()
             self._files = None
@@ -441,7 +445,14 @@ class ClientConnection(asyncio.BufferedProtocol):
         context = self._context
         if context is None or context.api_version != version or context.client_id != client_id:
             context = self._context = RequestContext(
-                version, client_id, self._listener, self._client_address, self._principal, self._host, self._login
+                version,
+                client_id,
+                self._listener,
+                self._client_address,
+                self._principal,
+                self._host,
+                self._login,
+                self._close_callbacks,
             )
         buckets = self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
         if position + size < self._received.end and (

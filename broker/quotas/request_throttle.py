@@ -15,6 +15,7 @@ from cluster.seams import Buffer
 from cluster.security.principals import name_of
 from cluster.wire.messages.fetch import FetchRequest, FetchResponse
 from cluster.wire.messages.produce import PRODUCE
+from cluster.wire.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from cluster.wire.schema import Request, Response
 
 #: A deficit that takes no longer than this to refill does not hold up the next request.
@@ -68,6 +69,9 @@ class RequestThrottle:
                 return FetchResponse()
             # Limit a fetch to one second's quota. The response still holds whole batches.
             request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
+        elif isinstance(request, ShareFetchRequest) and buckets.fetch is not None:
+            # Its session and its acknowledgements need the handler, so it is limited but never withheld.
+            request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
         return None
 
     def on_write(self, size: int, buckets: ClientBuckets, now_ms: float) -> None:
@@ -84,6 +88,9 @@ class RequestThrottle:
                 self.throttle_for(bucket.deficit_ms(now_ms), now_ms)
             else:
                 self.throttle_for(bucket.use(_records_size(response), now_ms), now_ms)
+        elif bucket is not None and isinstance(response, ShareFetchResponse):
+            # The records are sent even above the quota, because dropping them would count as a failed delivery.
+            self.throttle_for(bucket.use(_records_size(response), now_ms), now_ms)
         handler_throttle_ms = getattr(response, "throttle_time_ms", None)
         if handler_throttle_ms is not None:
             self.throttle_for(handler_throttle_ms, now_ms)
@@ -106,7 +113,7 @@ def _is_exceeded(bucket: TokenBucket, now_ms: float) -> bool:
     return bucket.deficit_ms(now_ms) > DEFICIT_TOLERANCE_MS
 
 
-def _records_size(response: FetchResponse) -> int:
+def _records_size(response: FetchResponse | ShareFetchResponse) -> int:
     size = 0
     for topic in response.responses:
         for part in topic.partitions:

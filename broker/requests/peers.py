@@ -1,6 +1,6 @@
 """Kafka requests that brokers send to each other.
 
-Transaction coordinators and partition leaders exchange the same messages, with the same handlers, as clients use. The
+Coordinators and partition leaders exchange the same messages, with the same handlers, as clients use. The
 messages travel over the gRPC connections between nodes.
 """
 
@@ -9,11 +9,13 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from broker.metadata.cluster_view import Images
-from broker.requests.registry import ApiTable
+from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import RequestContext, await_response
 from cluster.seams import Net, Unavailable
 from cluster.security.principals import node
 from cluster.wire.codec import decode_message, encode_message
+from cluster.wire.messages import share_state
+from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.messages.transactions import ADD_PARTITIONS_TO_TXN, WRITE_TXN_MARKERS
 from cluster.wire.schema import Api, Request, Response
 
@@ -21,7 +23,19 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 ASK: Final = "broker.Broker/Ask"
 #: The APIs that a broker serves to other brokers.
-_SERVED_APIS: Final = frozenset({ADD_PARTITIONS_TO_TXN.key, WRITE_TXN_MARKERS.key})
+_SERVED_APIS: Final = frozenset(
+    api.key
+    for api in (
+        ADD_PARTITIONS_TO_TXN,
+        WRITE_TXN_MARKERS,
+        PRODUCE,
+        share_state.INITIALIZE_SHARE_GROUP_STATE,
+        share_state.READ_SHARE_GROUP_STATE,
+        share_state.WRITE_SHARE_GROUP_STATE,
+        share_state.DELETE_SHARE_GROUP_STATE,
+        share_state.READ_SHARE_GROUP_STATE_SUMMARY,
+    )
+)
 #: The API key and version, which precede the request.
 _HEADER: Final = struct.Struct("!HH")
 
@@ -34,7 +48,18 @@ class Peers:
         self._broker_id = broker_id
         self._images = images
         self._table = table
+        self._private = ApiTable(())
         net.serve_call(ASK, self._serve)
+
+    def serve_privately(self, handler: object) -> None:
+        """Serve the APIs of `handler` to brokers, and not to clients."""
+        self._private.update(ApiTable([handler]))
+
+    def _route(self, key: int) -> Route:
+        if key in self._private:
+            return self._private[key]
+        assert key in _SERVED_APIS, f"API {key} is not served between brokers"
+        return self._table()[key]
 
     async def send(self, broker_id: int, request: Request[ResponseT], version: int, timeout_ms: int) -> ResponseT:
         """Send a request to a broker, which may be this one, and return the response. Raises Unavailable."""
@@ -54,11 +79,11 @@ class Peers:
         """Serve another broker's request. A bad request raises an exception, which the caller sees as Unavailable."""
         key, version = _HEADER.unpack_from(encoded_request)
         assert caller.startswith("broker-"), f"{caller} is not a broker"
-        assert key in _SERVED_APIS, f"API {key} is not served between brokers"
-        api = self._table()[key].api
-        request = decode_message(api.request, version, encoded_request, _HEADER.size)
+        api = self._route(key).api
+        # An append modifies the records in place, so they need a writable buffer.
+        request = decode_message(api.request, version, bytearray(encoded_request), _HEADER.size)
         return encode_message(await self._handle(caller, api, request, version), version)
 
     async def _handle(self, caller: str, api: Api, request: Request[Any], version: int) -> Any:
         context = RequestContext(version, caller, listener="", client_address=caller, principal=node(caller))
-        return await await_response(self._table()[api.key].handle(request, context))
+        return await await_response(self._route(api.key).handle(request, context))

@@ -29,6 +29,10 @@ class SaslHandler(Protocol):
     def on_authenticate(self, token: bytes) -> "HandlerResult[SaslAuthenticateResponse]": ...
 
 
+#: The functions to call when a connection closes, each under a key with which its owner can remove it.
+CloseCallbacks: TypeAlias = dict[object, Callable[[], object]]
+
+
 class RequestContext(NamedTuple):
     """The sender of a request, and the request's version."""
 
@@ -45,6 +49,8 @@ class RequestContext(NamedTuple):
     host: str = ""
     #: None on listeners without SASL.
     login: SaslHandler | None = None
+    #: None for requests from other brokers.
+    close_callbacks: CloseCallbacks | None = None
 
 
 @value_class(frozen=True, slots=True)

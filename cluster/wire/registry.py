@@ -25,6 +25,9 @@ from cluster.wire.messages import (
     quotas,
     sasl,
     scram,
+    share_fetch,
+    share_groups,
+    share_state,
     topic_partitions,
     topics,
     transactions,
@@ -94,6 +97,18 @@ APIS: Final = MappingProxyType(
             consumer_groups.CONSUMER_GROUP_DESCRIBE,
             configs.LIST_CONFIG_RESOURCES,
             topic_partitions.DESCRIBE_TOPIC_PARTITIONS,
+            share_groups.SHARE_GROUP_HEARTBEAT,
+            share_groups.SHARE_GROUP_DESCRIBE,
+            share_fetch.SHARE_FETCH,
+            share_fetch.SHARE_ACKNOWLEDGE,
+            share_state.INITIALIZE_SHARE_GROUP_STATE,
+            share_state.READ_SHARE_GROUP_STATE,
+            share_state.WRITE_SHARE_GROUP_STATE,
+            share_state.DELETE_SHARE_GROUP_STATE,
+            share_state.READ_SHARE_GROUP_STATE_SUMMARY,
+            share_groups.DESCRIBE_SHARE_GROUP_OFFSETS,
+            share_groups.ALTER_SHARE_GROUP_OFFSETS,
+            share_groups.DELETE_SHARE_GROUP_OFFSETS,
         )
     }
 )

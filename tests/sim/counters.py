@@ -34,6 +34,8 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "OffsetStore": {
         "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())
     },
+    # Every session has ended with its connection.
+    "ShareSessions": {"_sessions": lambda it: len(it._sessions)},
     "Proposer": {"_in_flight": lambda it: it._in_flight},
 }
 

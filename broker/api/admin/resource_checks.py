@@ -1,7 +1,7 @@
 """Validation of config changes that a broker does before it forwards them to the controller.
 
 These checks depend on this node's settings or on its regex library, so they would not be deterministic in the
-controllers' replicated state machine. Source: KIP-848, KIP-714.
+controllers' replicated state machine. Source: KIP-848, KIP-932, KIP-714.
 """
 
 import re
@@ -9,18 +9,20 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.config.keys import BROKER_KEYS
+from cluster.config.offset_reset import reset_duration_ms
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
+from cluster.topic_names import is_legal_name
 
-_SESSION: Final = "consumer.session.timeout.ms"
-_HEARTBEAT: Final = "consumer.heartbeat.interval.ms"
-#: For each group key, the broker keys with its minimum and maximum.
+#: The group keys `TYPE.X` that are bounded by the broker keys `group.TYPE.min.X` and `group.TYPE.max.X`.
 _BOUNDS: Final = {
-    _SESSION: ("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"),
-    _HEARTBEAT: ("group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"),
+    name: bounds
+    for name in GROUP_KEYS
+    for bounds in [tuple("group." + name.replace(".", f".{side}.", 1) for side in ("min", "max"))]
+    if bounds[0] in BROKER_KEYS
 }
 #: Differs from Kafka, which can alter listener keys at run time. Here certificates are renewed by replacing files.
 _LISTENER_PREFIX: Final = "listener.name."
@@ -32,6 +34,7 @@ def check_values(
     """Validate `changes` against the resource's current configs `old`. None deletes a key. Raises KafkaError."""
     if kind == ResourceType.GROUP:
         _check_group(properties, old, changes)
+        _check_share_group(changes)
     elif kind == ResourceType.CLIENT_METRICS:
         _check_patterns(changes.get("match") or "")
     elif kind == ResourceType.BROKER:
@@ -67,10 +70,27 @@ def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: 
                 raise KafkaError(
                     ErrorCode.INVALID_CONFIG, f"{name}={text} violates {bound}={properties.integer(bound)}"
                 )
-    if not effective.keys().isdisjoint(changes) and effective[_SESSION] <= effective[_HEARTBEAT]:
+    for session in (name for name in effective if name.endswith(".session.timeout.ms")):
+        heartbeat = session.replace("session.timeout", "heartbeat.interval")
+        if (session in changes or heartbeat in changes) and effective[session] <= effective[heartbeat]:
+            raise KafkaError(
+                ErrorCode.INVALID_CONFIG,
+                f"{session}={effective[session]} must be more than {heartbeat}={effective[heartbeat]}",
+            )
+
+
+def _check_share_group(changes: Mapping[str, str | None]) -> None:
+    reset = changes.get("share.auto.offset.reset") or ""
+    if reset.startswith("by_duration") and reset_duration_ms(reset) is None:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"{_SESSION}={effective[_SESSION]} must be more than {_HEARTBEAT}={effective[_HEARTBEAT]}",
+            f"share.auto.offset.reset={reset[:200]!r} is not valid: expected a duration such as by_duration:PT1H30M",
+        )
+    topic = changes.get("errors.deadletterqueue.topic.name")
+    if topic and (topic.startswith("__") or not is_legal_name(topic)):
+        raise KafkaError(
+            ErrorCode.INVALID_CONFIG,
+            f"errors.deadletterqueue.topic.name={topic[:200]!r} must be a legal topic name that does not start with __",
         )
 
 

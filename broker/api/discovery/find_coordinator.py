@@ -1,11 +1,12 @@
-"""FindCoordinator (10): which broker serves a group or a transaction.
+"""FindCoordinator (10): which broker serves a group, a transaction or a share partition.
 
 Versions 0-6. v1 adds key types (KIP-98), v4 several keys per request (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),
-which does not occur here, and v6 share groups (KIP-932), which are not supported. The coordinator is the leader of the
-key's partition in an internal topic, and its address is the one for the client's listener. The first request creates
-the topic. Every failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
+which does not occur here, and v6 share partitions (KIP-932). The coordinator is the leader of the key's partition in an
+internal topic, and its address is the one for the client's listener. The first request creates the topic.
+Every failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
 """
 
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from enum import IntEnum
 from typing import Final
@@ -15,19 +16,27 @@ from broker.metadata.cluster_view import Images, address_of
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
-from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.metadata.features import SHARE_VERSION
+from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.wire.messages.groups import FIND_COORDINATOR, Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
 _FIRST_BATCHED_VERSION: Final = 4
+_FIRST_SHARE_VERSION: Final = 6
+_SHARE_KEY: Final = re.compile(r".+:[A-Za-z0-9_-]{22}:[0-9]{1,10}", re.DOTALL)
 
 
 class KeyType(IntEnum):
     GROUP = 0
     TRANSACTION = 1
+    SHARE = 2
 
 
 #: The internal topic for each key type.
-_TOPICS: Final[Mapping[int, str]] = {KeyType.GROUP: CONSUMER_OFFSETS, KeyType.TRANSACTION: TRANSACTION_STATE}
+_TOPICS: Final[Mapping[int, str]] = {
+    KeyType.GROUP: CONSUMER_OFFSETS,
+    KeyType.TRANSACTION: TRANSACTION_STATE,
+    KeyType.SHARE: SHARE_GROUP_STATE,
+}
 
 
 class CoordinatorsApi:
@@ -44,10 +53,18 @@ class CoordinatorsApi:
     def find_coordinator(
         self, request: FindCoordinatorRequest, context: RequestContext
     ) -> HandlerResult[FindCoordinatorResponse]:
-        topic = _TOPICS.get(request.key_type)
+        topic = self._topic_of(request.key_type, context)
         if topic is not None and self._images.image.topic(topic) is None:
             return self._create_and_find(topic, request, context)
         return self._find(request, context)
+
+    def _topic_of(self, key_type: int, context: RequestContext) -> str | None:
+        """Return the internal topic for a key type, or None if the type is unknown or not enabled."""
+        if key_type == KeyType.SHARE and (
+            context.api_version < _FIRST_SHARE_VERSION or not self._images.image.features.get(SHARE_VERSION)
+        ):
+            return None
+        return _TOPICS.get(key_type)
 
     async def _create_and_find(
         self, topic: str, request: FindCoordinatorRequest, context: RequestContext
@@ -71,9 +88,13 @@ class CoordinatorsApi:
         )
 
     def _coordinator(self, key_type: int, key: str, context: RequestContext) -> Coordinator:
-        topic = _TOPICS.get(key_type)
+        topic = self._topic_of(key_type, context)
         if topic is None:
             return _error_result(key, ErrorCode.INVALID_REQUEST, f"Unknown key type {key_type}.")
+        if key_type == KeyType.SHARE and not _SHARE_KEY.fullmatch(key):
+            return _error_result(
+                key, ErrorCode.INVALID_REQUEST, "The key must have the form groupId:topicId:partition."
+            )
         image = self._images.image
         leader = leader_of_key(image, topic, key)
         address = None if leader is None else address_of(image, leader, context.listener)

@@ -16,14 +16,15 @@ DeleteGroups (42).
 Heartbeats succeed while the coordinator is loading its groups, so that loading does not make members rejoin.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, Protocol
 
 from broker.api.groups.group_description import with_requested_fields
 from broker.api.pending_response import PartCollector, PendingResponse, caller_of
-from broker.coordinator.effects import Waiter
+from broker.coordinator.effects import Effects, Now, Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
+from broker.coordinator.groups.shard import GroupShard
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
@@ -78,8 +79,11 @@ class Groups(Protocol):
 
 
 class GroupsApi:
-    def __init__(self, *, groups: Groups) -> None:
+    """`delete_share_group` deletes a group that has state in the share coordinator, and responds to the waiter."""
+
+    def __init__(self, *, groups: Groups, delete_share_group: Callable[[str, Waiter], None] | None = None) -> None:
         self._groups = groups
+        self._delete_share_group = delete_share_group
 
     # Requests from members.
 
@@ -184,7 +188,13 @@ class GroupsApi:
         return pending.result
 
     def _delete(self, group_id: str, waiter: Waiter) -> None:
-        self._groups.submit(group_id, lambda shard, now: shard.delete_group(group_id, waiter), waiter)
+        def delete(shard: GroupShard, _now: Now) -> Iterator[Effects]:
+            if self._delete_share_group is not None and shard.share.has_state(group_id):
+                self._delete_share_group(group_id, waiter)
+            else:
+                yield from shard.delete_group(group_id, waiter)
+
+        self._groups.submit(group_id, delete, waiter)
 
 
 class _PendingJoin(PendingResponse[JoinGroupResponse]):

@@ -73,6 +73,10 @@ class AccessControl:
         subject = self._authorizer.subject(caller.principal, caller.host.removeprefix("/"))
         return subject.may(AclOperation.DESCRIBE, (AclResourceType.TOPIC, topic))
 
+    def may_read_topic(self, context: RequestContext, topic: str) -> bool:
+        """Return whether the client may read `topic`, and audit-log a denial."""
+        return self.allows(context, AclOperation.READ, (AclResourceType.TOPIC, topic))
+
     def allows(self, context: RequestContext, operation: AclOperation, resource: Resource) -> bool:
         """Return whether the client may do `operation` on `resource`, and audit-log a denial."""
         if self.subject(context).may(operation, resource):

@@ -33,6 +33,7 @@ from cluster.wire.messages.groups import (
 #: From these versions on, the protocol name is nullable in JoinGroup responses and required in SyncGroup requests.
 _FIRST_JOIN_VERSION_WITH_NULL_PROTOCOL: Final = 7
 _FIRST_SYNC_VERSION_WITH_PROTOCOL: Final = 5
+HIDDEN_TOPICS: Final = "The group has described topic(s) that the client is not authorized to describe."
 
 
 def group(_image: MetadataImage, name: str) -> Resource:
@@ -126,7 +127,7 @@ def hide_topics(
             DescribedConsumerGroup(
                 group_id=described.group_id,
                 error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-                error_message="The group has described topic(s) that the client is not authorized to describe.",
+                error_message=HIDDEN_TOPICS,
             )
             if access.hidden_topics(context, _assigned_topics(described))
             else described

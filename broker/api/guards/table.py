@@ -16,6 +16,7 @@ from broker.api.guards import (
     metadata,
     offsets,
     records,
+    share,
     topics,
     transactions,
 )
@@ -23,6 +24,7 @@ from broker.api.guards.access import AccessControl
 from broker.api.guards.common import Guard, guarded, require, require_on_cluster
 from broker.requests.registry import ApiTable
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.wire.messages import share_fetch, share_groups, share_state
 from cluster.wire.messages.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.cluster_admin import (
@@ -120,6 +122,19 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     OFFSET_COMMIT: (offsets.commit_group, offsets.commit_topics),
     OFFSET_FETCH: (offsets.fetch_group, offsets.fetch_topics),
     OFFSET_DELETE: (offsets.delete_group, offsets.delete_topics),
+    # Share groups.
+    share_groups.SHARE_GROUP_HEARTBEAT: (_READ_GROUP, groups.check_subscription),
+    share_groups.SHARE_GROUP_DESCRIBE: (*share.describe, groups.add_authorized_operations),
+    share_groups.DESCRIBE_SHARE_GROUP_OFFSETS: share.describe_offsets,
+    share_groups.ALTER_SHARE_GROUP_OFFSETS: share.alter_offsets,
+    share_groups.DELETE_SHARE_GROUP_OFFSETS: share.delete_offsets,
+    share_fetch.SHARE_FETCH: (share.read_group,),
+    share_fetch.SHARE_ACKNOWLEDGE: (share.read_group,),
+    share_state.INITIALIZE_SHARE_GROUP_STATE: share.state,
+    share_state.READ_SHARE_GROUP_STATE: share.state,
+    share_state.WRITE_SHARE_GROUP_STATE: share.state,
+    share_state.DELETE_SHARE_GROUP_STATE: share.state,
+    share_state.READ_SHARE_GROUP_STATE_SUMMARY: share.state,
     # Transactions.
     INIT_PRODUCER_ID: (transactions.producer_id,),
     ADD_PARTITIONS_TO_TXN: (transactions.add_partitions,),

@@ -13,6 +13,7 @@ from broker.coordinator.effects import Caller, Effects, Now, Record
 from broker.coordinator.groups.classic.records import group_tombstone
 from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.offsets import OffsetRef
+from broker.coordinator.groups.share.config import ShareConfig
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Rng
@@ -61,6 +62,7 @@ class GroupContext:
     #: Returns whether a client may describe a topic. None allows all.
     may_describe_topic: Callable[[Caller, str], bool] | None = None
     consumer: ConsumerConfig = field(default_factory=ConsumerConfig)
+    share: ShareConfig = field(default_factory=ShareConfig)
 
 
 class Group(Protocol):

@@ -18,6 +18,7 @@ from broker.coordinator.groups.consumer.requests import ConsumerRequests
 from broker.coordinator.groups.directory import GroupDirectory
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.offset_requests import OffsetRequests
+from broker.coordinator.groups.share.requests import ShareRequests
 from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import peek_version
@@ -49,7 +50,8 @@ class GroupShard:
         self.offsets = OffsetRequests(self._groups)
         self.classic = ClassicRequests(self._groups)
         self.consumer = ConsumerRequests(self._groups)
-        self._group_types: tuple[GroupRecords, ...] = (self.classic, self.consumer)
+        self.share = ShareRequests(self._groups)
+        self._group_types: tuple[GroupRecords, ...] = (self.classic, self.consumer, self.share)
         #: When to check for expired offsets next. None until the shard is loaded.
         self._next_expiry_check_ms: int | None = None
 

@@ -11,6 +11,7 @@ from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assign
 _INTERNAL: Final = {
     "__consumer_offsets": "the offsets of all groups",
     "__transaction_state": "the states of all transactions",
+    "__share_group_state": "the delivery state of all share groups",
 }
 _CONFIG: Final = click.option(
     "--set",

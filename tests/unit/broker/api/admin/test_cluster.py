@@ -222,7 +222,7 @@ def test_an_invalid_client_software_name_is_rejected(tmp_path: Path, name: str) 
 def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
     """KIP-584, KIP-890: clients choose the transaction protocol by transaction.version. Level 0 is omitted."""
     broker = Broker(tmp_path)
-    supported = [("metadata.version", 21, 21), ("transaction.version", 0, 2)]
+    supported = [("metadata.version", 21, 21), ("transaction.version", 0, 2), ("share.version", 0, 1)]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
         broker.controller.image = replace(
             broker.controller.image, offset=offset, features={"transaction.version": level}

@@ -10,11 +10,13 @@ from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.guards.access import access_control_of
 from broker.api.guards.common import map_response
+from broker.api.share.setup import ShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.topic_configs import TopicConfigs
+from broker.requests.peers import Peers
 from broker.requests.responses import RequestContext, await_response
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
@@ -54,6 +56,11 @@ def entry(
     )
 
 
+class _NoNetwork:
+    def serve_call(self, method, handler):
+        """Do nothing: no other broker calls."""
+
+
 class GuardedBroker(Rig):
     """A broker whose `topics` have one partition each. The controller and the transaction coordinator reject all
     requests.
@@ -64,7 +71,7 @@ class GuardedBroker(Rig):
         super().__init__(folder, replicas=(1,))
         names = (OFFSETS, TRANSACTION_STATE, *topics)
         self.topics = {name: [partition_image(replicas=(1,))] for name in names}
-        self.controller.image = cluster_image(self.topics)
+        self.controller.image = replace(cluster_image(self.topics), features={"share.version": 1})
         for name in topics:
             self.replicas.add(name, 0)
         #: A response that the test has scripted takes precedence.
@@ -75,6 +82,19 @@ class GuardedBroker(Rig):
         self.access = access = access_control_of(properties, self.clock)
         self.context.may_describe_topic = None if access is None else access.may_describe_topic
         producer_ids = ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
+        share_groups = ShareGroups(
+            broker_id=BROKER_ID,
+            properties=properties,
+            groups=self.groups,
+            replicas=self.replicas,
+            controller=self.controller,
+            peers=Peers(net=_NoNetwork(), broker_id=BROKER_ID, images=self.controller, table=lambda: self.table),
+            clock=self.clock,
+            spawner=self.spawner,
+            create_topic=self._create,
+            unsent_bytes=lambda: 0,
+            access=access,
+        )
         self.table = build_apis(
             broker_id=BROKER_ID,
             replicas=self.replicas,
@@ -91,6 +111,7 @@ class GuardedBroker(Rig):
             access=access,
             extra_handlers=(
                 *self.handlers,
+                *share_groups.handlers,
                 ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
                 ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
                 TransactionsApi(

@@ -12,7 +12,7 @@ from cluster.ids import Uuid
 from cluster.metadata.records import ResourceType
 from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType
-from cluster.wire.messages import cluster_admin, consumer_groups
+from cluster.wire.messages import cluster_admin, consumer_groups, share_fetch, share_groups, share_state
 from cluster.wire.messages.acls import (
     AclCreation,
     CreateAclsRequest,
@@ -147,6 +147,8 @@ RIGHTS: Final[Mapping[str, Sequence[tuple[AclOperation, AclResourceType, str]]]]
     ),
 }
 
+SHARE_MEMBER = "AQEBAQEBAQEBAQEBAQEBAQ"
+
 _TOPIC = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 _GROUP = ErrorCode.GROUP_AUTHORIZATION_FAILED
 _CLUSTER = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
@@ -183,6 +185,7 @@ def questions(topic_id: Uuid) -> Iterator[VerificationParams]:
     yield from _records(topic_id)
     yield from _what_there_is(topic_id)
     yield from _groups(topic_id)
+    yield from _share_groups(topic_id)
     yield from _transactions()
     yield from _topics_and_configurations()
     yield from _the_cluster()
@@ -313,6 +316,37 @@ def _committed_offsets(topic_id: Uuid, members: Refused) -> Iterator[Verificatio
     )
     deleted = OffsetDeleteRequestTopic(name=TOPIC, partitions=[OffsetDeleteRequestPartition(partition_index=0)])
     yield VerificationParams(OffsetDeleteRequest(group_id=GROUP, topics=[deleted]), 0, but(code=_GROUP))
+
+
+def _share_groups(topic_id: Uuid) -> Iterator[VerificationParams]:
+    readers = but(READ, code=_GROUP)
+    leave = share_groups.ShareGroupHeartbeatRequest(group_id=GROUP, member_id=SHARE_MEMBER, member_epoch=-1)
+    yield VerificationParams(leave, 1, readers)
+    yield VerificationParams(share_groups.ShareGroupDescribeRequest(group_ids=[GROUP]), 1, readers)
+    for session_request in (share_fetch.ShareFetchRequest, share_fetch.ShareAcknowledgeRequest):
+        yield VerificationParams(
+            session_request(group_id=GROUP, member_id=SHARE_MEMBER, share_session_epoch=7), 2, readers
+        )
+    for name, refused in ((TOPIC, readers), (SECRET, {**readers, READ: _TOPIC})):
+        query = share_groups.ShareOffsetsQuery(
+            group_id=GROUP, topics=[share_groups.ShareOffsetsQueryTopic(topic_name=name, partitions=[0])]
+        )
+        yield VerificationParams(share_groups.DescribeShareGroupOffsetsRequest(groups=[query]), 1, refused)
+    yield VerificationParams(share_groups.AlterShareGroupOffsetsRequest(group_id=""), 0, but(code=_GROUP))
+    yield VerificationParams(share_groups.DeleteShareGroupOffsetsRequest(group_id=GROUP), 0, but(code=_GROUP))
+    for request, topic, partition in (
+        (
+            share_state.InitializeShareGroupStateRequest,
+            share_state.InitializeStateTopic,
+            share_state.InitializeStatePartition,
+        ),
+        (share_state.ReadShareGroupStateRequest, share_state.ReadStateTopic, share_state.ReadStatePartition),
+        (share_state.WriteShareGroupStateRequest, share_state.WriteStateTopic, share_state.WriteStatePartition),
+        (share_state.DeleteShareGroupStateRequest, share_state.StateTopic, share_state.StatePartition),
+        (share_state.ReadShareGroupStateSummaryRequest, share_state.ReadStateTopic, share_state.ReadStatePartition),
+    ):
+        topics = [topic(topic_id=topic_id, partitions=[partition(partition=7)])]
+        yield VerificationParams(request(group_id=GROUP, topics=topics), 0, BUT_ADMINISTRATORS)
 
 
 def _transactions() -> Iterator[VerificationParams]:

@@ -14,6 +14,7 @@ from cluster.security.principals import user
 from cluster.wire.codec import decode_message, encode_message
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OFFSET_FETCH
+from cluster.wire.messages.share_groups import DESCRIBE_SHARE_GROUP_OFFSETS
 from cluster.wire.schema import Struct
 from tests.unit.broker.api.guards.guarded import HOST, GuardedBroker, entry
 from tests.unit.broker.api.guards.requests import (
@@ -92,6 +93,10 @@ def in_every_version(broker):
                 continue
 
 
+#: Their guards add errors to the groups of the handler's response, so they need the real handler.
+WITH_TOPICS_BY_GROUP = (OFFSET_FETCH, DESCRIBE_SHARE_GROUP_OFFSETS)
+
+
 def is_by_id_too_early(request, version):
     return (
         isinstance(request, MetadataRequest)
@@ -143,7 +148,7 @@ async def test_the_handler_gets_the_allowed_part_of_a_request_and_the_rest_is_de
     tried, wrong = {}, []
     for question, version, request in in_every_version(broker):
         alone, audit_log = await through_the_guards(broker, deepcopy(request), version)
-        if audit_log or not alone or ALL in question.refused or request.api is OFFSET_FETCH:
+        if audit_log or not alone or ALL in question.refused or request.api in WITH_TOPICS_BY_GROUP:
             continue
         for mixed in mixtures(request):
             tried.setdefault(request.api, set()).add(version)

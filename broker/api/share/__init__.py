@@ -1,0 +1,1 @@
+"""The handlers of the share group APIs (KIP-932). `setup` builds them."""

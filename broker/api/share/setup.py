@@ -1,0 +1,91 @@
+"""Builds what a broker needs for share groups: the share coordinator, the share sessions, and their handlers."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Protocol
+
+from broker.api.groups.classic_groups import Groups
+from broker.api.guards.access import AccessControl
+from broker.api.log_access import StorageErrors, read_or_fail
+from broker.api.share.fetch import ShareFetchApi
+from broker.api.share.groups import ShareGroupsApi
+from broker.api.share.offsets import ShareOffsetsApi
+from broker.api.share.state import SharePartitionsApi, ShareStateApi
+from broker.api.share.state_sync import ShareStateSync
+from broker.coordinator import runtime
+from broker.coordinator.share_state.client import ShareStateClient
+from broker.coordinator.share_state.shard import ShareStateContext, ShareStateShard
+from broker.metadata.commands import Controller
+from broker.metadata.live_properties import LiveProperties
+from broker.requests.peers import Peers
+from broker.share import sessions
+from broker.share.dead_letters import DeadLetterWriter
+from broker.share.partition import ShareServices
+from broker.share.settings import DeliveryDefaults
+from cluster.config.properties import BrokerProperties
+from cluster.seams import Clock, Spawner
+from cluster.topic_names import SHARE_GROUP_STATE
+
+
+class Replicas(runtime.Replicas, sessions.Replicas, StorageErrors, Protocol):
+    """Everything that coordinators and share partitions need from the replicas of this broker."""
+
+
+class ShareGroups:
+    """`create_topic` creates `__share_group_state`. Nothing here runs until a share group is used."""
+
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        properties: BrokerProperties,
+        groups: Groups,
+        replicas: Replicas,
+        controller: Controller,
+        peers: Peers,
+        clock: Clock,
+        spawner: Spawner,
+        create_topic: Callable[[], Awaitable[None]],
+        unsent_bytes: Callable[[], int],
+        access: AccessControl | None,
+    ) -> None:
+        context = ShareStateContext()
+        self.coordinator = runtime.Coordinator(
+            topic=SHARE_GROUP_STATE,
+            entity_name="share partitions",
+            replicas=replicas,
+            clock=clock,
+            spawner=spawner,
+            context=context,
+            make_shard=lambda: ShareStateShard(context),
+            commit_timeout_ms=properties.integer("share.coordinator.write.timeout.ms"),
+        )
+        state = ShareStateClient(peers=peers, images=controller, clock=clock, create_topic=create_topic)
+        read_log = partial(read_or_fail, replicas)
+        live = LiveProperties(properties, lambda: controller.image.broker_config(broker_id))
+        dead_letters = DeadLetterWriter(
+            peers=peers, controller=controller, read_log=read_log, properties=live, clock=clock
+        )
+        services = ShareServices(
+            state, dead_letters, DeliveryDefaults(properties), read_log, controller, clock, spawner
+        )
+        self.sessions = sessions.ShareSessions(
+            replicas=replicas, services=services, sessions_max=properties.integer("group.share.max.share.sessions")
+        )
+        peers.serve_privately(SharePartitionsApi(sessions=self.sessions))
+        sync = ShareStateSync(groups=groups, state=state, images=controller, clock=clock)
+        groups_api = ShareGroupsApi(groups=groups, sync=sync, images=controller, spawner=spawner)
+        self.delete_group = groups_api.delete_group
+        self.handlers = (
+            groups_api,
+            ShareOffsetsApi(sync=sync, state=state, images=controller),
+            ShareStateApi(coordinator=self.coordinator),
+            ShareFetchApi(
+                broker_id=broker_id,
+                sessions=self.sessions,
+                services=services,
+                max_bytes=properties.integer("fetch.max.bytes"),
+                unsent_bytes=unsent_bytes,
+                may_read_topic=None if access is None else access.may_read_topic,
+            ),
+        )

@@ -1,0 +1,155 @@
+"""The APIs through which brokers use the delivery state of share partitions (KIP-932).
+
+The share coordinator serves InitializeShareGroupState (83), ReadShareGroupState (84), WriteShareGroupState (85),
+DeleteShareGroupState (86) and ReadShareGroupStateSummary (87). Version 1 of the write and of the summary adds the count
+from which lag is computed (KIP-1226). Partition leaders serve DescribeSharePartitions, which is Blumfeld-specific.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from broker.api.pending_response import PartCollector, PendingResponse
+from broker.coordinator.effects import Waiter
+from broker.coordinator.runtime import Coordinator
+from broker.coordinator.share_state.shard import SharePartitionKey, ShareStateShard
+from broker.requests.registry import serves
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.share.sessions import ShareSessions
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition
+from cluster.wire.messages import share_state as messages
+from cluster.wire.schema import Response, Struct
+
+#: The classes of a topic and of a partition in each response.
+_RESULT_CLASSES: dict[object, tuple[type[Struct], type[Struct]]] = {
+    messages.INITIALIZE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
+    messages.READ_SHARE_GROUP_STATE: (messages.ReadStateTopicResult, messages.ReadStateResult),
+    messages.WRITE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
+    messages.DELETE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
+    messages.READ_SHARE_GROUP_STATE_SUMMARY: (messages.SummaryTopicResult, messages.SummaryResult),
+}
+
+
+class ShareStateApi:
+    def __init__(self, *, coordinator: Coordinator[ShareStateShard]) -> None:
+        self._coordinator = coordinator
+
+    @serves(messages.INITIALIZE_SHARE_GROUP_STATE, "0")
+    def initialize(
+        self, request: messages.InitializeShareGroupStateRequest, context: RequestContext
+    ) -> HandlerResult[Response]:
+        def submit(key: SharePartitionKey, part: messages.InitializeStatePartition, waiter: Waiter) -> None:
+            self._coordinator.submit(str(key), lambda shard, now: shard.initialize(now, key, part, waiter), waiter)
+
+        return _for_each_partition(request, submit)
+
+    @serves(messages.READ_SHARE_GROUP_STATE, "0")
+    def read(self, request: messages.ReadShareGroupStateRequest, context: RequestContext) -> HandlerResult[Response]:
+        def submit(key: SharePartitionKey, part: messages.ReadStatePartition, waiter: Waiter) -> None:
+            self._coordinator.submit(str(key), lambda shard, now: shard.read(now, key, part, waiter), waiter)
+
+        return _for_each_partition(request, submit)
+
+    @serves(messages.WRITE_SHARE_GROUP_STATE, "0-1")
+    def write(self, request: messages.WriteShareGroupStateRequest, context: RequestContext) -> HandlerResult[Response]:
+        def submit(key: SharePartitionKey, part: messages.WriteStatePartition, waiter: Waiter) -> None:
+            self._coordinator.submit(str(key), lambda shard, now: shard.write(now, key, part, waiter), waiter)
+
+        return _for_each_partition(request, submit)
+
+    @serves(messages.DELETE_SHARE_GROUP_STATE, "0")
+    def delete(
+        self, request: messages.DeleteShareGroupStateRequest, context: RequestContext
+    ) -> HandlerResult[Response]:
+        def submit(key: SharePartitionKey, _part: Struct, waiter: Waiter) -> None:
+            self._coordinator.submit(str(key), lambda shard, now: shard.delete(key, waiter), waiter)
+
+        return _for_each_partition(request, submit)
+
+    @serves(messages.READ_SHARE_GROUP_STATE_SUMMARY, "0-1")
+    def summarize(
+        self, request: messages.ReadShareGroupStateSummaryRequest, context: RequestContext
+    ) -> HandlerResult[Response]:
+        def query(key: SharePartitionKey, _part: Struct, waiter: Waiter) -> None:
+            self._coordinator.query(str(key), lambda shard: shard.summarize(key, waiter), waiter)
+
+        return _for_each_partition(request, query)
+
+
+def _for_each_partition(
+    request: Any, serve: Callable[[SharePartitionKey, Any, Waiter], None]
+) -> HandlerResult[Response]:
+    """Serve each partition of a request separately, because they belong to different shards."""
+    if not request.group_id:
+        empty: Response = request.api.response()
+        return empty
+    parts = [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
+    pending = PendingResponse[Response]()
+    collector = PartCollector[Struct, Response](len(parts), pending, partial(_response, request))
+    for index, (topic_id, part) in enumerate(parts):
+        waiter = collector.part(index, partial(_partition_error, request, part.partition))
+        serve(SharePartitionKey(request.group_id, topic_id, part.partition), part, waiter)
+    return pending.result
+
+
+def state_error(request: Any, code: ErrorCode) -> Response:
+    """Return a response with `code` for every partition of a request to the share coordinator."""
+    return _response(
+        request,
+        [_partition_error(request, part.partition, code) for topic in request.topics for part in topic.partitions],
+    )
+
+
+def _partition_error(request: Any, number: int, code: ErrorCode) -> Struct:
+    return _RESULT_CLASSES[request.api][1](partition=number, error_code=code)
+
+
+def _response(request: Any, results: Sequence[Struct]) -> Response:
+    """Group the results, which are in the order of the request's partitions, by topic."""
+    topic_class, remaining = _RESULT_CLASSES[request.api][0], iter(results)
+    response: Response = request.api.response(
+        results=[
+            topic_class(topic_id=topic.topic_id, partitions=list(islice(remaining, len(topic.partitions))))
+            for topic in request.topics
+        ]
+    )
+    return response
+
+
+class SharePartitionsApi:
+    """Tells a group coordinator where the logs end, and how many records the members hold."""
+
+    def __init__(self, *, sessions: ShareSessions) -> None:
+        self._sessions = sessions
+
+    @serves(messages.DESCRIBE_SHARE_PARTITIONS, "0")
+    def describe(
+        self, request: messages.DescribeSharePartitionsRequest, context: RequestContext
+    ) -> messages.DescribeSharePartitionsResponse:
+        return messages.DescribeSharePartitionsResponse(
+            results=[
+                messages.LeaderTopicResult(
+                    topic_id=topic.topic_id,
+                    partitions=[
+                        self._describe(request.group_id, TopicIdPartition(topic.topic_id, part.partition))
+                        for part in topic.partitions
+                    ],
+                )
+                for topic in request.topics
+            ]
+        )
+
+    def _describe(self, group_id: str, key: TopicIdPartition) -> messages.LeaderResult:
+        try:
+            partition = self._sessions.led_partition(key)
+        except KafkaError as error:
+            return messages.LeaderResult(partition=key.partition, error_code=error.code)
+        share = self._sessions.find(group_id, key)
+        return messages.LeaderResult(
+            partition=key.partition,
+            log_start_offset=partition.log.log_start_offset,
+            high_watermark=partition.high_watermark,
+            held_count=0 if share is None or share.window is None else share.window.held_count,
+        )

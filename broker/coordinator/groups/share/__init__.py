@@ -1,0 +1,1 @@
+"""Share groups (KIP-932): membership and assignment. `broker.share` delivers their records."""

@@ -1,0 +1,95 @@
+"""The partitions for which a share group has state in the share coordinator. No I/O.
+
+The two coordinators cannot write atomically. So the group first records its intent (initializing or deleting), then
+the share coordinator is asked, and then the group records the outcome. After a failure the intent is still known.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from cluster.ids import TopicIdPartition, Uuid
+from cluster.metadata.image import MetadataImage
+from cluster.wire.messages.share_records import ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo
+
+Partitions = frozenset[TopicIdPartition]
+
+
+class GroupTopics(NamedTuple):
+    """An immutable value. Only `initialized` partitions are assigned to members."""
+
+    initializing: Partitions = frozenset()
+    initialized: Partitions = frozenset()
+    deleting: frozenset[Uuid] = frozenset()
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the share coordinator has nothing left to do."""
+        return not self.initializing and not self.deleting
+
+    def topic_ids(self) -> set[Uuid]:
+        return {key.topic_id for key in self.initializing | self.initialized} | self.deleting
+
+    def begin_initializing(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
+        """Add new partitions. Those of a topic that is being deleted must wait for the deletion."""
+        new = {key for key in keys if key not in self.initialized and key.topic_id not in self.deleting}
+        return self._replace(initializing=self.initializing | new)
+
+    def finish_initializing(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
+        done = self.initializing.intersection(keys)
+        return self._replace(initializing=self.initializing - done, initialized=self.initialized | done)
+
+    def begin_deleting(self, topic_ids: Collection[Uuid]) -> "GroupTopics":
+        known = self.topic_ids().intersection(topic_ids)
+        return self.without(known)._replace(deleting=self.deleting | known)
+
+    def finish_deleting(self, topic_ids: Collection[Uuid]) -> "GroupTopics":
+        return self._replace(deleting=self.deleting.difference(topic_ids))
+
+    def without(self, topic_ids: Collection[Uuid]) -> "GroupTopics":
+        return GroupTopics(
+            frozenset(key for key in self.initializing if key.topic_id not in topic_ids),
+            frozenset(key for key in self.initialized if key.topic_id not in topic_ids),
+            self.deleting.difference(topic_ids),
+        )
+
+    def to_record(self, image: MetadataImage) -> ShareGroupStatePartitionMetadataValue:
+        def name_of(topic_id: Uuid) -> str:
+            return image.topics[topic_id].name if topic_id in image.topics else ""
+
+        def rows(keys: Partitions) -> list[TopicPartitionsInfo]:
+            return [
+                TopicPartitionsInfo(topic_id=topic_id, topic_name=name_of(topic_id), partitions=numbers)
+                for topic_id, numbers in by_topic(keys).items()
+            ]
+
+        return ShareGroupStatePartitionMetadataValue(
+            initializing_topics=rows(self.initializing),
+            initialized_topics=rows(self.initialized),
+            deleting_topics=[TopicInfo(topic_id=each, topic_name=name_of(each)) for each in sorted(self.deleting)],
+        )
+
+
+def topics_from_record(value: ShareGroupStatePartitionMetadataValue) -> GroupTopics:
+    def keys(rows: Iterable[TopicPartitionsInfo]) -> Partitions:
+        return frozenset(TopicIdPartition(row.topic_id, number) for row in rows for number in row.partitions)
+
+    deleting = frozenset(row.topic_id for row in value.deleting_topics)
+    return GroupTopics(keys(value.initializing_topics), keys(value.initialized_topics), deleting)
+
+
+def by_topic(keys: Iterable[TopicIdPartition]) -> Mapping[Uuid, list[int]]:
+    """Return the partition numbers of each topic, both sorted."""
+    numbers: dict[Uuid, list[int]] = {}
+    for topic_id, number in sorted(keys):
+        numbers.setdefault(topic_id, []).append(number)
+    return numbers
+
+
+def partitions_of(topic_ids: Iterable[Uuid], image: MetadataImage) -> list[TopicIdPartition]:
+    """Return all partitions of the topics that exist, sorted."""
+    return [
+        TopicIdPartition(topic_id, number)
+        for topic_id in sorted(topic_ids)
+        if topic_id in image.topics
+        for number in range(len(image.topics[topic_id].partitions))
+    ]

@@ -1,0 +1,52 @@
+"""Merges the state batches of a share partition. No I/O."""
+
+from collections.abc import Iterable
+from heapq import heappop, heappush
+
+from cluster.wire.messages.share_state import DeliveryState, StateBatch
+
+
+def merge_batches(batches: Iterable[StateBatch], start_offset: int) -> list[StateBatch]:
+    """Return sorted, disjoint batches that describe the offsets from `start_offset` on.
+
+    Where batches overlap, the one that is further along in the delivery wins. The order of writes therefore does not
+    matter, and a write that was delayed in the network cannot undo a later one.
+    """
+    unseen = sorted(batches, key=lambda batch: batch.first_offset, reverse=True)
+    #: The batches that start at or before `offset`, as a heap with the winner first.
+    started: list[tuple[tuple[int, int, int], int, StateBatch]] = []
+    merged: list[StateBatch] = []
+    offset = start_offset
+    while unseen or started:
+        if not started:
+            offset = max(offset, unseen[-1].first_offset)
+        while unseen and unseen[-1].first_offset <= offset:
+            batch = unseen.pop()
+            heappush(started, (_rank(batch), len(unseen), batch))
+        winner = started[0][2]
+        if winner.last_offset < offset:
+            heappop(started)
+            continue
+        last_offset = min(winner.last_offset, unseen[-1].first_offset - 1) if unseen else winner.last_offset
+        _append(merged, offset, last_offset, winner)
+        offset = last_offset + 1
+    return merged
+
+
+def _rank(batch: StateBatch) -> tuple[int, int, int]:
+    """Return a key that is lower for a batch that is further along."""
+    return batch.delivery_state == DeliveryState.AVAILABLE, -batch.delivery_count, -batch.delivery_state
+
+
+def _append(merged: list[StateBatch], first_offset: int, last_offset: int, source: StateBatch) -> None:
+    if merged and merged[-1].last_offset + 1 == first_offset and _rank(merged[-1]) == _rank(source):
+        merged[-1].last_offset = last_offset
+    else:
+        merged.append(
+            StateBatch(
+                first_offset=first_offset,
+                last_offset=last_offset,
+                delivery_state=source.delivery_state,
+                delivery_count=source.delivery_count,
+            )
+        )

@@ -1,0 +1,218 @@
+"""The state of one partition of `__share_group_state`: the latest snapshot of each of its share partitions. No I/O.
+
+Two epochs fence writers. The leader epoch rejects a deposed partition leader, once its successor has read the state.
+The state epoch rejects a leader that has not noticed that an operator has set the start offset.
+
+Differs from Kafka, which writes updates between snapshots and prunes the log behind them: every write is a snapshot,
+and the topic is compacted. A snapshot holds only the records in flight, so it is usually as small as an update.
+Source: KIP-932.
+"""
+
+from collections.abc import Collection, Iterator
+from copy import copy
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from broker.coordinator.effects import Effects, Now, Record, Reply, Waiter
+from broker.coordinator.open_transactions import Producer
+from broker.coordinator.share_state.batches import merge_batches
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid, format_uuid
+from cluster.metadata.image import MetadataImage
+from cluster.wire.codec import decode_versioned, encode_versioned, peek_version
+from cluster.wire.messages.share_records import ShareSnapshotKey, ShareSnapshotValue
+from cluster.wire.messages.share_state import (
+    NO_START_OFFSET,
+    InitializeStatePartition,
+    ReadStatePartition,
+    ReadStateResult,
+    StateResult,
+    SummaryResult,
+    WriteStatePartition,
+)
+
+#: The most state batches of one share partition. Its snapshot then still fits in a record batch of 1 MB.
+BATCHES_MAX: Final = 40_000
+#: An epoch that a request does not want checked.
+_NO_EPOCH: Final = -1
+_GROUP_ID_BYTES_MAX: Final = 2**15 - 1
+
+
+class SharePartitionKey(NamedTuple):
+    """A share partition: one partition of a topic, as one share group reads it."""
+
+    group_id: str
+    topic_id: Uuid
+    partition: int
+
+    def __str__(self) -> str:
+        """Return the key by which its coordinator is found."""
+        return f"{self.group_id}:{format_uuid(self.topic_id)}:{self.partition}"
+
+
+@dataclass(slots=True)
+class ShareStateContext:
+    """See `coordinator.shard.Context`."""
+
+    image: MetadataImage = field(default_factory=MetadataImage)
+
+
+class ShareStateShard:
+    """Implements `coordinator.shard.Shard`. Its request methods raise KafkaError."""
+
+    next_deadline_ms: Final = None
+
+    def __init__(self, context: ShareStateContext) -> None:
+        self._context = context
+        self._snapshots: dict[SharePartitionKey, ShareSnapshotValue] = {}
+
+    def __str__(self) -> str:
+        return f"{len(self._snapshots)} share partitions"
+
+    def replay(self, key: bytes, value: bytes | None, transaction: Producer | None = None) -> None:
+        if peek_version(key) not in ShareSnapshotKey.versions:
+            return
+        parsed = decode_versioned(ShareSnapshotKey, key)
+        share_key = SharePartitionKey(parsed.group_id, parsed.topic_id, parsed.partition)
+        if value is None:
+            self._snapshots.pop(share_key, None)
+        else:
+            self._snapshots[share_key] = decode_versioned(ShareSnapshotValue, value)
+
+    def end_transaction(self, producer: Producer, *, committed: bool) -> None:
+        """Do nothing: this topic has no transactions."""
+
+    def on_loaded(self, now: Now) -> Iterator[Effects]:
+        return self.on_image(now, ())
+
+    def unload(self, code: ErrorCode) -> None:
+        """Do nothing: no request waits in this shard."""
+
+    def on_time(self, now: Now) -> Iterator[Effects]:
+        return iter(())
+
+    def on_image(self, now: Now, deleted_topics: Collection[str]) -> Iterator[Effects]:
+        """Delete the state of topics that no longer exist."""
+        for key in [key for key in self._snapshots if key.topic_id not in self._context.image.topics]:
+            yield Effects(records=[self._store(key, None)])
+
+    # Requests.
+
+    def initialize(
+        self, now: Now, key: SharePartitionKey, request: InitializeStatePartition, waiter: Waiter
+    ) -> Effects:
+        """Create the state, or replace it with a new start offset.
+
+        Differs from Kafka: a repeated request, or one without a start offset, keeps the existing state. A retry that
+        arrives late would otherwise erase the group's progress.
+        """
+        old = self._find(key)
+        effects = Effects(replies=[Reply(waiter, StateResult(partition=key.partition))])
+        if old is not None:
+            if request.start_offset == NO_START_OFFSET or request.state_epoch == old.state_epoch:
+                return effects
+            _check_state_epoch(old, request.state_epoch)
+        snapshot = ShareSnapshotValue(
+            snapshot_epoch=0 if old is None else _next_snapshot_epoch(old),
+            state_epoch=request.state_epoch,
+            leader_epoch=0 if old is None else old.leader_epoch,
+            start_offset=request.start_offset,
+            delivery_complete_count=-1 if request.start_offset == NO_START_OFFSET else 0,
+            create_timestamp=now.wall_ms,
+            write_timestamp=now.wall_ms,
+        )
+        effects.records.append(self._store(key, snapshot))
+        return effects
+
+    def read(self, now: Now, key: SharePartitionKey, request: ReadStatePartition, waiter: Waiter) -> Effects:
+        """Reply with the state, and fence the leaders before the one that reads it."""
+        snapshot = self._get(key, request.leader_epoch)
+        result = ReadStateResult(
+            partition=key.partition,
+            state_epoch=snapshot.state_epoch,
+            start_offset=snapshot.start_offset,
+            state_batches=snapshot.state_batches,
+            given_up_count=snapshot.given_up_count,
+        )
+        effects = Effects(replies=[Reply(waiter, result)])
+        if request.leader_epoch > snapshot.leader_epoch:
+            effects.records.append(self._store(key, _successor(snapshot, now, request.leader_epoch)))
+        return effects
+
+    def write(self, now: Now, key: SharePartitionKey, request: WriteStatePartition, waiter: Waiter) -> Effects:
+        old = self._get(key, request.leader_epoch)
+        _check_state_epoch(old, request.state_epoch)
+        snapshot = _successor(old, now, request.leader_epoch)
+        if request.start_offset >= old.start_offset:
+            snapshot.start_offset = request.start_offset
+            snapshot.delivery_complete_count = request.delivery_complete_count
+        snapshot.given_up_count = max(old.given_up_count, request.given_up_count)
+        snapshot.state_batches = merge_batches([*old.state_batches, *request.state_batches], snapshot.start_offset)
+        if len(snapshot.state_batches) > BATCHES_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the state would have more than {BATCHES_MAX} batches")
+        return Effects(
+            records=[self._store(key, snapshot)], replies=[Reply(waiter, StateResult(partition=key.partition))]
+        )
+
+    def delete(self, key: SharePartitionKey, waiter: Waiter) -> Effects:
+        records = [] if self._find(key) is None else [self._store(key, None)]
+        return Effects(records=records, replies=[Reply(waiter, StateResult(partition=key.partition))])
+
+    def summarize(self, key: SharePartitionKey, waiter: Waiter) -> Effects:
+        snapshot = self._find(key) or ShareSnapshotValue(start_offset=NO_START_OFFSET)
+        result = SummaryResult(
+            partition=key.partition,
+            state_epoch=snapshot.state_epoch,
+            leader_epoch=snapshot.leader_epoch,
+            start_offset=snapshot.start_offset,
+            delivery_complete_count=snapshot.delivery_complete_count,
+            given_up_count=snapshot.given_up_count,
+        )
+        return Effects(replies=[Reply(waiter, result)])
+
+    def _find(self, key: SharePartitionKey) -> ShareSnapshotValue | None:
+        """Return the state of a partition that exists, or None if it is not initialized."""
+        if key.partition < 0 or len(key.group_id.encode()) > _GROUP_ID_BYTES_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is negative, or the group id is too long")
+        if self._context.image.partition(key.topic_id, key.partition) is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return self._snapshots.get(key)
+
+    def _get(self, key: SharePartitionKey, leader_epoch: int) -> ShareSnapshotValue:
+        """Return the state for the partition leader of `leader_epoch`."""
+        snapshot = self._find(key)
+        if snapshot is None:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "the share partition is not initialized")
+        _check_leader_epoch(snapshot, leader_epoch)
+        return snapshot
+
+    def _store(self, key: SharePartitionKey, snapshot: ShareSnapshotValue | None) -> Record:
+        """Replace or delete a snapshot, and return the record of that."""
+        if snapshot is None:
+            del self._snapshots[key]
+        else:
+            self._snapshots[key] = snapshot
+        record_key = ShareSnapshotKey(group_id=key.group_id, topic_id=key.topic_id, partition=key.partition)
+        return Record(encode_versioned(record_key, 0), None if snapshot is None else encode_versioned(snapshot, 0))
+
+
+def _check_leader_epoch(snapshot: ShareSnapshotValue, leader_epoch: int) -> None:
+    if leader_epoch != _NO_EPOCH and leader_epoch < snapshot.leader_epoch:
+        raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH, f"the leader epoch is {snapshot.leader_epoch}")
+
+
+def _check_state_epoch(snapshot: ShareSnapshotValue, state_epoch: int) -> None:
+    if state_epoch != _NO_EPOCH and state_epoch < snapshot.state_epoch:
+        raise KafkaError(ErrorCode.FENCED_STATE_EPOCH, f"the state epoch is {snapshot.state_epoch}")
+
+
+def _next_snapshot_epoch(snapshot: ShareSnapshotValue) -> int:
+    return (snapshot.snapshot_epoch + 1) % 2**31
+
+
+def _successor(old: ShareSnapshotValue, now: Now, leader_epoch: int) -> ShareSnapshotValue:
+    snapshot = copy(old)
+    snapshot.snapshot_epoch = _next_snapshot_epoch(old)
+    snapshot.leader_epoch = max(old.leader_epoch, leader_epoch)
+    snapshot.write_timestamp = now.wall_ms
+    return snapshot

@@ -1,0 +1,174 @@
+"""Writes the records that a share group has given up to its dead-letter topic (KIP-1191).
+
+A dead letter is written at least once: a new leader repeats those whose write is not stored as done. The right to
+configure a group must not allow writing to any topic, so the topic has to opt in, and its name needs a prefix.
+"""
+
+import logging
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from broker.metadata.commands import Controller, submit_and_wait
+from broker.metadata.live_properties import LiveProperties
+from broker.replication.partition import Partition
+from broker.requests.peers import Peers
+from broker.share.log_scan import LogAccess
+from broker.share.settings import DeliverySettings
+from cluster.config.keys import TOPIC_KEYS
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.commands import ConfigValue, CreateTopics, NewTopic
+from cluster.metadata.image import TopicImage
+from cluster.metadata.results import CommandFailed
+from cluster.rate_limited_log import RateLimitedLog
+from cluster.records.batch import parse_header
+from cluster.records.record import NewRecord, Record, build_batch, decode_records
+from cluster.seams import Clock, Unavailable
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.share_state import StateBatch
+
+log = logging.getLogger(__name__)
+
+_OPT_IN: Final = "errors.deadletterqueue.group.enable"
+_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
+_AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
+#: One write takes at most this many records, and ends after the record that exceeds this many bytes.
+_RECORDS_MAX: Final = 500
+_BYTES_MAX: Final = 256 * 1024
+_TIMEOUT_MS: Final = 5000
+_PRODUCE_VERSION: Final = 11
+_ACKS_ALL: Final = -1
+
+
+class _DeadLetter(NamedTuple):
+    #: The offset in the source partition.
+    offset: int
+    record: NewRecord
+
+
+class DeadLetterWriter:
+    def __init__(
+        self, *, peers: Peers, controller: Controller, read_log: LogAccess, properties: LiveProperties, clock: Clock
+    ) -> None:
+        self._peers = peers
+        self._controller = controller
+        self._read_log = read_log
+        self._properties = properties
+        self._clock = clock
+        self._warnings = RateLimitedLog(log, clock)
+
+    async def write(
+        self, group_id: str, source: Partition, settings: DeliverySettings, given_up: Sequence[StateBatch]
+    ) -> list[int]:
+        """Write some of the first offsets of `given_up`, and return those that need no further attempt.
+
+        As in Kafka, a failure that a retry cannot fix is logged, and the records are archived without a dead letter.
+        """
+        pending = list(islice(_offsets_and_counts(given_up), _RECORDS_MAX))
+        try:
+            topic = await self._find_topic(settings.dead_letter_topic)
+            letters = self._build(group_id, source, settings, pending)
+            return await self._produce_some(topic, source.partition % len(topic.partitions), letters)
+        except KafkaError as error:
+            outcome = "it will be retried" if error.code.retriable else "they are archived without it"
+            self._warnings.warn(
+                f"share group {group_id!r} cannot write given-up records of {source.topic}-{source.partition} to its "
+                f"dead-letter topic {settings.dead_letter_topic!r}, and {outcome}: {error}"
+            )
+            return [] if error.code.retriable else [offset for offset, _ in pending]
+
+    async def _find_topic(self, name: str) -> TopicImage:
+        """Return the topic, after creating it if that is allowed. Raises KafkaError."""
+        prefix = str(self._properties.get(_PREFIX) or "")
+        if not name or not name.startswith(prefix):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"its name must start with {prefix!r} ({_PREFIX})")
+        if self._controller.image.topic(name) is None:
+            await self._create_topic(name)
+        image = self._controller.image
+        topic = image.topic(name)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the topic is being created")
+        if not TOPIC_KEYS[_OPT_IN].parse(image.topic_config(name).get(_OPT_IN, "false")):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"the topic needs {_OPT_IN}=true")
+        return topic
+
+    async def _create_topic(self, name: str) -> None:
+        if not self._properties.get(_AUTO_CREATE):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"create the topic with {_OPT_IN}=true")
+        command = CreateTopics(topics=(NewTopic(name=name, configs=(ConfigValue(key=_OPT_IN, value="true"),)),))
+        result = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
+        if isinstance(result, CommandFailed):
+            raise KafkaError(result.error_code, result.message)
+
+    def _build(
+        self, group_id: str, source: Partition, settings: DeliverySettings, pending: Iterable[tuple[int, int]]
+    ) -> list[_DeadLetter]:
+        """Return the dead letters for the first of `pending`, as many as one write takes. Raises KafkaError."""
+        letters = []
+        size = 0
+        originals: Mapping[int, Record] = {}
+        for offset, delivery_count in pending:
+            if settings.copies_dead_letters and offset not in originals:
+                originals = self._read_batch(source, offset)
+            original = originals.get(offset)
+            key, value = (None, None) if original is None else (original.key, original.value)
+            # The cause is not stored, so a rejection on the last attempt is reported as reaching the limit.
+            is_at_limit = delivery_count >= settings.delivery_count_limit
+            origin = {
+                "topic": source.topic,
+                "partition": source.partition,
+                "offset": offset,
+                "group": group_id,
+                "delivery.count": delivery_count,
+                "message": "Offset delivery count exceeded the threshold."
+                if is_at_limit
+                else "Offset rejected by client.",
+            }
+            headers = tuple((f"__dlq.errors.{name}", str(text).encode()) for name, text in origin.items())
+            letters.append(_DeadLetter(offset, NewRecord(key, value, self._clock.wall_ms(), headers)))
+            size += len(key or b"") + len(value or b"") + len(group_id)
+            if size >= _BYTES_MAX:
+                break
+        return letters
+
+    def _read_batch(self, source: Partition, offset: int) -> dict[int, Record]:
+        """Return the records of the batch that contains `offset`, by offset. It may have been deleted."""
+        source.leader_role()
+        if not source.log.log_start_offset <= offset < source.log.log_end_offset:
+            return {}
+        data = self._read_log(source, lambda: source.log.read(offset, 0)).data
+        return {record.offset: record for record in decode_records(data, parse_header(data))} if data else {}
+
+    async def _produce_some(self, topic: TopicImage, number: int, letters: list[_DeadLetter]) -> list[int]:
+        """Write as many of `letters` as the topic accepts in one batch, and return their offsets. Raises KafkaError."""
+        while True:
+            code = await self._produce(topic, number, [letter.record for letter in letters])
+            first = letters[0]
+            if code is ErrorCode.NONE:
+                return [letter.offset for letter in letters]
+            if code not in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE):
+                raise KafkaError(code)
+            if len(letters) > 1:
+                letters = letters[: len(letters) // 2]
+            elif first.record.key is not None or first.record.value is not None:
+                # The headers still say where the record is.
+                letters = [first._replace(record=first.record._replace(key=None, value=None))]
+            else:
+                raise KafkaError(code)
+
+    async def _produce(self, topic: TopicImage, number: int, records: Iterable[NewRecord]) -> ErrorCode:
+        data = TopicProduceData(
+            name=topic.name, partition_data=[PartitionProduceData(index=number, records=build_batch(records))]
+        )
+        request = ProduceRequest(acks=_ACKS_ALL, timeout_ms=_TIMEOUT_MS, topic_data=[data])
+        try:
+            response = await self._peers.send(topic.partitions[number].leader, request, _PRODUCE_VERSION, _TIMEOUT_MS)
+        except Unavailable:
+            return ErrorCode.LEADER_NOT_AVAILABLE
+        return ErrorCode(response.responses[0].partition_responses[0].error_code)
+
+
+def _offsets_and_counts(batches: Iterable[StateBatch]) -> Iterator[tuple[int, int]]:
+    for batch in batches:
+        for offset in range(batch.first_offset, batch.last_offset + 1):
+            yield offset, batch.delivery_count

@@ -1,0 +1,404 @@
+"""One share partition on the broker that leads it: the I/O shell around its `DeliveryWindow`.
+
+It loads the state from the share coordinator, reads the log for fetches, stores every change, expires locks and writes
+dead letters. One write is in flight at a time, and carries all changes since the previous one. A share partition lives
+for one leader epoch at most. It is dropped earlier if the coordinator fences it, or when no session uses it.
+"""
+
+import logging
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple, Protocol
+
+from broker.coordinator.share_state.client import ShareStateClient
+from broker.metadata.cluster_view import Images
+from broker.replication.partition import LeaderRole, Partition
+from broker.share.acknowledgements import Acknowledgement
+from broker.share.dead_letters import DeadLetterWriter
+from broker.share.log_scan import LogAccess, Scan, batches_with, scan_batches
+from broker.share.settings import DeliveryDefaults, DeliverySettings
+from broker.share.window import DeliveryWindow
+from cluster.config.offset_reset import reset_duration_ms
+from cluster.errors import ErrorCode, KafkaError
+from cluster.seams import Buffer, Clock, Spawner, Timer
+from cluster.wire.messages.share_fetch import AcquiredRecords
+from cluster.wire.messages.share_state import NO_START_OFFSET, WriteStatePartition
+
+log = logging.getLogger(__name__)
+
+#: The most reads of the log for one attempt of a fetch.
+_READS_MAX: Final = 16
+#: A read asks for this many bytes more than the wanted records are expected to take.
+_READ_MARGIN_BYTES: Final = 4096
+_BACKOFF_MS: Final = 100
+_INT32_MAX: Final = 2**31 - 1
+
+
+class ShareServices(NamedTuple):
+    """What all share partitions of a broker use."""
+
+    state: ShareStateClient
+    dead_letters: DeadLetterWriter
+    defaults: DeliveryDefaults
+    read_log: LogAccess
+    images: Images
+    clock: Clock
+    spawner: Spawner
+
+
+class WaitingFetch(Protocol):
+    def retry(self) -> None:
+        """Try to acquire records again."""
+        ...
+
+
+@dataclass(slots=True)
+class FetchBudget:
+    """What one fetch may still acquire, over all its partitions."""
+
+    member_id: str
+    records_left: int
+    bytes_left: int
+    #: Fewer bytes than this at the end of a log are left for later.
+    bytes_min: int
+    #: Whether `records_left` may be exceeded to end at a batch boundary.
+    is_batch_optimized: bool
+    has_records: bool = False
+
+    @property
+    def is_spent(self) -> bool:
+        return self.records_left <= 0 or (self.has_records and self.bytes_left <= 0)
+
+
+@dataclass(slots=True)
+class Delivery:
+    """The offsets that a fetch has acquired in one partition, and the batches that contain them."""
+
+    acquired: list[AcquiredRecords] = field(default_factory=list)
+    batches: list[Buffer] = field(default_factory=list)
+    #: The offset after the last batch.
+    next_offset: int = 0
+
+
+class SharePartition:
+    """`on_closed` is called once, when this object stops serving. It watches `partition`, which must be led here."""
+
+    def __init__(
+        self,
+        group_id: str,
+        partition: Partition,
+        services: ShareServices,
+        on_closed: Callable[["SharePartition"], None],
+    ) -> None:
+        self.group_id = group_id
+        self.partition = partition
+        self.leader_epoch = partition.leader_role().leader_epoch
+        self._services = services
+        self._on_closed = on_closed
+        #: None until the state is loaded.
+        self.window: DeliveryWindow | None = None
+        #: Why this object no longer serves, or NONE.
+        self.error = ErrorCode.NONE
+        #: The number of sessions that include this partition.
+        self.session_count = 0
+        #: The fetches that wait for records, oldest first.
+        self.waiting: dict[WaitingFetch, None] = {}
+        self._state_epoch = 0
+        #: The configs from which `window.settings` were computed.
+        self._configs: object = None
+        #: The callbacks that wait for a version to be stored, in order.
+        self._store_waiters: deque[tuple[int, Callable[[ErrorCode], None]]] = deque()
+        self._is_storing = self._is_dead_lettering = self._is_waking = False
+        self._lock_timer: Timer | None = None
+        self._lock_timer_ms = 0
+        #: The average of the last read, from which the size of the next read is estimated.
+        self._bytes_per_offset = 0.0
+        partition.watchers[self] = None
+        services.spawner.spawn(self._load(), f"loading of {self}")
+
+    def __str__(self) -> str:
+        return f"{self.partition.topic}-{self.partition.partition} of share group {self.group_id!r}"
+
+    # Loading and closing.
+
+    async def _load(self) -> None:
+        while not self.error:
+            try:
+                window = await self._read_window()
+            except KafkaError as error:
+                if error.code in (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.OFFSET_NOT_AVAILABLE):
+                    await self._services.clock.sleep_ms(_BACKOFF_MS)
+                else:
+                    self._close(error.code)
+                continue
+            if not self.error:
+                self.window = window
+                self._after_change()
+                self._start_dead_lettering(window)
+            return
+
+    async def _read_window(self) -> DeliveryWindow:
+        """Read the stored state. Raises KafkaError."""
+        stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
+        if stored.error_code:
+            raise KafkaError(_error_for_members(ErrorCode(stored.error_code)))
+        self._state_epoch = stored.state_epoch
+        settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
+        if stored.start_offset > NO_START_OFFSET:
+            return DeliveryWindow(settings, stored.start_offset, stored.state_batches, stored.given_up_count)
+        # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
+        # before that, `latest` would skip records.
+        code = await self._write(DeliveryWindow(settings, self._reset_offset(settings)))
+        if code:
+            raise KafkaError(_error_for_members(code))
+        # Read it back, as an earlier attempt that timed out may have stored another offset.
+        return await self._read_window()
+
+    def _reset_offset(self, settings: DeliverySettings) -> int:
+        """Return the offset at which a group starts that has never read this partition. Raises KafkaError."""
+        partition = self.partition
+        latest = partition.latest_offset(self.leader_epoch)
+        if settings.offset_reset == "earliest":
+            return partition.log.log_start_offset
+        duration_ms = reset_duration_ms(settings.offset_reset)
+        if duration_ms is None:
+            return latest
+        timestamp = max(self._services.clock.wall_ms() - duration_ms, 0)
+        found = self._services.read_log(partition, lambda: partition.log.offset_for_timestamp(timestamp))
+        return latest if found is None else min(found.offset, latest)
+
+    def close_if_unused(self) -> None:
+        """Drop the state if no session needs it, so that the next session sees a start offset set meanwhile."""
+        if not self.session_count and (self.window is None or self.window.is_idle):
+            self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def _close(self, code: ErrorCode) -> None:
+        if self.error:
+            return
+        self.error, self.window = code, None
+        self.partition.watchers.pop(self, None)
+        if self._lock_timer is not None:
+            self._lock_timer.cancel()
+        self._on_closed(self)
+        self._complete_store_waiters(code)
+        self.wake()
+
+    def on_append(self) -> None:
+        """Do nothing: only records below the high watermark are delivered."""
+
+    def on_high_watermark(self) -> None:
+        self.wake()
+
+    def on_role_change(self) -> None:
+        role = self.partition.role
+        if not (isinstance(role, LeaderRole) and role.leader_epoch == self.leader_epoch):
+            self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    # Fetching.
+
+    def wake(self) -> None:
+        """Let the waiting fetches try again, oldest first, in the next iteration of the event loop."""
+        if self.waiting and not self._is_waking:
+            self._is_waking = True
+            self._services.clock.call_later_ms(0, self._retry_waiting)
+
+    def _retry_waiting(self) -> None:
+        self._is_waking = False
+        for fetch in tuple(self.waiting):
+            if not self.error and not self._may_have_records():
+                return
+            fetch.retry()
+
+    def _may_have_records(self) -> bool:
+        window = self._current_window()
+        return window is not None and bool(wanted := window.next_fetch(1)) and wanted.start < self._readable_end(window)
+
+    def _current_window(self) -> DeliveryWindow | None:
+        """Return the window, if it is loaded, with the group's current settings."""
+        image = self._services.images.image
+        if self.window is not None and image.configs is not self._configs:
+            self._configs = image.configs
+            self.window.settings = self._services.defaults.for_group(image, self.group_id)
+        return self.window
+
+    def _readable_end(self, window: DeliveryWindow) -> int:
+        high_watermark = self.partition.high_watermark
+        return (
+            self.partition.log.last_stable_offset(high_watermark) if window.settings.read_committed else high_watermark
+        )
+
+    def acquire(self, budget: FetchBudget) -> Delivery:
+        """Acquire what `budget` allows, and charge it. Raises KafkaError."""
+        if self.error:
+            raise KafkaError(self.error)
+        window, delivery = self._current_window(), Delivery()
+        if window is None:
+            return delivery
+        if window.start_offset < self.partition.log.log_start_offset:
+            window.skip(window.start_offset, self.partition.log.log_start_offset - 1)
+        try:
+            if all(self._acquire_next(window, budget, delivery) for _ in range(_READS_MAX)):
+                # There is more to read, though no event will announce it.
+                self._services.clock.call_later_ms(0, self.wake)
+        finally:
+            self._store_and_schedule(window)
+        return delivery
+
+    def _acquire_next(self, window: DeliveryWindow, budget: FetchBudget, delivery: Delivery) -> bool:
+        """Read the log once and add to `delivery`. Return whether another read may add more."""
+        wanted, end_offset = window.next_fetch(budget.records_left), self._readable_end(window)
+        if not wanted or wanted.start >= end_offset or budget.is_spent:
+            return False
+        scan = self._scan(window, wanted, end_offset, budget)
+        for first, last in scan.skipped:
+            window.skip(first, last)
+        if not scan.batches:
+            return bool(scan.skipped)
+        is_short = scan.next_offset >= end_offset and scan.next_offset < wanted.stop and not budget.has_records
+        if is_short and budget.bytes_min > 1 and sum(len(batch.data) for batch in scan.batches) < budget.bytes_min:
+            return False
+        last = (
+            scan.batches[-1].last_offset if budget.is_batch_optimized else min(scan.batches[-1].last_offset, wanted[-1])
+        )
+        now_ms = self._services.clock.now_ms()
+        acquired, may_continue = window.acquire(
+            budget.member_id, wanted.start, last, now_ms, has_records=bool(delivery.acquired)
+        )
+        for batch in batches_with(scan.batches, acquired):
+            if batch.last_offset >= delivery.next_offset:
+                delivery.batches.append(batch.data)
+                delivery.next_offset = batch.last_offset + 1
+                budget.bytes_left -= len(batch.data)
+        delivery.acquired += acquired
+        budget.records_left -= sum(each.last_offset - each.first_offset + 1 for each in acquired)
+        budget.has_records |= bool(acquired)
+        return may_continue
+
+    def _scan(self, window: DeliveryWindow, wanted: range, end_offset: int, budget: FetchBudget) -> Scan:
+        partition_log, read_log = self.partition.log, self._services.read_log
+        size = max(int(self._bytes_per_offset * len(wanted)) + _READ_MARGIN_BYTES, budget.bytes_min)
+        found = read_log(
+            self.partition, lambda: partition_log.read(wanted.start, min(size, budget.bytes_left), end_offset)
+        )
+        if not found.data:
+            # Compaction has removed all records up to `end_offset`.
+            return Scan([], [(wanted.start, end_offset - 1)], end_offset)
+        self._bytes_per_offset = len(found.data) / (found.next_offset - found.base_offset)
+        aborted = []
+        if window.settings.read_committed:
+            aborted = read_log(
+                self.partition, lambda: partition_log.aborted_transactions(found.base_offset, found.next_offset)
+            )
+        return scan_batches(found.data, wanted, budget.bytes_left, aborted, min_one_batch=not budget.has_records)
+
+    # Acknowledging and releasing.
+
+    def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement]) -> None:
+        """Apply the acknowledgements. They count only after `when_stored`. Raises KafkaError."""
+        window = self._current_window()
+        if window is None:
+            raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record of this partition is acquired.")
+        window.acknowledge(member_id, acknowledgements, self._services.clock.now_ms())
+        self._after_change()
+
+    def release_member(self, member_id: str) -> None:
+        window = self._current_window()
+        if window is not None:
+            window.release_member(member_id)
+            self._after_change()
+
+    def _expire_locks(self) -> None:
+        self._lock_timer = None
+        window = self._current_window()
+        if window is not None:
+            window.expire_locks(self._services.clock.now_ms())
+            self._after_change()
+
+    def _after_change(self) -> None:
+        if self.window is not None:
+            self._store_and_schedule(self.window)
+            self.wake()
+            self.close_if_unused()
+
+    def _store_and_schedule(self, window: DeliveryWindow) -> None:
+        """Start a write if there are changes, and make sure that the timer fires before the next lock expires."""
+        if self.error:
+            return
+        if window.version > window.stored_version and not self._is_storing:
+            self._is_storing = True
+            self._services.spawner.spawn(self._store(window), f"storing of {self}")
+        deadline_ms, clock = window.next_deadline_ms, self._services.clock
+        if deadline_ms is not None and (self._lock_timer is None or deadline_ms < self._lock_timer_ms):
+            if self._lock_timer is not None:
+                self._lock_timer.cancel()
+            self._lock_timer_ms = deadline_ms
+            self._lock_timer = clock.call_later_ms(max(deadline_ms - clock.now_ms(), 1), self._expire_locks)
+
+    # Storing.
+
+    def when_stored(self, done: Callable[[ErrorCode], None]) -> None:
+        """Call `done` once, now or later, with NONE if all changes so far are stored."""
+        if self.window is None or self.window.version == self.window.stored_version:
+            done(ErrorCode.NONE)
+        else:
+            self._store_waiters.append((self.window.version, done))
+
+    async def _store(self, window: DeliveryWindow) -> None:
+        while not self.error and window.version > window.stored_version:
+            version = window.version
+            code = await self._write(window)
+            if code is ErrorCode.NONE:
+                window.stored_version = version
+                while self._store_waiters and self._store_waiters[0][0] <= version:
+                    self._store_waiters.popleft()[1](code)
+                self._start_dead_lettering(window)
+                self.wake()
+            elif code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                # The changes stay in effect and are written again. Only the members stop waiting for them.
+                self._complete_store_waiters(code)
+            else:
+                log.info("%s: dropping its state, because the share coordinator responded %s", self, code.name)
+                self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        self._is_storing = False
+        self.close_if_unused()
+
+    async def _write(self, window: DeliveryWindow) -> ErrorCode:
+        state = WriteStatePartition(
+            partition=self.partition.partition,
+            state_epoch=self._state_epoch,
+            leader_epoch=self.leader_epoch,
+            start_offset=window.start_offset,
+            delivery_complete_count=min(window.complete_count, _INT32_MAX),
+            state_batches=window.unstored_batches(),
+            given_up_count=window.given_up_count,
+        )
+        return await self._services.state.write(self.group_id, self.partition.key, state)
+
+    def _complete_store_waiters(self, code: ErrorCode) -> None:
+        while self._store_waiters:
+            self._store_waiters.popleft()[1](code)
+
+    # Dead letters.
+
+    def _start_dead_lettering(self, window: DeliveryWindow) -> None:
+        if not self._is_dead_lettering and not self.error and window.dead_letters():
+            self._is_dead_lettering = True
+            self._services.spawner.spawn(self._write_dead_letters(window), f"dead letters of {self}")
+
+    async def _write_dead_letters(self, window: DeliveryWindow) -> None:
+        while self._current_window() is window and (given_up := window.dead_letters()):
+            done = await self._services.dead_letters.write(self.group_id, self.partition, window.settings, given_up)
+            for offset in done:
+                window.on_dead_lettered(offset)
+            self._after_change()
+            await self._services.clock.sleep_ms(0 if done else _BACKOFF_MS)
+        self._is_dead_lettering = False
+
+
+def _error_for_members(code: ErrorCode) -> ErrorCode:
+    """Translate an error of the share coordinator."""
+    if code in (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH):
+        return ErrorCode.NOT_LEADER_OR_FOLLOWER
+    # INVALID_REQUEST means that the group has not initialized the partition.
+    return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if code is ErrorCode.INVALID_REQUEST else code

@@ -1,0 +1,302 @@
+"""The delivery state of one share partition, as a state machine. No I/O or clock.
+
+Offsets below the start offset are done, and those from the end offset on have never been delivered. The window between
+them consists of ranges whose offsets have the same state:
+
+    AVAILABLE --acquire--> ACQUIRED --accept--> ACKNOWLEDGED
+    ACQUIRED --release, or the lock expires--> AVAILABLE
+    ACQUIRED --reject, or release at the delivery limit--> ARCHIVING (with a dead-letter topic) --> ARCHIVED
+
+Every change except acquiring and renewing must be stored by the share coordinator, and increments `version`. A released
+record is not delivered again before its delivery count is stored, so a failover cannot lower that count.
+Source: KIP-932, KIP-1191, KIP-1222.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from operator import attrgetter
+from typing import Final
+
+from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement
+from broker.share.settings import DeliverySettings
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.share_fetch import AcknowledgeType, AcquiredRecords
+from cluster.wire.messages.share_state import DeliveryState, StateBatch
+
+_AVAILABLE: Final = DeliveryState.AVAILABLE
+_ACQUIRED: Final = DeliveryState.ACQUIRED
+_ARCHIVING: Final = DeliveryState.ARCHIVING
+_COMPLETE: Final = (DeliveryState.ACKNOWLEDGED, DeliveryState.ARCHIVED)
+_LAST: Final = attrgetter("last")
+
+
+@dataclass(slots=True)
+class _Range:
+    """Consecutive offsets with the same state. Both bounds are inclusive."""
+
+    first: int
+    last: int
+    state: DeliveryState = _AVAILABLE
+    delivery_count: int = 0
+    #: The holder and the monotonic end of its lock, while the state is ACQUIRED.
+    member_id: str = ""
+    lock_deadline_ms: int = 0
+    #: The window's version at the last change that must be stored.
+    version: int = 0
+    #: How many offsets were delivered together with these the first time.
+    first_delivery_size: int = 0
+
+    @property
+    def size(self) -> int:
+        return self.last - self.first + 1
+
+    def to_batch(self) -> StateBatch:
+        return StateBatch(
+            first_offset=self.first,
+            last_offset=self.last,
+            delivery_state=self.state,
+            delivery_count=self.delivery_count,
+        )
+
+
+class DeliveryWindow:
+    """`batches` and `given_up_count` are the stored state. The owner keeps `settings` up to date."""
+
+    def __init__(
+        self, settings: DeliverySettings, start_offset: int, batches: Iterable[StateBatch] = (), given_up_count: int = 0
+    ) -> None:
+        self.settings = settings
+        self.start_offset = self.end_offset = start_offset
+        #: The number of records that were rejected or reached the delivery limit.
+        self.given_up_count = given_up_count
+        #: The number of changes, and how many of them the share coordinator has.
+        self.version = self.stored_version = 0
+        #: No lock expires before this monotonic time. None if no record is acquired.
+        self.next_deadline_ms: int | None = None
+        #: Sorted, and without gaps from the start offset to the end offset.
+        self._ranges: list[_Range] = []
+        for batch in batches:
+            self._extend_to(batch.first_offset)
+            state = (
+                DeliveryState(batch.delivery_state) if batch.delivery_state in (*_COMPLETE, _ARCHIVING) else _AVAILABLE
+            )
+            self._ranges.append(_Range(batch.first_offset, batch.last_offset, state, batch.delivery_count))
+            self.end_offset = batch.last_offset + 1
+        self._advance_start()
+
+    # Acquiring.
+
+    def next_fetch(self, records_max: int) -> range:
+        """Return the offsets to read next, which start with the first one that can be acquired. It may be empty."""
+        offset = next((each.first for each in self._ranges if self._is_acquirable(each)), self.end_offset)
+        limit = max(self.end_offset, self.start_offset + self.settings.record_locks_max)
+        return range(offset, min(offset + records_max, limit))
+
+    def _is_acquirable(self, offsets: _Range) -> bool:
+        return offsets.state is _AVAILABLE and offsets.version <= self.stored_version
+
+    def acquire(
+        self, member_id: str, first: int, last: int, now_ms: int, *, has_records: bool = False
+    ) -> tuple[list[AcquiredRecords], bool]:
+        """Lock the available offsets from `first` to `last`. Return them, and whether the fetch may acquire more.
+
+        Records that have failed repeatedly go out in ever smaller groups, and alone on their last attempt, so that one
+        bad record does not take its neighbours to the limit. `has_records` says that the fetch has acquired others.
+        """
+        last = min(last, max(self.end_offset, self.start_offset + OFFSETS_IN_FLIGHT_MAX) - 1)
+        acquired: list[AcquiredRecords] = []
+        may_continue = True
+        for offsets in self._cover(first, last):
+            if not self._is_acquirable(offsets):
+                continue
+            if offsets.delivery_count >= self.settings.delivery_count_limit:
+                # The limit was lowered after these records were released.
+                self._give_up(offsets)
+                continue
+            size_max = self._redelivery_size_max(offsets)
+            if size_max is not None:
+                may_continue = False
+                if not acquired and not has_records:
+                    self._split_at(min(offsets.first + size_max, offsets.last + 1))
+                    self._lock(offsets, member_id, now_ms, acquired)
+                break
+            self._lock(offsets, member_id, now_ms, acquired)
+        self._advance_start()
+        return acquired, may_continue
+
+    def _redelivery_size_max(self, offsets: _Range) -> int | None:
+        """Return how many of these offsets may be delivered together, or None if they need no isolation."""
+        limit = self.settings.delivery_count_limit
+        threshold = max(2, (limit + 1) // 2)
+        if offsets.delivery_count < threshold:
+            return None
+        if offsets.delivery_count == limit - 1:
+            return 1
+        return max(1, (offsets.first_delivery_size or offsets.size) >> (offsets.delivery_count - threshold + 1))
+
+    def _lock(self, offsets: _Range, member_id: str, now_ms: int, acquired: list[AcquiredRecords]) -> None:
+        offsets.state, offsets.member_id = _ACQUIRED, member_id
+        offsets.delivery_count += 1
+        offsets.first_delivery_size = offsets.first_delivery_size or offsets.size
+        self._restart_lock(offsets, now_ms)
+        if acquired and (acquired[-1].last_offset + 1, acquired[-1].delivery_count) == (
+            offsets.first,
+            offsets.delivery_count,
+        ):
+            acquired[-1].last_offset = offsets.last
+        else:
+            acquired.append(
+                AcquiredRecords(
+                    first_offset=offsets.first, last_offset=offsets.last, delivery_count=offsets.delivery_count
+                )
+            )
+
+    def _restart_lock(self, offsets: _Range, now_ms: int) -> None:
+        offsets.lock_deadline_ms = now_ms + self.settings.lock_duration_ms
+        if self.next_deadline_ms is None or offsets.lock_deadline_ms < self.next_deadline_ms:
+            self.next_deadline_ms = offsets.lock_deadline_ms
+
+    def skip(self, first: int, last: int) -> None:
+        """Archive the available offsets from `first` to `last`, because they have no record that may be delivered."""
+        for offsets in self._cover(first, last):
+            if offsets.state is _AVAILABLE:
+                self._set_state(offsets, DeliveryState.ARCHIVED)
+        self._advance_start()
+
+    # Acknowledging and releasing.
+
+    def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement], now_ms: int) -> None:
+        """Apply all acknowledgements, or raise KafkaError and apply none. Offsets that are done are ignored."""
+        for acknowledgement in acknowledgements:
+            self._check_held(member_id, acknowledgement)
+        for first, last, kind in acknowledgements:
+            for offsets in self._cover(first, last):
+                match kind:
+                    case AcknowledgeType.ACCEPT:
+                        self._set_state(offsets, DeliveryState.ACKNOWLEDGED)
+                    case AcknowledgeType.RELEASE:
+                        self._release(offsets)
+                    case AcknowledgeType.REJECT:
+                        self._give_up(offsets)
+                    case AcknowledgeType.GAP:
+                        self._set_state(offsets, DeliveryState.ARCHIVED)
+                    case AcknowledgeType.RENEW:
+                        self._restart_lock(offsets, now_ms)
+        self._advance_start()
+
+    def _check_held(self, member_id: str, acknowledgement: Acknowledgement) -> None:
+        first, last, kind = acknowledgement
+        if kind is AcknowledgeType.RENEW and not self.settings.may_renew:
+            raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "The group has share.renew.acknowledge.enable=false.")
+        if last >= self.end_offset:
+            code = ErrorCode.INVALID_REQUEST if self._ranges else ErrorCode.INVALID_RECORD_STATE
+            raise KafkaError(code, f"Offset {last} has not been acquired.")
+        for index in range(self._index_of(first), len(self._ranges)):
+            offsets = self._ranges[index]
+            if offsets.first > last:
+                break
+            if offsets.state is not _ACQUIRED or offsets.member_id != member_id:
+                raise KafkaError(
+                    ErrorCode.INVALID_RECORD_STATE,
+                    f"This member does not hold offset {max(first, offsets.first)}. Its lock may have expired.",
+                )
+
+    def release_member(self, member_id: str) -> None:
+        """Release all records that a member holds."""
+        self._release_all([each for each in self._held() if each.member_id == member_id])
+
+    def expire_locks(self, now_ms: int) -> None:
+        self._release_all([each for each in self._held() if each.lock_deadline_ms <= now_ms])
+
+    def _release_all(self, ranges: Iterable[_Range]) -> None:
+        for offsets in ranges:
+            self._release(offsets)
+        self.next_deadline_ms = min((each.lock_deadline_ms for each in self._held()), default=None)
+        self._advance_start()
+
+    def _release(self, offsets: _Range) -> None:
+        if offsets.delivery_count >= self.settings.delivery_count_limit:
+            self._give_up(offsets)
+        else:
+            self._set_state(offsets, _AVAILABLE)
+
+    def _give_up(self, offsets: _Range) -> None:
+        self.given_up_count += offsets.size
+        self._set_state(offsets, _ARCHIVING if self.settings.dead_letter_topic else DeliveryState.ARCHIVED)
+
+    def _held(self) -> list[_Range]:
+        return [each for each in self._ranges if each.state is _ACQUIRED]
+
+    @property
+    def held_count(self) -> int:
+        return sum(each.size for each in self._held())
+
+    # Dead letters.
+
+    def dead_letters(self) -> list[StateBatch]:
+        """Return the offsets to write to the dead-letter topic: those that are stored as given up."""
+        return [
+            each.to_batch() for each in self._ranges if each.state is _ARCHIVING and each.version <= self.stored_version
+        ]
+
+    def on_dead_lettered(self, offset: int) -> None:
+        for offsets in self._cover(offset, offset):
+            self._set_state(offsets, DeliveryState.ARCHIVED)
+        self._advance_start()
+
+    # Storing.
+
+    def unstored_batches(self) -> list[StateBatch]:
+        """Return the changes since `stored_version`. Those below the start offset are implied by it."""
+        return [each.to_batch() for each in self._ranges if each.version > self.stored_version]
+
+    @property
+    def complete_count(self) -> int:
+        """The number of acknowledged and archived offsets in the window."""
+        return sum(each.size for each in self._ranges if each.state in _COMPLETE)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the window could be loaded again from the stored state without any loss."""
+        return self.version == self.stored_version and all(
+            each.state not in (_ACQUIRED, _ARCHIVING) for each in self._ranges
+        )
+
+    # Ranges.
+
+    def _set_state(self, offsets: _Range, state: DeliveryState) -> None:
+        self.version += 1
+        offsets.state, offsets.version = state, self.version
+
+    def _advance_start(self) -> None:
+        done = 0
+        while done < len(self._ranges) and self._ranges[done].state in _COMPLETE:
+            done += 1
+        if done:
+            self.start_offset = self._ranges[done - 1].last + 1
+            del self._ranges[:done]
+
+    def _cover(self, first: int, last: int) -> list[_Range]:
+        """Return ranges that cover exactly `first` to `last`, except for offsets below the start offset."""
+        self._extend_to(last + 1)
+        begin = self._split_at(first)
+        return self._ranges[begin : self._split_at(last + 1)]
+
+    def _extend_to(self, end_offset: int) -> None:
+        if end_offset > self.end_offset:
+            self._ranges.append(_Range(self.end_offset, end_offset - 1))
+            self.end_offset = end_offset
+
+    def _split_at(self, offset: int) -> int:
+        """Split the range that contains `offset`, and return the index of the first range from `offset` on."""
+        index = self._index_of(offset)
+        if index < len(self._ranges) and self._ranges[index].first < offset:
+            head = self._ranges[index]
+            index += 1
+            self._ranges.insert(index, replace(head, first=offset))
+            head.last = offset - 1
+        return index
+
+    def _index_of(self, offset: int) -> int:
+        return bisect_left(self._ranges, offset, key=_LAST)
