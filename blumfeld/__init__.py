@@ -1,4 +1,4 @@
-"""The public Python API: `Producer`, `Consumer` and `Admin` on asyncio, for any Kafka-compatible cluster.
+"""The public Python API: `Producer`, `Consumer`, `ShareConsumer` and `Admin` on asyncio, for any Kafka cluster.
 
 `blumfeld.sync` has blocking versions of these classes, and `blumfeld.testing` starts a cluster for a test.
 """
@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from client import RebalanceListener as RebalanceListener
     from client import RecordMetadata as RecordMetadata
     from client import ScramMechanism as ScramMechanism
+    from client import ShareConsumer as ShareConsumer
+    from client import ShareRecord as ShareRecord
     from client import SubscriptionPattern as SubscriptionPattern
     from client import TopicPartition as TopicPartition
 

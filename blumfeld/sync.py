@@ -1,4 +1,4 @@
-"""Blocking versions of `Producer`, `Consumer` and `Admin`, for programs without an event loop.
+"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer` and `Admin`, for programs without an event loop.
 
 from blumfeld.sync import Consumer, Producer
 
@@ -10,3 +10,4 @@ with Producer(bootstrap_servers="127.0.0.1:9092") as producer:
 from client.sync import Admin as Admin
 from client.sync import Consumer as Consumer
 from client.sync import Producer as Producer
+from client.sync import ShareConsumer as ShareConsumer

@@ -1,6 +1,6 @@
-"""An asyncio client for Kafka-compatible clusters: `Producer`, `Consumer` and `Admin`.
+"""An asyncio client for Kafka-compatible clusters: `Producer`, `Consumer`, `ShareConsumer` and `Admin`.
 
-Works with Blumfeld and Apache Kafka. `client.sync` has blocking versions of the three classes. The names below are
+Works with Blumfeld and Apache Kafka. `client.sync` has blocking versions of these classes. The names below are
 imported on first use, so a command that only lists topics does not load the producer.
 """
 
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from client.producer.producer import Delivery as Delivery
     from client.producer.producer import Producer as Producer
     from client.producer.producer import RecordMetadata as RecordMetadata
+    from client.share.consumer import ShareConsumer as ShareConsumer
+    from client.share.record import ShareRecord as ShareRecord
     from cluster.config.values import ConfigError as ConfigError
     from cluster.errors import ErrorCode as ErrorCode
     from cluster.errors import KafkaError as KafkaError
@@ -68,6 +70,8 @@ _EXPORTS = {
     "RebalanceListener": "consumer.subscription",
     "RecordMetadata": "producer.producer",
     "ScramMechanism": "admin.users",
+    "ShareConsumer": "share.consumer",
+    "ShareRecord": "share.record",
     "SubscriptionPattern": "consumer.subscription",
     "TopicPartition": "offsets",
 }

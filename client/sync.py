@@ -1,4 +1,4 @@
-"""Blocking versions of `Producer`, `Consumer` and `Admin`, for programs without an event loop.
+"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer` and `Admin`, for programs without an event loop.
 
     from blumfeld.sync import Consumer, Producer
 
@@ -26,6 +26,8 @@ from client.consumer.record_reader import ConsumerRecord
 from client.group.membership import Identity
 from client.producer import producer
 from client.producer.producer import HeaderPairs, OnDelivery, Partitioner, RecordMetadata
+from client.share import consumer as share_consumer
+from client.share.record import ShareRecord
 from client.threads import start_on
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -159,6 +161,9 @@ class Admin(_Facade[admin.Admin]):
     delete_group_offsets = _blocking(admin.Admin.delete_group_offsets)
     remove_members = _blocking(admin.Admin.remove_members)
     group_lag = _blocking(admin.Admin.group_lag)
+    list_share_group_offsets = _blocking(admin.Admin.list_share_group_offsets)
+    alter_share_group_offsets = _blocking(admin.Admin.alter_share_group_offsets)
+    delete_share_group_offsets = _blocking(admin.Admin.delete_share_group_offsets)
 
 
 class Producer(_Facade[producer.Producer]):
@@ -249,6 +254,38 @@ class Producer(_Facade[producer.Producer]):
             self._wait(transaction.__aexit__(type(error), error, error.__traceback__))
             raise
         self._wait(transaction.__aexit__(None, None, None))
+
+
+class ShareConsumer(_Facade[share_consumer.ShareConsumer]):
+    """See `blumfeld.ShareConsumer`. Iteration waits for records indefinitely."""
+
+    def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
+        super().__init__(lambda: share_consumer.ShareConsumer({**(config or {}), **settings}), "share consumer client")
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def close(self, *, timeout_ms: int = 30_000) -> None:
+        """See `blumfeld.ShareConsumer.close`."""
+        if not self._loop.is_closed():
+            try:
+                self._wait(self._inner.close(timeout_ms=timeout_ms))
+            finally:
+                self._stop()
+
+    def __iter__(self) -> Iterator[ShareRecord]:
+        while not self._loop.is_closed() and (record := self._wait(self._inner.next_record())) is not None:
+            yield record
+
+    subscribe = _on_loop(share_consumer.ShareConsumer.subscribe)
+    poll = _blocking(share_consumer.ShareConsumer.poll)
+    next_record = _blocking(share_consumer.ShareConsumer.next_record)
+    commit = _blocking(share_consumer.ShareConsumer.commit)
 
 
 class Consumer(_Facade[consumer.Consumer]):

@@ -2,6 +2,8 @@
 
 import asyncio
 
+from cluster.seams import Clock
+
 
 class Wakeup:
     """An auto-resetting `asyncio.Event` for a single task: `wait` returns once `set` was called since the last wait."""
@@ -26,3 +28,10 @@ class Wakeup:
             finally:
                 self._waiter = None
         self._is_set = False
+
+    async def wait_at_most(self, clock: Clock, timeout_ms: float) -> None:
+        timer = clock.call_later_ms(timeout_ms, self.set)
+        try:
+            await self.wait()
+        finally:
+            timer.cancel()

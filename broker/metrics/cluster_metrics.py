@@ -28,6 +28,10 @@ class OffsetReport(NamedTuple):
     commits: Sequence[tuple[str, str, int, int]]
     #: False if some groups are missing, as when their coordinator is still loading.
     is_complete: bool
+    #: The id and the member count of each share group that it coordinates.
+    share_groups: Sequence[tuple[str, int]] = ()
+    #: Group, topic and partition, and the numbers of waiting, held and given-up records.
+    share_partitions: Sequence[tuple[str, str, int, int, int, int]] = ()
 
 
 def cluster_metrics(image: MetadataImage, reports: Mapping[int, OffsetReport | None]) -> Iterator[Metric]:
@@ -55,6 +59,7 @@ def cluster_metrics(image: MetadataImage, reports: Mapping[int, OffsetReport | N
     yield Metric("kafka_topic_partition_oldest_offset", "gauge", "The log start offset.", labels, starts)
     yield Metric("kafka_topic_partition_current_offset", "gauge", "The high watermark.", labels, ends)
     yield from _group_metrics(list(received.values()), {(topic, number): end for topic, number, end in ends})
+    yield from _share_group_metrics(list(received.values()))
 
 
 def _leader(image: MetadataImage, name: str, number: int) -> int | None:
@@ -97,6 +102,24 @@ def _group_metrics(reports: Sequence[OffsetReport], ends: Mapping[tuple[str, int
         ("lag_sum", "The sum of the lags in a topic.", 2, _largest_first(known_sums)),
     ):
         yield Metric(f"kafka_consumergroup_{name}", "gauge", help, labels[:label_count], series)
+
+
+def _share_group_metrics(reports: Sequence[OffsetReport]) -> Iterator[Metric]:
+    members = {group: count for report in reports for group, count in report.share_groups}
+    if not members:
+        return
+    labels = ("group", "topic", "partition")
+    yield Metric("blumfeld_share_group_members", "gauge", "The number of members.", labels[:1], sorted(members.items()))
+    rows = [row for report in reports for row in report.share_partitions]
+    waiting = {(group, topic, number): count for group, topic, number, count, _, _ in rows}
+    held = {(group, topic, number): count for group, topic, number, _, count, _ in rows}
+    given_up = {(group, topic, number): count for group, topic, number, _, _, count in rows}
+    for name, help, values in (
+        ("waiting_records", "Records that are neither done nor held by a member.", waiting),
+        ("held_records", "Records that members have acquired and not yet acknowledged.", held),
+        ("given_up_records", "Records rejected or at the delivery limit, since the start offset was set.", given_up),
+    ):
+        yield Metric(f"blumfeld_share_group_{name}", "gauge", help, labels, _largest_first(values))
 
 
 _ValuesByLabels = Mapping[tuple[str, str], int] | Mapping[tuple[str, str, int], int]

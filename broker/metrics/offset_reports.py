@@ -17,6 +17,11 @@ from cluster.seams import Net, Unavailable
 from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest
 from cluster.wire.messages.groups import DescribeGroupsRequest, ListGroupsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest
+from cluster.wire.messages.share_groups import (
+    DescribeShareGroupOffsetsRequest,
+    ShareGroupDescribeRequest,
+    ShareOffsetsQuery,
+)
 from cluster.wire.schema import Request, Response
 
 log = logging.getLogger(__name__)
@@ -57,7 +62,7 @@ class OffsetReports:
         except Unavailable as error:
             log.debug("broker %d did not report its offsets: %s", broker.broker_id, error)
             return None
-        return OffsetReport._make(json.loads(data)[: len(OffsetReport._fields)])
+        return OffsetReport(*json.loads(data)[: len(OffsetReport._fields)])
 
     async def _serve(self, _caller: str, _request: bytes) -> bytes:
         return json.dumps(await self._own_report()).encode()
@@ -65,16 +70,19 @@ class OffsetReports:
     async def _own_report(self) -> OffsetReport:
         groups: list[tuple[str, int]] = []
         commits: list[tuple[str, str, int, int]] = []
+        share_groups: list[tuple[str, int]] = []
+        share_partitions: list[tuple[str, str, int, int, int, int]] = []
         try:
             async with asyncio.timeout(_GROUPS_TIMEOUT_S):
                 is_complete = await self._read_groups(groups, commits)
+                is_complete &= await self._read_share_groups(share_groups, share_partitions)
         except TimeoutError:
             is_complete = False
         # Read after the commits, so that a lag is not understated.
         partitions = [
             (p.topic, p.partition, p.log.log_start_offset, p.high_watermark) for p in self._replicas.leaders()
         ]
-        return OffsetReport(partitions, groups, commits, is_complete)
+        return OffsetReport(partitions, groups, commits, is_complete, share_groups, share_partitions)
 
     async def _read_groups(self, groups: list[tuple[str, int]], commits: list[tuple[str, str, int, int]]) -> bool:
         """Add this broker's groups and their commits to the lists. Return whether all of them were added."""
@@ -98,6 +106,39 @@ class OffsetReports:
                     for each in topic.partitions
                     if each.committed_offset >= 0
                 ]
+        return is_complete
+
+    async def _read_share_groups(
+        self, groups: list[tuple[str, int]], partitions: list[tuple[str, str, int, int, int, int]]
+    ) -> bool:
+        """Like `_read_groups`, for share groups. A partition is left out while its numbers are unknown."""
+        listing = await self._call(ListGroupsRequest(types_filter=["share"]), 5)
+        is_complete = not listing.error_code
+        for group_id in (group.group_id for group in listing.groups):
+            if len(partitions) >= _ENTRIES_MAX:
+                return False
+            (group,) = (await self._call(ShareGroupDescribeRequest(group_ids=[group_id]), 1)).groups
+            request = DescribeShareGroupOffsetsRequest(
+                groups=[ShareOffsetsQuery(group_id=group_id)], include_counts=True
+            )
+            (offsets,) = (await self._call(request, 1)).groups
+            if group.error_code or offsets.error_code:
+                is_complete = False
+                continue
+            groups.append((group_id, len(group.members)))
+            partitions += [
+                (
+                    group_id,
+                    topic.topic_name,
+                    each.partition_index,
+                    max(0, each.lag - each.counts.held),
+                    each.counts.held,
+                    each.counts.given_up,
+                )
+                for topic in offsets.topics
+                for each in topic.partitions
+                if each.counts is not None
+            ]
         return is_complete
 
     async def _member_counts(self, classic_ids: list[str], consumer_ids: list[str]) -> list[tuple[str, int]]:

@@ -24,6 +24,7 @@ from client.admin.groups import GroupAdmin
 from client.admin.history import HistoryAdmin
 from client.admin.quorum import QuorumAdmin
 from client.admin.quotas import QuotaAdmin
+from client.admin.share_groups import ShareGroupAdmin
 from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
@@ -146,7 +147,16 @@ class CreatedTopic:
 
 
 class Admin(
-    GroupAdmin, TransactionAdmin, FeatureAdmin, ClusterAdmin, QuorumAdmin, HistoryAdmin, UserAdmin, AclAdmin, QuotaAdmin
+    GroupAdmin,
+    ShareGroupAdmin,
+    TransactionAdmin,
+    FeatureAdmin,
+    ClusterAdmin,
+    QuorumAdmin,
+    HistoryAdmin,
+    UserAdmin,
+    AclAdmin,
+    QuotaAdmin,
 ):
     """The admin client: `Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`.
 

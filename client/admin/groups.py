@@ -21,7 +21,6 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import (
-    CONSUMER_GROUP_DESCRIBE,
     ConsumerGroupDescribeRequest,
     DescribedAssignment,
     DescribedConsumerGroup,
@@ -38,6 +37,7 @@ from cluster.wire.messages.groups import (
     RebalanceHistoryEntry,
 )
 from cluster.wire.messages.offsets import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
+from cluster.wire.messages.share_groups import DescribedShareGroup, ShareGroupDescribeRequest
 from cluster.wire.primitives import DecodeError
 
 T = TypeVar("T")
@@ -47,9 +47,7 @@ _STATE_OF_UNKNOWN_GROUP: Final = "Dead"
 
 @dataclass(frozen=True, slots=True)
 class GroupListing:
-    """An entry in the list of groups. `type` is "classic" or "consumer", or "" if the broker is too old to report
-    it.
-    """
+    """An entry in the list of groups. `type` is as in `GroupDescription`, or "" if the broker is too old."""
 
     group_id: str
     protocol_type: str
@@ -92,7 +90,7 @@ class GroupDescription:
     """A group as its coordinator sees it. Subscriptions and assignments are decoded only for consumer members."""
 
     group_id: str
-    #: "classic" or "consumer".
+    #: "classic", "consumer" or "share".
     type: str
     protocol_type: str
     state: str
@@ -131,7 +129,7 @@ class GroupAdmin(AdminCalls):
     ) -> list[GroupListing]:
         """Return all groups, sorted by id.
 
-        `states` (such as Stable or Empty) and `types` (classic or consumer) filter the list and use Kafka's spelling.
+        `states` (such as Stable or Empty) and `types` (such as classic or share) filter the list, in Kafka's spelling.
         """
         deadline = self._cluster.deadline(timeout_ms)
         request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
@@ -152,7 +150,7 @@ class GroupAdmin(AdminCalls):
     async def describe_groups(
         self, group_ids: Collection[str], *, timeout_ms: int | None = None
     ) -> dict[str, GroupDescription | KafkaError]:
-        """Describe groups of either protocol. The result for an unknown group is GROUP_ID_NOT_FOUND."""
+        """Describe groups of any type. The result for an unknown group is GROUP_ID_NOT_FOUND."""
         deadline = self._cluster.deadline(timeout_ms)
         return await self._for_each(group_ids, lambda group_id: self._describe(group_id, deadline))
 
@@ -300,18 +298,17 @@ class GroupAdmin(AdminCalls):
         coordinator = Coordinator(self._cluster, group_id)
 
         async def attempt() -> GroupDescription:
-            connection = await coordinator.connection(deadline)
+            await coordinator.connection(deadline)
             node_id = coordinator.node_id
             assert node_id is not None
-            try:
-                connection.version_for(CONSUMER_GROUP_DESCRIBE)
-                description = await self._describe_consumer_group(coordinator, node_id, group_id, deadline)
-            except KafkaError as error:
-                # Either the broker predates KIP-848 or this is a classic group.
-                if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.GROUP_ID_NOT_FOUND):
-                    raise
-                description = await self._describe_classic_group(coordinator, node_id, group_id, deadline)
-            return description
+            for describe in (self._describe_consumer_group, self._describe_classic_group, self._describe_share_group):
+                try:
+                    return await describe(coordinator, node_id, group_id, deadline)
+                except KafkaError as error:
+                    # Either the broker does not know this type of group, or the group has another type.
+                    if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.GROUP_ID_NOT_FOUND):
+                        raise
+            raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
 
         return await self._retrying(attempt, deadline)
 
@@ -335,6 +332,43 @@ class GroupAdmin(AdminCalls):
             if group.group_state != _STATE_OF_UNKNOWN_GROUP:
                 return _classic_group(group, node_id)
         raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
+
+    async def _describe_share_group(
+        self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
+    ) -> GroupDescription:
+        response = await self._call_coordinator(coordinator, ShareGroupDescribeRequest(group_ids=[group_id]), deadline)
+        for group in response.groups:
+            self._check(group.error_code, group_id, coordinator, group.error_message)
+            return _share_group(group, node_id)
+        raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
+
+
+def _share_group(group: DescribedShareGroup, node_id: int) -> GroupDescription:
+    members = [
+        GroupMember(
+            member_id=member.member_id,
+            group_instance_id=None,
+            client_id=member.client_id,
+            host=member.client_host.removeprefix("/"),
+            rack=member.rack_id,
+            topics=frozenset(member.subscribed_topic_names),
+            assignment=frozenset(_partitions(member.assignment)),
+            target=frozenset(_partitions(member.assignment)),
+            epoch=member.member_epoch,
+        )
+        for member in group.members
+    ]
+    return GroupDescription(
+        group_id=group.group_id,
+        type="share",
+        protocol_type="share",
+        state=group.group_state,
+        assignor=group.assignor_name,
+        coordinator=node_id,
+        members=tuple(sorted(members, key=lambda member: member.member_id)),
+        epoch=group.group_epoch,
+        assignment_epoch=group.assignment_epoch,
+    )
 
 
 def _consumer_group(group: DescribedConsumerGroup, node_id: int) -> GroupDescription:

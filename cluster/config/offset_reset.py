@@ -1,4 +1,4 @@
-"""Parses `share.auto.offset.reset`. Source: KIP-1106; durations are those of `java.time.Duration`."""
+"""Parses the `by_duration` strategy of `auto.offset.reset` and `share.auto.offset.reset`. Source: KIP-1106."""
 
 import re
 from typing import Final

@@ -5,14 +5,15 @@ import time
 from dataclasses import asdict
 from typing import Any, Final
 
+from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupListing
 from client.admin.transactions import OPEN_STATES
+from client.cli.group.share_view import share_group_json, totals
 from client.cli.group.view import LagView, group_json, lag_json
 from client.cli.offset_search import offsets_at
 from client.cli.position import Position, PositionError, parse_position
 from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
-from client.offsets import OffsetAndMetadata
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from node.console.arguments import Arguments, BadRequest
@@ -28,7 +29,16 @@ async def list_groups(session: Session, arguments: Arguments) -> dict[str, Any]:
     snapshot = (await session.current_monitor()).snapshot
     ends = snapshot.high_watermarks if snapshot else {}
 
+    async def share_row(group: GroupListing) -> dict[str, Any]:
+        try:
+            progress = await admin.list_share_group_offsets(group.group_id)
+        except KafkaError:
+            progress = []
+        return asdict(group) | totals(progress) | {"topics": sorted({each.partition.topic for each in progress})}
+
     async def row(group: GroupListing) -> dict[str, Any]:
+        if group.type == "share":
+            return await share_row(group)
         try:
             committed = await admin.list_group_offsets(group.group_id)
         except KafkaError:
@@ -44,6 +54,8 @@ async def describe_group(session: Session, arguments: Arguments) -> dict[str, An
     group = (await admin.describe_groups([name]))[name]
     if isinstance(group, KafkaError):
         raise group
+    if group.type == "share":
+        return share_group_json(group, await admin.list_share_group_offsets(name))
     lags = await admin.group_lag(name)
     return group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
 
@@ -56,12 +68,13 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         numbers = (await consumer.partitions_for(topic)).partitions
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
         offsets = await offsets_at(consumer, position, ends)
-    committed = await admin.list_group_offsets(name, offsets)
+    group = (await admin.describe_groups([name]))[name]
+    share = not isinstance(group, KafkaError) and group.type == "share"
+    committed = await group_offsets(admin, name, share=share)
     if not arguments.flag("dry_run"):
-        group = (await admin.describe_groups([name]))[name]
         if not isinstance(group, KafkaError) and group.members:
             raise BadRequest("the group has members, which would keep their positions; stop them first")
-        results = await admin.alter_group_offsets(name, {key: OffsetAndMetadata(at) for key, at in offsets.items()})
+        results = await set_group_offsets(admin, name, offsets, share=share)
         for error in results.values():
             if error is not None:
                 raise error

@@ -4,7 +4,7 @@ from typing import Final
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
+from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
 
 _STATES: Final = (
     "Stable",
@@ -92,15 +92,17 @@ def lag(names: tuple[str, ...], style: str, target: Target) -> None:
     metavar="TOPIC[:P,...]",
     help="Only this topic; may be repeated.  [default: all topics with committed offsets]",
 )
+@click.option("--share", is_flag=True, help="If the group does not exist, create a share group.")
 @click.option("--dry-run", is_flag=True, help="Show the changes without applying them.")
 @target_options
-def seek(name: str, where: str, topics: tuple[str, ...], dry_run: bool, target: Target) -> None:
+def seek(name: str, where: str, topics: tuple[str, ...], share: bool, dry_run: bool, target: Target) -> None:
     """Set the committed offsets of a group without members, creating the group if needed.
 
     \b
       blumfeld group seek billing --to beginning
       blumfeld group seek billing --to 10m -t orders --dry-run
       blumfeld group seek billing --to 42 -t orders:0
+      blumfeld group seek workers --to beginning -t jobs --share
     """
     from client.cli import failures
     from client.cli.group import run
@@ -112,7 +114,32 @@ def seek(name: str, where: str, topics: tuple[str, ...], dry_run: bool, target: 
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="--to") from None
     selection = [_topic_and_partitions(text) for text in topics]
-    failures.run(run.seek(target, name, position, selection, dry_run=dry_run))
+    failures.run(run.seek(target, name, position, selection, dry_run=dry_run, share=share))
+
+
+@group.command()
+@click.argument("name", metavar="GROUP")
+@click.option(
+    "--set",
+    "changes",
+    multiple=True,
+    callback=parse_assignments,
+    metavar="KEY=VALUE",
+    help="Set a group key; may be repeated.",
+)
+@click.option("--unset", "resets", multiple=True, metavar="KEY", help="Return a key to its default; may be repeated.")
+@target_options
+def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, ...], target: Target) -> None:
+    """Show or change the settings of a group, which need not exist yet.
+
+    \b
+      blumfeld group config workers
+      blumfeld group config workers --set share.auto.offset.reset=earliest
+    """
+    from client.cli import failures
+    from client.cli.group import run
+
+    failures.run(run.config(target, name, dict(changes), resets))
 
 
 @group.command()

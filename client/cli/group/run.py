@@ -1,19 +1,20 @@
 """Implements the `group` commands. Imported only when one of them runs."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
-from client.admin.admin import Admin
+from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
+from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription, PartitionLag
 from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
+from client.cli.group.share_view import format_share_group, share_group_json
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
-from client.cli.output import as_json, count
+from client.cli.output import as_json, count, table
 from client.cli.position import Position
 from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.errors import failure
-from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
@@ -42,35 +43,69 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         descriptions, errors = await _describe_all(admin, names)
-        lags = {each.group_id: await admin.group_lag(each.group_id) for each in descriptions}
-    if style == "json":
-        echo(as_json([group_view.group_json(each, lags[each.group_id]) for each in descriptions]))
-    elif style == "kafka":
-        echo(
-            "\n\n".join(group_view.format_kafka_description(each, lags[each.group_id]) for each in descriptions),
-            nl=bool(descriptions),
-        )
-    else:
-        wall_ms = SystemClock().wall_ms()
-        texts = [group_view.format_description(each, lags[each.group_id], wall_ms) for each in descriptions]
-        echo("\n\n".join(texts), nl=bool(descriptions))
+        views = [await _description_view(admin, each, style) for each in descriptions]
+    _echo_views(views, style)
     fail_on_errors(errors)
+
+
+async def _description_view(admin: Admin, group: GroupDescription, style: str) -> object:
+    if group.type == "share":
+        return await _share_view(admin, group, style, with_members=True)
+    lags = await admin.group_lag(group.group_id)
+    if style == "json":
+        return group_view.group_json(group, lags)
+    if style == "kafka":
+        return group_view.format_kafka_description(group, lags)
+    return group_view.format_description(group, lags, SystemClock().wall_ms())
 
 
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
-    views = []
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         descriptions, errors = await _describe_all(admin, names)
-        for each in descriptions:
-            lags = await admin.group_lag(each.group_id)
-            ages = await _oldest_unread_ages(target, lags)
-            views.append(group_view.LagView(each, tuple(lags), ages))
-    if style == "json":
-        echo(as_json([group_view.lag_json(view) for view in views]))
-    else:
-        echo("\n\n".join(group_view.format_lag(view, wide=style == "wide") for view in views), nl=bool(views))
+        views = [await _lag_view(target, admin, each, style) for each in descriptions]
+    _echo_views(views, style)
     fail_on_errors(errors)
+
+
+async def _lag_view(target: Target, admin: Admin, group: GroupDescription, style: str) -> object:
+    if group.type == "share":
+        return await _share_view(admin, group, style, with_members=False)
+    lags = await admin.group_lag(group.group_id)
+    view = group_view.LagView(group, tuple(lags), await _oldest_unread_ages(target, lags))
+    return group_view.lag_json(view) if style == "json" else group_view.format_lag(view, wide=style == "wide")
+
+
+async def _share_view(admin: Admin, group: GroupDescription, style: str, *, with_members: bool) -> object:
+    progress = await admin.list_share_group_offsets(group.group_id)
+    if style == "json":
+        return share_group_json(group, progress)
+    return format_share_group(group, progress, with_members=with_members)
+
+
+def _echo_views(views: Sequence[object], style: str) -> None:
+    """Print one view for each group: a JSON value, or else text."""
+    if style == "json":
+        echo(as_json(views))
+    else:
+        echo("\n\n".join(map(str, views)), nl=bool(views))
+
+
+async def config(target: Target, name: str, changes: Mapping[str, str], resets: Sequence[str]) -> None:
+    """Apply the changes. Without any, print all settings of the group."""
+    resource = ConfigResource(ResourceType.GROUP, name)
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        if changes or resets:
+            alterations = [ConfigChange(key, value) for key, value in changes.items()]
+            alterations += [ConfigChange(key, None, AlterOperation.DELETE) for key in resets]
+            await admin.alter_configs(resource, alterations)
+            echo(one_line(f"changed {name}: {', '.join([*changes, *resets])}"))
+            return
+        entries = (await admin.describe_configs([resource]))[resource]
+    if isinstance(entries, KafkaError):
+        raise entries
+    echo(table(("KEY", "VALUE"), sorted((entry.name, entry.value or "-") for entry in entries)))
 
 
 async def seek(
@@ -80,10 +115,14 @@ async def seek(
     topics: Sequence[tuple[str, tuple[int, ...]]],
     *,
     dry_run: bool,
+    share: bool = False,
 ) -> None:
     async with Admin(target.config()) as admin, Consumer(target.config(allow_auto_create_topics=False)) as consumer:
         await admin.open(target.timeout_ms)
-        committed = await admin.list_group_offsets(name)
+        described = (await admin.describe_groups([name]))[name]
+        if isinstance(described, GroupDescription):
+            share = share or described.type == "share"
+        committed = await group_offsets(admin, name, share=share)
         partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
         if not partitions:
             raise CommandFailed(
@@ -94,15 +133,13 @@ async def seek(
         new_offsets = await offsets_at(consumer, position, ends)
         errors: dict[TopicPartition, KafkaError | None] = {}
         if not dry_run:
-            described = (await admin.describe_groups([name]))[name]
             if isinstance(described, GroupDescription) and described.members:
                 raise failure(
                     ErrorCode.NON_EMPTY_GROUP,
                     name,
                     f"the group has {count(len(described.members), 'member')}, which would keep the old position",
                 )
-            offsets = {partition: OffsetAndMetadata(offset) for partition, offset in new_offsets.items()}
-            errors = await admin.alter_group_offsets(name, offsets)
+            errors = await set_group_offsets(admin, name, new_offsets, share=share)
     echo(
         group_view.format_offset_changes(
             committed, new_offsets, {each for each, error in errors.items() if error is not None}

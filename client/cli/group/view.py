@@ -56,21 +56,25 @@ def format_description(group: GroupDescription, lags: Sequence[PartitionLag], wa
     )
     parts = [one_line(header), *(f"  {sentence}" for sentence in summary_sentences(group, lags))]
     if group.members:
-        rows = [
-            (
-                member.member_id,
-                member.group_instance_id or "-",
-                member.client_id or "-",
-                member.host or "-",
-                str(len(member.assignment)),
-                _partitions(member.assignment),
-            )
-            for member in group.members
-        ]
-        parts.append(table(("MEMBER", "INSTANCE", "CLIENT", "HOST", "COUNT", "PARTITIONS"), rows))
+        parts.append(format_members(group))
     if group.history:
         parts.append(_history_table(group, wall_ms))
     return "\n".join(parts)
+
+
+def format_members(group: GroupDescription) -> str:
+    rows = [
+        (
+            member.member_id,
+            member.group_instance_id or "-",
+            member.client_id or "-",
+            member.host or "-",
+            str(len(member.assignment)),
+            _partitions(member.assignment),
+        )
+        for member in group.members
+    ]
+    return table(("MEMBER", "INSTANCE", "CLIENT", "HOST", "COUNT", "PARTITIONS"), rows)
 
 
 def _history_table(group: GroupDescription, wall_ms: int) -> str:

@@ -32,6 +32,11 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
     metavar="GROUP",
     help="Consume as a member of this group: resume at its committed offsets and commit the printed records.",
 )
+@click.option(
+    "--share",
+    metavar="GROUP",
+    help="Work as a member of this share group: print records that no other member holds, and accept them.",
+)
 @click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
 @click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
 @click.option(
@@ -52,6 +57,7 @@ def consume(
     partitions: tuple[int, ...],
     tail: int | None,
     group: str | None,
+    share: str | None,
     limit: int | None,
     exit_at_end: bool,
     template: str | None,
@@ -62,7 +68,7 @@ def consume(
 ) -> None:
     """Print the records of a topic, in order within each partition, and wait for new ones.
 
-    Without --group no group is joined and no offset is committed.
+    Without --group or --share no group is joined and no offset is committed.
 
     \b
       blumfeld consume orders                                      new records only
@@ -70,9 +76,17 @@ def consume(
       blumfeld consume orders --from -10 -e -p 0                   the last ten of partition 0
       blumfeld consume orders --tail 10                            the last ten, then new ones
       blumfeld consume orders --group billing                      where the group stopped
+      blumfeld consume jobs --share workers                        one of any number of workers
       blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
       blumfeld consume orders --from beginning -e --json | jq .value
     """
+    if share is not None and (group is not None or partitions):
+        raise click.UsageError("--share cannot be combined with --group or -p")
+    if share is not None and (begin is not None or tail is not None or committed):
+        raise click.UsageError(
+            f"a share group decides where its members start and what they see -> blumfeld group config {share} "
+            "--set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
+        )
     if begin is not None and tail is not None:
         raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
@@ -83,6 +97,7 @@ def consume(
         begin=f"-{tail}" if tail is not None else begin or "end",
         partitions=partitions,
         group=group,
+        share=share,
         limit=limit,
         exit_at_end=exit_at_end,
         template=template,
@@ -104,6 +119,7 @@ def start(
     as_json: bool,
     committed: bool,
     quiet: bool,
+    share: str | None = None,
     until: str | None = None,
     like_kcat: bool = False,
     shows_nulls: bool = False,
@@ -140,6 +156,12 @@ def start(
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
+    if share is not None:
+        from client.cli.records import run_share
+
+        (topic,) = topics
+        failures.run(run_share.consume(target, topic, share, render, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
+        return
     options = run_consume.ConsumeOptions(
         topics=topics,
         position=position,

@@ -21,6 +21,15 @@ import {
 } from "./widgets.js";
 
 const PAGE_SIZE = 50;
+// The numeric columns of a group's partitions: heading -> field.
+const OFFSET_COLUMNS = { "#Committed": "current_offset", "#End": "log_end_offset", "#Lag": "lag" };
+const SHARE_COLUMNS = {
+  "#Start": "start_offset",
+  "#Lag": "lag",
+  "#Waiting": "waiting",
+  "#Held": "held",
+  "#Given up": "given_up",
+};
 
 const truncation = (shown, total, advice) =>
   total > shown && h("p.muted", `The first ${shown} of ${format.number(total)}. ${advice}`);
@@ -74,13 +83,13 @@ export function groupPage({ show, guard, signal }, name) {
       member.host,
       assignment(member),
     ];
+    const isShare = group.type === "share";
+    const numbers = isShare ? SHARE_COLUMNS : OFFSET_COLUMNS;
     const offsetRow = (each) => [
       `${each.topic}/${each.partition}`,
       [link("topics", each.topic), h("span.muted", `/${each.partition}`)],
-      format.number(each.current_offset),
-      format.number(each.log_end_offset),
-      format.number(each.lag),
-      each.member ?? "–",
+      ...Object.values(numbers).map((key) => format.number(each[key])),
+      ...(isShare ? [] : [each.member ?? "–"]),
     ];
     const events = group.why
       .toReversed()
@@ -91,7 +100,7 @@ export function groupPage({ show, guard, signal }, name) {
     };
     const offsets = [
       table(
-        ["Partition", "#Committed", "#End", "#Lag", "Member"],
+        ["Partition", ...Object.keys(numbers), ...(isShare ? [] : ["Member"])],
         group.partitions.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(offsetRow),
       ),
       pager({ page, page_size: PAGE_SIZE, total: group.partitions.length }, goTo),
@@ -111,6 +120,8 @@ export function groupPage({ show, guard, signal }, name) {
             h(
               "dl.stats",
               stat("Lag", format.number(group.total_lag)),
+              isShare && stat("Held", format.number(group.total_held)),
+              isShare && stat("Given up", format.number(group.total_given_up)),
               stat("Members", group.members.length),
               stat("Protocol", group.type),
               stat("Coordinator", `node ${group.coordinator}`),
@@ -138,7 +149,9 @@ export function groupPage({ show, guard, signal }, name) {
               ? timeline(events)
               : empty(
                   "No causes known",
-                  "Blumfeld's coordinators report those since their start. Apache Kafka reports none.",
+                  isShare
+                    ? "A share group does not stop to rebalance."
+                    : "Blumfeld's coordinators report those since their start. Apache Kafka reports none.",
                 ),
           ),
         ),

@@ -1,0 +1,97 @@
+"""Keeps a share consumer in its group with heartbeats, and receives its assignment. Source: KIP-932."""
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final
+
+from client.config import ShareConsumerConfig
+from client.errors import failure
+from client.group.coordinator import COORDINATOR_RETRIABLE, GROUP_KEY, CoordinatorAddress
+from client.network.client import Channel, Cluster
+from client.network.retry import Deadline
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition
+from cluster.wakeup import Wakeup
+from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+
+_JOIN_EPOCH: Final = 0
+_LEAVE_EPOCH: Final = -1
+#: The errors that tell a member to join again.
+_REMOVED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
+
+
+class ShareMembership:
+    """`on_assignment` is called when `assignment` is set, and `on_error` with each error that a retry will not fix."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        config: ShareConsumerConfig,
+        member_id: str,
+        on_assignment: Callable[[], None],
+        on_error: Callable[[KafkaError], None],
+    ) -> None:
+        self._cluster = cluster
+        self._config = config
+        self._member_id = member_id
+        self._on_assignment = on_assignment
+        self._on_error = on_error
+        self._coordinator = CoordinatorAddress(cluster, config.group_id, GROUP_KEY)
+        self._wakeup = Wakeup()
+        self._epoch = _JOIN_EPOCH
+        self._topics: list[str] = []
+        self.assignment: frozenset[TopicIdPartition] = frozenset()
+
+    def subscribe(self, topics: Iterable[str]) -> None:
+        self._topics = sorted(set(topics))
+        self._wakeup.set()
+
+    async def run(self) -> None:
+        """Send heartbeats until cancelled."""
+        backoff = self._cluster.backoff()
+        while True:
+            try:
+                delay_ms: float = await self._heartbeat()
+                backoff.reset()
+            except KafkaError as error:
+                delay_ms = backoff.next_ms()
+                if error.code in _REMOVED and self._epoch != _JOIN_EPOCH:
+                    self._epoch = _JOIN_EPOCH
+                elif error.code in COORDINATOR_RETRIABLE:
+                    self._coordinator.invalidate()
+                else:
+                    self._on_error(error)
+            await self._wakeup.wait_at_most(self._cluster.clock, delay_ms)
+
+    async def _heartbeat(self) -> int:
+        """Send one heartbeat, and return the interval until the next. Raises KafkaError."""
+        response = await self._send(self._epoch, self._cluster.deadline(self._config.request_timeout_ms))
+        self._epoch = response.member_epoch
+        if response.assignment is not None:
+            rows = response.assignment.topic_partitions
+            self.assignment = frozenset(
+                TopicIdPartition(row.topic_id, number) for row in rows for number in row.partitions
+            )
+            self._on_assignment()
+        return response.heartbeat_interval_ms
+
+    async def leave(self, deadline: Deadline) -> None:
+        """Try once to leave the group. If that fails, the member expires."""
+        if self._coordinator.node_id is not None:
+            with suppress(KafkaError):
+                await self._send(_LEAVE_EPOCH, deadline)
+
+    async def _send(self, epoch: int, deadline: Deadline) -> ShareGroupHeartbeatResponse:
+        # Every heartbeat has the subscription, so that a lost request or response needs no special handling.
+        request = ShareGroupHeartbeatRequest(
+            group_id=self._config.group_id,
+            member_id=self._member_id,
+            member_epoch=epoch,
+            rack_id=self._config.client_rack or None,
+            subscribed_topic_names=self._topics,
+        )
+        connection = await self._coordinator.connection(deadline, Channel.GROUP)
+        response = await connection.call(request, timeout_ms=deadline.cap(self._config.request_timeout_ms))
+        if response.error_code:
+            raise failure(response.error_code, self._config.group_id, response.error_message)
+        return response
