@@ -1,32 +1,29 @@
 """The members of a simulated group as they come and go, and the faults that strike its coordinator at given steps.
 
-Owns the fates of members: they leave, die, pause and lose the network until the faults are over; then everybody is
-there for good. Judges whether a group has come to rest: each partition with one member, as all of them see it.
+Judges whether a group has come to rest: each partition with one member, as all of them see it.
 """
 
 import asyncio
-import random
 from collections.abc import Callable
 from typing import Any, Final
 
 from cluster.ids import TopicPartition
 from cluster.topic_names import CONSUMER_OFFSETS
+from tests.sim.fates import MemberFates
 from tests.sim.faults import Injector
 from tests.sim.group_ledger import GroupLedger
 from tests.sim.group_members import REBALANCE_MS, SESSION_MS, Member
 from tests.sim.loop import Process
-from tests.sim.scenario import NODES, GroupPlan
+from tests.sim.scenario import GroupPlan
 from tests.sim.schedule import Fault
 from tests.sim.strikes import Strikes
 from tests.sim.world import World
 
-_APART_S: Final = (0.5, 6.0)
-_DEPARTURE_S: Final = 4.0
 #: The longest time for a group to come to rest: whoever is gone is given up, the others join and are answered.
 REST_S: Final = (SESSION_MS + REBALANCE_MS + 5000 + 2000) / 1000
 
 
-class GroupLife:
+class GroupLife(MemberFates):
     """One group of a run. `strike` carries out a fault; `watch` runs a coroutine in a process."""
 
     def __init__(
@@ -37,11 +34,8 @@ class GroupLife:
         strike: Callable[[Fault], None],
         watch: Callable[[Process, Any], "asyncio.Task[Any]"],
     ) -> None:
-        self._world = world
-        self.plan = plan
-        self._random = random.Random(seed)
+        super().__init__(world, plan, seed, watch)
         self._strikes = Strikes(world, plan.strikes, CONSUMER_OFFSETS, plan.group_id, self._random, strike, self._count)
-        self._watch = watch
         self.ledger = GroupLedger(
             plan.group_id,
             SESSION_MS / 1000,
@@ -49,35 +43,6 @@ class GroupLife:
             classic="consumer" not in plan.protocols,
             renumbers=len(plan.protocols) > 1,
         )
-        self._members: dict[int, Member] = {}
-        self._tasks: dict[int, asyncio.Task[Any]] = {}
-        self._cuts: list[tuple[str, str]] = []
-        self._fates: list[asyncio.Task[None]] = []
-        self._lives = 0
-
-    def start(self) -> None:
-        for slot in range(self.plan.members):
-            self._fates.append(self._world.act(self._fate(slot), f"{self.plan.group_id} member {slot}"))
-
-    async def calm(self) -> None:
-        """From now on every member is there and stays."""
-        self._strikes.is_calm = True
-        for fate in self._fates:
-            fate.cancel()
-        await asyncio.gather(*self._fates, return_exceptions=True)
-        for pair in self._cuts:
-            self._world.network.heal(*pair)
-        self._cuts.clear()
-        for slot in range(self.plan.members):
-            member = self._members.get(slot)
-            if member is None:
-                self._enter(slot)
-            elif member.process.paused:
-                self._world.loop.resume(member.process)
-
-    def leave(self) -> None:
-        for slot in tuple(self._members):
-            self._kill(slot)
 
     def is_at_rest(self) -> bool:
         """Whether each partition of the subscribed topics is with one member, and nobody expects a change."""
@@ -114,23 +79,8 @@ class GroupLife:
             counts = {topic.name: len(topic.partitions) for topic in self._world.observer.image.topics.values()}
         return {TopicPartition(topic, number) for topic in plan.topics for number in range(counts.get(topic, 0))}
 
-    # Members.
-
-    async def _fate(self, slot: int) -> None:
-        """Life after life, until it is cancelled."""
-        rng = self._random
-        while True:
-            await asyncio.sleep(rng.uniform(0.0, 1.0))
-            if slot not in self._members:
-                self._enter(slot)
-            await asyncio.sleep(rng.uniform(*self.plan.stay_s))
-            await rng.choice((self._depart, self._die, self._pause, self._part))(slot)
-
-    def _enter(self, slot: int) -> None:
-        self._lives += 1
-        name = f"{self.plan.group_id}-{slot}-{self._lives}"
-        process = self._world.loop.new_process(name, f"{self.plan.group_id}-{slot}")
-        member = Member(
+    def _new_member(self, slot: int, process: Process) -> Member:
+        return Member(
             self._world,
             process,
             self.plan,
@@ -141,50 +91,6 @@ class GroupLife:
             on_step=self._strikes.on_step,
             watch=self._watch,
         )
-        self._members[slot] = member
-        self._tasks[slot] = self._watch(process, member.run())
-        self._count("member joins")
-
-    def _kill(self, slot: int) -> None:
-        member = self._members.pop(slot)
-        member.is_gone()
-        self._world.loop.kill(member.process)
-
-    async def _die(self, slot: int) -> None:
-        self._count("member dies")
-        self._kill(slot)
-
-    async def _depart(self, slot: int) -> None:
-        self._count("member leaves")
-        member = self._members[slot]
-        self._tasks[slot].cancel()
-        try:
-            await asyncio.wait([self._watch(member.process, member.depart())], timeout=_DEPARTURE_S)
-        finally:
-            self._kill(slot)
-
-    async def _pause(self, slot: int) -> None:
-        self._count("member pauses")
-        process = self._members[slot].process
-        self._world.loop.pause(process)
-        await asyncio.sleep(self._random.uniform(*_APART_S))
-        self._world.loop.resume(process)
-
-    async def _part(self, slot: int) -> None:
-        """It loses the network."""
-        self._count("member loses the network")
-        machine = self._members[slot].process.machine
-        pairs = [pair for node in NODES for pair in ((machine, f"node-{node}"), (f"node-{node}", machine))]
-        for pair in pairs:
-            self._cuts.append(pair)
-            self._world.network.cut(*pair)
-        await asyncio.sleep(self._random.uniform(*_APART_S))
-        for pair in pairs:
-            self._cuts.remove(pair)
-            self._world.network.heal(*pair)
-
-    def _count(self, what: str) -> None:
-        self._world.observer.count(f"groups {what}")
 
 
 class Groups:

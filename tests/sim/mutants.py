@@ -25,6 +25,9 @@ from broker.coordinator.groups.consumer.rebalance import Rebalance
 from broker.coordinator.groups.offsets import CommittedOffset, OffsetRef, OffsetStore
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.runtime import _NO_PRODUCER, Coordinator
+from broker.coordinator.share_state import shard as share_shard
+from broker.coordinator.share_state.batches import merge_batches
+from broker.coordinator.share_state.shard import ShareStateShard
 from broker.coordinator.transactions import shard
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import Decision, TransactionShard
@@ -38,6 +41,9 @@ from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
 from broker.replication.partition import LeaderRole, Partition
+from broker.share.partition import SharePartition
+from broker.share.settings import DeliveryDefaults
+from broker.share.window import DeliveryWindow
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.image import PartitionImage
@@ -46,6 +52,7 @@ from cluster.records.batch import BatchHeader
 from cluster.wire.messages.groups import SyncGroupRequest
 from cluster.wire.messages.internal_records import GroupMetadataValue
 from cluster.wire.messages.produce import ProduceResponse
+from cluster.wire.messages.share_state import DeliveryState
 from controller import brokers, isr
 from controller.clients import ClientTable
 from controller.raft import quorum
@@ -53,7 +60,7 @@ from controller.raft.barrier import Barrier
 from controller.raft.journal import Journal, VoterMembership
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
-from tests.sim.scenario import Scenario, draw, draw_with_copiers, draw_with_groups
+from tests.sim.scenario import Scenario, draw, draw_with_copiers, draw_with_groups, draw_with_share_group
 
 Patch = pytest.MonkeyPatch
 
@@ -487,6 +494,66 @@ def a_controller_without_a_vote_says_that_it_has_joined(patch: Patch) -> None:
     patch.setattr(quorum.PySyncObjQuorum, "is_joining", False)
 
 
+def share_acknowledgements_are_confirmed_before_they_are_stored(patch: Patch) -> None:
+    patch.setattr(SharePartition, "when_stored", lambda self, done: done(ErrorCode.NONE))
+
+
+def share_writes_omit_the_state_of_records(patch: Patch) -> None:
+    patch.setattr(DeliveryWindow, "unstored_batches", lambda self: [])
+
+
+def the_share_coordinator_keeps_only_the_latest_write(patch: Patch) -> None:
+    patch.setattr(share_shard, "merge_batches", lambda batches, start_offset: merge_batches(batches[-1:], start_offset))
+
+
+def the_share_coordinator_loads_no_batches(patch: Patch) -> None:
+    replay = ShareStateShard.replay
+
+    def replay_without_batches(self, key, value, transaction=None):
+        replay(self, key, value, transaction)
+        for snapshot in self._snapshots.values():
+            snapshot.state_batches = ()
+
+    patch.setattr(ShareStateShard, "replay", replay_without_batches)
+
+
+def record_locks_expire_early(patch: Patch) -> None:
+    restart_lock = DeliveryWindow._restart_lock
+    patch.setattr(
+        DeliveryWindow, "_restart_lock", lambda self, offsets, now_ms: restart_lock(self, offsets, now_ms - 1200)
+    )
+
+
+def record_locks_never_expire(patch: Patch) -> None:
+    patch.setattr(SharePartition, "_expire_locks", lambda self: None)
+
+
+def a_closing_session_releases_the_records_of_all_members(patch: Patch) -> None:
+    patch.setattr(DeliveryWindow, "release_member", lambda self, member_id: self._release_all(self._held()))
+
+
+def the_delivery_limit_is_one_too_high(patch: Patch) -> None:
+    for_group = DeliveryDefaults.for_group
+
+    def with_higher_limit(self, image, group_id):
+        settings = for_group(self, image, group_id)
+        return settings._replace(delivery_count_limit=settings.delivery_count_limit + 1)
+
+    patch.setattr(DeliveryDefaults, "for_group", with_higher_limit)
+
+
+def released_records_are_archived(patch: Patch) -> None:
+    patch.setattr(DeliveryWindow, "_release", lambda self, offsets: self._set_state(offsets, DeliveryState.ARCHIVED))
+
+
+def a_release_resets_the_delivery_count(patch: Patch) -> None:
+    def release(self, offsets):
+        offsets.delivery_count = 0
+        self._set_state(offsets, DeliveryState.AVAILABLE)
+
+    patch.setattr(DeliveryWindow, "_release", release)
+
+
 MUTANTS: Final = (
     Mutant(a_burst_counts_batches_for_records, ("inconsistent-offsets",)),
     Mutant(a_controller_without_a_vote_says_that_it_has_joined, test="tests/sim/test_start.py"),
@@ -584,6 +651,16 @@ MUTANTS: Final = (
         test="tests/unit/broker/coordinator/groups/test_offsets.py::test_what_an_open_transaction_may_change_is_not_stable",
     ),
     Mutant(transactions_may_stay_open_for_ever, ("T3",), draw=draw_with_copiers),
+    Mutant(share_acknowledgements_are_confirmed_before_they_are_stored, ("Q2", "Q3"), draw=draw_with_share_group),
+    Mutant(share_writes_omit_the_state_of_records, ("Q2", "Q3"), draw=draw_with_share_group),
+    Mutant(the_share_coordinator_keeps_only_the_latest_write, ("Q2", "Q3"), draw=draw_with_share_group),
+    Mutant(the_share_coordinator_loads_no_batches, ("Q2", "Q3"), draw=draw_with_share_group),
+    Mutant(record_locks_expire_early, ("Q1",), draw=draw_with_share_group),
+    Mutant(record_locks_never_expire, ("Q4",), draw=draw_with_share_group),
+    Mutant(a_closing_session_releases_the_records_of_all_members, ("Q1",), draw=draw_with_share_group),
+    Mutant(the_delivery_limit_is_one_too_high, ("Q3",), draw=draw_with_share_group),
+    Mutant(released_records_are_archived, ("Q4",), draw=draw_with_share_group),
+    Mutant(a_release_resets_the_delivery_count, ("Q1", "Q3"), draw=draw_with_share_group),
     Mutant(
         sessions_end_while_an_assignment_waits,
         test="tests/unit/broker/coordinator/test_runtime.py::test_sessions_stand_still_while_an_assignment_is_not_replicated",

@@ -124,13 +124,16 @@ async def _story(world: World, workload: Workload) -> None:
     watching = world.act(world.watch_bounds(), "bounds")
     if not await workload.create_topics(START_S):
         raise Violation(f"L0: no topics {START_S} s after the start")
-    workload.start()
     injector = Injector(world)
+    await workload.start_share_group(injector, START_S)
+    workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
     await injector.run()
     await world.wait_for(lambda: world.loop.time() >= world.scenario.duration_s, world.scenario.duration_s)
     await workload.groups.calm()
+    if workload.share_group is not None:
+        await workload.share_group.calm()
     workload.copying.calm()
     await injector.heal()
     workload.end_chores()
@@ -172,6 +175,7 @@ async def _recover(world: World, workload: Workload) -> None:
         raise Violation(f"L4: replicas differ {RECOVERY_S} s after the last write")
     if not await workload.read_all(RECOVERY_S):
         raise Violation(f"L4: not everything can be read within {RECOVERY_S} s")
+    await workload.finish_share_group(RECOVERY_S)
 
 
 def _is_idle(world: World) -> bool:

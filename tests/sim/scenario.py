@@ -30,6 +30,17 @@ GROUP_PROPERTIES: Final = {
     "offsets.retention.minutes": str(2**31 - 1),
 }
 TRANSACTION_PROPERTIES: Final = {**OFFSETS_PROPERTIES, "transaction.state.log.num.partitions": "2"}
+SHARE_LOCK_MS: Final = 1500
+SHARE_DELIVERY_LIMIT: Final = 4
+SHARE_PROPERTIES: Final = {
+    **OFFSETS_PROPERTIES,
+    "share.coordinator.state.topic.num.partitions": "2",
+    "group.share.session.timeout.ms": "4000",
+    "group.share.heartbeat.interval.ms": "600",
+    "group.share.record.lock.duration.ms": str(SHARE_LOCK_MS),
+    "group.share.delivery.count.limit": str(SHARE_DELIVERY_LIMIT),
+    "group.share.partition.max.record.locks": "100",
+}
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
 _PAUSES_S: Final = {(0.005, 0.03): 1, (0.02, 0.1): 1, (0.1, 0.4): 3, (0.1, 0.6): 3, (0.3, 1.2): 3}
@@ -98,6 +109,18 @@ class CopyingPlan:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SharePlan:
+    """A share group whose workers take the records of `topic`. Strikes hit the share coordinator."""
+
+    group_id: str
+    topic: str
+    members: int
+    #: Until something happens to a worker.
+    stay_s: tuple[float, float]
+    strikes: tuple[Strike, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
     """One run. `properties` are keys of server.properties that all nodes share."""
 
@@ -123,6 +146,7 @@ class Scenario:
     #: Groups with members.
     groups: tuple[GroupPlan, ...] = ()
     copying: CopyingPlan | None = None
+    sharing: SharePlan | None = None
     #: What the leader of the controllers sends when it has nothing to say.
     raft_heartbeat_ms: int = 100
 
@@ -131,7 +155,9 @@ class Scenario:
             f"seed {self.seed}: {self.duration_s} s, {self.weather}, syncs {self.sync_s}, {self.properties}",
             f"  writes {self.pause_s}, chores {self.chores_s}",
         ]
-        lines += [f"  {each}" for each in (*self.topics, *self.shifting, *self.groups, self.copying) if each]
+        lines += [
+            f"  {each}" for each in (*self.topics, *self.shifting, *self.groups, self.copying, self.sharing) if each
+        ]
         return "\n".join([*lines, format_schedule(self.faults)])
 
 
@@ -149,6 +175,9 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     copying = _copying(seed)
     if copying is not None:
         properties |= TRANSACTION_PROPERTIES
+    sharing = _sharing(seed, topics[0].name)
+    if sharing is not None:
+        properties |= SHARE_PROPERTIES
     drawn = Scenario(
         seed=seed,
         duration_s=duration_s,
@@ -172,6 +201,7 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
         faults=_faults(rng, duration_s),
         groups=groups,
         copying=copying,
+        sharing=sharing,
         raft_heartbeat_ms=rng.choice((100, 300)),
     )
     if drawn.sync_s != _SYNCS_S[-1]:
@@ -191,6 +221,30 @@ def _copying(seed: int) -> CopyingPlan | None:
     return draw_copying(rng) if rng.random() < 1 / 3 else None
 
 
+def _sharing(seed: int, topic: str) -> SharePlan | None:
+    """In every third seed, drawn apart like groups."""
+    rng = random.Random(seed * 67_867_967 + 7)
+    return _share_plan(rng, topic) if rng.random() < 1 / 3 else None
+
+
+def _share_plan(rng: random.Random, topic: str) -> SharePlan:
+    return SharePlan(
+        group_id="workers",
+        topic=topic,
+        members=rng.choice((2, 3, 4)),
+        stay_s=rng.choice(((0.5, 3.0), (2.0, 8.0), (4.0, 15.0))),
+        strikes=tuple(_strike(rng, ("fetch", "acknowledge")) for _ in range(rng.choice((0, 2, 4)))),
+    )
+
+
+def draw_with_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with a share group, and without other groups or transactions."""
+    drawn = draw(seed, duration_s)
+    sharing = drawn.sharing or _share_plan(random.Random(seed), drawn.topics[0].name)
+    properties = drawn.properties | SHARE_PROPERTIES
+    return replace(drawn, properties=properties, sharing=sharing, groups=(), copying=None, committers=0)
+
+
 def draw_copying(rng: random.Random) -> CopyingPlan:
     return CopyingPlan(
         version=rng.choice((1, 2, 2)),
@@ -206,6 +260,7 @@ def draw_with_copiers(seed: int, duration_s: float = 40.0) -> Scenario:
         properties=drawn.properties | TRANSACTION_PROPERTIES,
         copying=drawn.copying or draw_copying(random.Random(seed)),
         groups=(),
+        sharing=None,
         committers=0,
     )
 
@@ -219,7 +274,7 @@ def draw_with_groups(seed: int, duration_s: float = 40.0) -> Scenario:
         draw_group(rng, number, topics, protocols) for number, protocols in enumerate(_PROTOCOLS[: 2 + seed % 2])
     )
     properties = drawn.properties | GROUP_PROPERTIES
-    return replace(drawn, properties=properties, groups=groups, pause_s=(0.3, 1.2), committers=0)
+    return replace(drawn, properties=properties, groups=groups, pause_s=(0.3, 1.2), committers=0, sharing=None)
 
 
 def draw_group(

@@ -10,6 +10,7 @@ from tests.sim.scenario import draw_with_copiers, draw_with_groups
 ROOT = Path(__file__).parents[2]
 #: These belong to one request, or count down to zero and stop, so they cannot drift.
 SHORT_LIVED = {
+    "_open_steps",
     "outstanding",
     "_outstanding",
     "_missing",

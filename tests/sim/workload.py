@@ -21,12 +21,14 @@ from tests.sim.administrator import Administrator
 from tests.sim.clients import NAMES_ONLY, Client, creatable
 from tests.sim.committers import Committer
 from tests.sim.copiers import TARGET_PLAN, Copying
+from tests.sim.faults import Injector
 from tests.sim.groups import Groups
 from tests.sim.history import FINAL, History
 from tests.sim.invariants import Observer
 from tests.sim.loop import Process, Violation
 from tests.sim.producers import IdempotentProducer, Producer
 from tests.sim.scenario import CLIENT_MACHINES, Scenario
+from tests.sim.share_workers import ShareGroupLife
 from tests.sim.world import World
 
 FETCH_WAIT_MS: Final = 500
@@ -44,6 +46,8 @@ class Consumer:
         #: Offset to read next. Partitions that are added later begin at 0, too.
         self.positions: dict[TopicPartition, int] = defaultdict(int)
         self.latest: dict[TopicPartition, int] = {}
+        #: The offsets of the records that were read.
+        self.offsets: dict[TopicPartition, list[int]] = defaultdict(list)
 
     async def run(self) -> None:
         while True:
@@ -148,6 +152,7 @@ class Consumer:
                     records.append((record.offset, int(record.key)))
                     position = record.offset + 1
         self.positions[partition] = position
+        self.offsets[partition] += [offset for offset, _ in records]
         if records:
             self._history.on_poll(self._client.name, partition, records)
 
@@ -176,6 +181,7 @@ class Workload:
         self.committers: list[Committer] = []
         self.groups = Groups(world, self._run)
         self.copying = Copying(world, self.client, self._run)
+        self.share_group: ShareGroupLife | None = None
         self._writing: list[asyncio.Task[Any]] = []
         self._administering: asyncio.Task[Any] | None = None
         self._number = 0
@@ -210,8 +216,17 @@ class Workload:
             client, process = self.client()
             self._administering = self._run(process, Administrator(client, self.partitions).run())
 
+    async def start_share_group(self, injector: Injector, timeout_s: float) -> None:
+        if self._world.scenario.sharing is not None:
+            seed = self._world.scenario.seed * 86_028_121
+            self.share_group = ShareGroupLife(self._world, seed, injector.strike, self._run, lambda: self.client()[1])
+            await self.share_group.prepare(timeout_s)
+            self.share_group.start()
+
     def leave(self) -> None:
         """All clients end at once."""
+        if self.share_group is not None:
+            self.share_group.leave()
         self.groups.leave()
         for process in self._processes:
             self._world.loop.kill(process)
@@ -226,6 +241,11 @@ class Workload:
         for producer in self.producers:
             producer.stopping = True
         await asyncio.gather(*self._writing)
+
+    async def finish_share_group(self, timeout_s: float) -> None:
+        """Raises Violation. The final reader must have read everything."""
+        if self.share_group is not None:
+            await self.share_group.finish(lambda partition: self._final_reader.offsets[partition], timeout_s)
 
     def written_since(self, since_s: float) -> bool:
         """Whether somebody had a write acknowledged, in each partition."""
@@ -272,7 +292,7 @@ class Workload:
         """Whether every partition could be read from its beginning, by a client that has seen nothing before."""
         client, process = self.client()
         client.name = FINAL
-        consumer = Consumer(client, self.history, self.partitions)
+        consumer = self._final_reader = Consumer(client, self.history, self.partitions)
         complete = False
 
         async def read() -> None:
