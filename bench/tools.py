@@ -31,6 +31,7 @@ _CONFIGURE = ("./configure", "--disable-ssl", "--disable-gssapi", "--disable-cur
 _TIMEOUT_S = 900
 
 APPLICATION = TOOLS / "application"
+WORKERS = TOOLS / "workers"
 PERFORMANCE = TOOLS / "rdkafka_performance"
 PACE = TOOLS / "pace"
 
@@ -57,14 +58,15 @@ class _Tool:
 
 
 def provide(with_kafka: bool) -> None:
-    """Have the three clients, and `KAFKA` with what runs it if it is wanted. Raises Missing."""
+    """Have the clients, and `KAFKA` with what runs it if it is wanted. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("what the nodes use is read from /proc, which only Linux has")
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
     wanted = [
-        _application(),
+        _go_program(APPLICATION),
+        _go_program(WORKERS),
         _Tool("librdkafka's source", ("npm", "cc"), example.exists, _fetch_librdkafka),
         _program(PERFORMANCE, example, library),
         _program(PACE, source, library),
@@ -109,15 +111,15 @@ def _is_fresh(path: Path, *made_of: Path) -> bool:
     return path.exists() and all(part.exists() and part.stat().st_mtime <= path.stat().st_mtime for part in made_of)
 
 
-def _application() -> _Tool:
-    source = Path(__file__).with_name("application.go")
+def _go_program(path: Path) -> _Tool:
+    source = Path(__file__).with_name(f"{path.name}.go")
 
     def build() -> None:
-        _run(["go", "build", "-o", str(APPLICATION), str(source)], _GO_MODULE)
+        _run(["go", "build", "-o", str(path), str(source)], _GO_MODULE)
         # Go leaves a program alone that would be the same.
-        APPLICATION.touch()
+        path.touch()
 
-    return _Tool(APPLICATION.name, ("go",), lambda: _is_fresh(APPLICATION, source, _GO_MODULE / "go.mod"), build)
+    return _Tool(path.name, ("go",), lambda: _is_fresh(path, source, _GO_MODULE / "go.mod"), build)
 
 
 def _program(path: Path, source: Path, library: Path) -> _Tool:

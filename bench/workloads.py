@@ -280,6 +280,32 @@ class Transactions:
 
 
 @dataclass(frozen=True, slots=True)
+class ShareWorkers:
+    """Members of a share group that accept every record at once. See workers.go."""
+
+    workers: int
+    partitions: int
+
+    @property
+    def name(self) -> str:
+        return f"share-{self.workers}-on-{self.partitions}"
+
+    @property
+    def about(self) -> str:
+        partitions = f"{self.partitions} partition{'s' * (self.partitions > 1)}"
+        return f"100 B, a share group of {self.workers} on {partitions}, franz-go"
+
+    def run(self, cluster: Cluster, seconds: float) -> Figures:
+        with new_topic(cluster, self.partitions) as topic:
+            options = (f"-brokers={cluster.bootstrap}", f"-topic={topic}", f"-workers={self.workers}")
+            command = [str(tools.WORKERS), *options, f"-seconds={seconds}"]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+            if done.returncode:
+                raise RuntimeError(f"the workers say: {done.stderr[-1000:]}")
+            return json.loads(done.stdout)
+
+
+@dataclass(frozen=True, slots=True)
 class Kill:
     """kill -9 of the leader of a partition that is written to."""
 
@@ -348,6 +374,7 @@ OTHERS: tuple[Workload, ...] = (
     # Many producers warm a cluster up faster than one.
     Transactions(50),
     Transactions(1),
+    *(ShareWorkers(workers, partitions) for partitions in (1, 6) for workers in (100, 10, 1)),
     Application("partitions-1000", "about 200 B, 1,000 partitions, franz-go", partitions=1000),
     Kill(),
 )
