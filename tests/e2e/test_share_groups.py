@@ -1,0 +1,137 @@
+"""Share groups on real nodes, with our client and commands, and the examples of docs/queues.md."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from blumfeld import ErrorCode, KafkaError, TopicPartition
+from blumfeld.sync import Admin, Producer, ShareConsumer
+from tests.e2e.harness import blumfeld, running_cluster, wait_for
+
+PAGE = (Path(__file__).parents[2] / "docs" / "queues.md").read_text()
+SETTINGS = {
+    "share.coordinator.state.topic.num.partitions": "3",
+    "offsets.topic.num.partitions": "3",
+    "group.share.min.record.lock.duration.ms": "1000",
+}
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with running_cluster(tmp_path_factory.mktemp("cluster"), settings=SETTINGS) as found:
+        yield found
+
+
+def command(cluster, *arguments):
+    return blumfeld(*arguments, "-b", cluster.bootstrap).stdout
+
+
+def make_queue(cluster, name, count, *settings, **topic_configs):
+    """Create a topic with `count` records, and a share group of the same name that starts at its beginning."""
+    cluster.create_topic(name, **topic_configs)
+    if settings:
+        command(cluster, "group", "config", name, *(f"--set={each}" for each in settings))
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for number in range(count):
+            producer.send(name, b"%d" % number)
+    command(cluster, "group", "seek", name, "--share", "--to", "beginning", "-t", name)
+
+
+def worker(cluster, name):
+    consumer = ShareConsumer(bootstrap_servers=cluster.bootstrap, group_id=name)
+    consumer.subscribe(name)
+    return consumer
+
+
+def take(consumer):
+    return wait_for(lambda: consumer.poll(500, max_records=1) or None, "a record")[0]
+
+
+def counts(cluster, name):
+    (group,) = json.loads(command(cluster, "group", "describe", name, "--format", "json"))
+    return group["total_waiting"], group["total_held"], group["total_given_up"]
+
+
+def test_the_worker_pool_of_the_manual_runs(cluster, tmp_path):
+    setup, inspection = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+    (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+    variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+
+    def shell(script):
+        script = f'blumfeld() {{ command blumfeld "$@" -b {cluster.bootstrap}; }}\n{script}'
+        return subprocess.check_output(["sh", "-ec", script], env=variables, cwd=tmp_path, text=True, timeout=60)
+
+    # The first line starts a cluster on the default ports.
+    shell(setup.partition("\n")[2])
+    program = program.replace("127.0.0.1:19092", cluster.bootstrap)
+    workers = [subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True) for _ in range(2)]
+    try:
+        wait_for(
+            lambda: (
+                "lag 0  waiting 0  held 0  given up 1"
+                in blumfeld("group", "lag", "workers", "-b", cluster.bootstrap, check=False).stdout
+                or None
+            ),
+            "an empty queue",
+        )
+    finally:
+        for each in workers:
+            each.terminate()
+    lines = sorted(line.partition(":")[0] for each in workers for line in each.communicate()[0].splitlines())
+    assert lines == ["1", "16", "4", *(f"attempt {number} failed" for number in range(1, 6))]
+    assert re.search(r"\nthree .*__dlq.errors.topic=jobs.*count=5.*exceeded the threshold", shell(inspection))
+
+
+def test_long_work_keeps_its_record_and_closing_releases_it(cluster):
+    make_queue(cluster, "long", 1, "share.record.lock.duration.ms=2000")
+    with worker(cluster, "long") as second:
+        with worker(cluster, "long") as first:
+            assert take(first).delivery_count == 1
+            assert second.poll(3500) == []
+            assert counts(cluster, "long") == (0, 1, 0)
+        assert take(second).delivery_count == 2
+
+
+def test_aborted_and_deleted_records_are_skipped(cluster):
+    make_queue(cluster, "skips", 3, "share.isolation.level=read_committed")
+    with Producer(bootstrap_servers=cluster.bootstrap, transactional_id="skips") as producer:
+        with suppress(InterruptedError), producer.transaction():
+            producer.send_and_wait("skips", b"aborted")
+            raise InterruptedError
+        with producer.transaction():
+            producer.send("skips", b"committed")
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        admin.delete_records({TopicPartition("skips", 0): 2})
+    assert command(cluster, "consume", "skips", "--share", "skips", "-e").split() == ["2", "committed"]
+    assert counts(cluster, "skips") == (0, 0, 0)
+
+
+def test_an_acknowledgement_after_the_lock_expired_fails(cluster):
+    make_queue(cluster, "late", 1, "share.record.lock.duration.ms=1000", "share.renew.acknowledge.enable=false")
+    with worker(cluster, "late") as first, worker(cluster, "late") as second:
+        record = take(first)
+        assert take(second).delivery_count == 2
+        record.accept()
+        with pytest.raises(KafkaError) as raised:
+            first.commit()
+    assert raised.value.code is ErrorCode.INVALID_RECORD_STATE
+
+
+def test_a_new_leader_delivers_only_what_was_not_accepted(cluster):
+    make_queue(cluster, "failover", 3)
+    with worker(cluster, "failover") as consumer:
+        held, accepted = take(consumer), take(consumer)
+        accepted.accept()
+        consumer.commit()
+        leader = cluster.leader("failover")
+        cluster.kill(leader)
+        try:
+            assert sorted(take(consumer).offset for _ in range(2)) == [held.offset, 2]
+        finally:
+            cluster.start(leader)
