@@ -38,7 +38,7 @@ java_client() {
 }
 
 go_clients() {
-  cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./saramamember
+  cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzshare ./saramamember
 }
 
 js_client() {

@@ -32,6 +32,9 @@ _OWN_TO_A_CLUSTER = frozenset(
         "last_fetch_timestamp",
         "last_caught_up_timestamp",
         "history",
+        "acknowledge_error_message",
+        "counts",
+        "given_up_count",
     )
 )
 #: Fields whose value is drawn: that there is one is compared.

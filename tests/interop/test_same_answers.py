@@ -9,12 +9,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.e2e.harness import running_cluster
+from tests.interop import share_stories
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.same_requests import Talk, differences
 from tests.interop.stories import STORIES
 
 #: What the two clusters are both told.
 SETTINGS = {
+    **share_stories.SETTINGS,
     "offsets.topic.num.partitions": "5",
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.num.partitions": "5",
@@ -39,6 +41,13 @@ KNOWN = {
     r"records_in_transactions: .*/log_start_offset": "who refuses a batch does not tell where the log starts",
     r"records_in_transactions: .* again .*/log_append_time_ms": "a repeated batch was created then, not written",
     r"classic_groups: listed: empty ": "a group whose first member was refused is not kept",
+    r"/configs/errors.deadletterqueue": "Kafka has dead-letter topics from 4.4",
+    r"share_sessions: .*/current_leader/": "without a leader hint both numbers are -1, as 0 is a valid broker id",
+    r"share_sessions: (no )?lag .*/start_offset": "Kafka stores a new start offset only with the following write",
+    r"share_sessions: the rest .*/acquired_records": "adjacent ranges with the same delivery count are merged",
+    r"share_sessions: closes in a fetch .*/responses": "every partition of a request is in its response",
+    r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
+    r"share_coordinator: an unknown partition ": "it is unknown, which a lagging broker retries, and not invalid",
 }
 
 
@@ -48,7 +57,7 @@ def two_clusters(folder: Path) -> Iterator[tuple[Talk, Talk]]:
     for name in ("ours", "kafka"):
         (folder / name).mkdir()
     with (
-        running_kafka(folder / "kafka") as theirs,
+        running_kafka(folder / "kafka", share_stories.SETTINGS) as theirs,
         running_cluster(folder / "ours", nodes=1, settings=SETTINGS) as ours,
     ):
         yield Talk(ours.bootstrap), Talk(theirs["PLAINTEXT"])
@@ -58,7 +67,7 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
     with two_clusters(tmp_path) as (ours, theirs):
         ours.speak_like(theirs)
         theirs.speak_like(ours)
-        for story in STORIES:
+        for story in (*STORIES, *share_stories.STORIES):
             for talk in (ours, theirs):
                 talk.begin(story.__name__)
                 story(talk)
@@ -75,6 +84,6 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
         for where, one, other in found
         if not any(re.search(pattern, where) for pattern in KNOWN)
     ]
-    assert not unexplained, "\n".join(unexplained[:50])
+    assert not unexplained, "\n".join(unexplained[:90])
     outdated = [pattern for pattern in KNOWN if not any(re.search(pattern, where) for where, _, _ in found)]
     assert not outdated, "no longer differences"

@@ -79,8 +79,8 @@ class ShareGroup:
     def __init__(self, group_id: str, context: GroupContext) -> None:
         self.group_id = group_id
         self._context = context
-        #: Also the state epoch of the partitions that are initialized now.
-        self.epoch = 0
+        #: Also the state epoch of the partitions that are initialized now. It starts at 1, as in Kafka.
+        self.epoch = 1
         self.topics = GroupTopics()
         self._members: dict[str, _Member] = {}
         self._sessions = Deadlines()

@@ -1,0 +1,144 @@
+"""The delivery state of a share partition (KIP-932)."""
+
+import random
+
+import pytest
+
+from broker.coordinator.share_state.batches import merge_batches
+from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement, parse_acknowledgements
+from broker.share.settings import DeliverySettings
+from broker.share.window import DeliveryWindow
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.share_fetch import AcknowledgementBatch, AcknowledgeType
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType
+
+
+def window_of(**settings):
+    return DeliveryWindow(DeliverySettings(**settings), 0)
+
+
+def acquire(window, member, count, now_ms=0):
+    wanted = window.next_fetch(count)
+    acquired = window.acquire(member, wanted[0], wanted[-1], now_ms)[0] if wanted else []
+    return [(each.first_offset, each.last_offset, each.delivery_count) for each in acquired]
+
+
+def acknowledge(window, member, *ranges, now_ms=0, stored=True):
+    window.acknowledge(member, [Acknowledgement(*each) for each in ranges], now_ms)
+    if stored:
+        window.stored_version = window.version
+
+
+def test_a_released_record_is_delivered_again_only_after_its_count_is_stored():
+    window = window_of()
+    acquire(window, "a", 2)
+    acknowledge(window, "a", (0, 0, RELEASE), stored=False)
+    assert acquire(window, "b", 1) == [(2, 2, 1)]
+    window.stored_version = window.version
+    assert acquire(window, "b", 1) == [(0, 0, 2)]
+
+
+def test_one_invalid_acknowledgement_prevents_the_others():
+    window = window_of()
+    acquire(window, "a", 2)
+    acquire(window, "b", 2)
+    with pytest.raises(KafkaError) as raised:
+        acknowledge(window, "a", (0, 0, ACCEPT), (1, 2, ACCEPT))
+    assert (raised.value.code, window.held_count, window.version) == (ErrorCode.INVALID_RECORD_STATE, 4, 0)
+
+
+def test_an_unfinished_record_limits_how_far_delivery_runs_ahead():
+    window = window_of(record_locks_max=100)
+    assert acquire(window, "a", 500) == [(0, 99, 1)]
+    acknowledge(window, "a", (1, 99, ACCEPT))
+    assert acquire(window, "a", 500) == []
+    acknowledge(window, "a", (0, 0, ACCEPT))
+    assert acquire(window, "a", 500) == [(100, 199, 1)]
+
+
+def test_a_huge_batch_is_acquired_in_parts():
+    (acquired,), _ = window_of().acquire("a", 0, 10**6, 0)
+    assert acquired.last_offset == OFFSETS_IN_FLIGHT_MAX - 1
+
+
+def test_a_renewed_lock_outlasts_the_others():
+    window = window_of(lock_duration_ms=1000)
+    acquire(window, "a", 2)
+    acknowledge(window, "a", (1, 1, RENEW), now_ms=600)
+    window.expire_locks(1000)
+    assert (window.held_count, window.next_deadline_ms) == (1, 1600)
+
+
+def test_failing_records_go_out_in_smaller_groups_until_they_are_given_up():
+    window, sizes = window_of(), []
+    while window.start_offset == 0:
+        ((first, last, _),) = acquire(window, "a", 8)
+        sizes.append(last - first + 1)
+        acknowledge(window, "a", (first, last, RELEASE))
+    assert (sizes, window.given_up_count) == ([8, 8, 8, 4, 1], 1)
+
+
+def test_a_given_up_record_holds_the_start_offset_until_its_dead_letter_is_written():
+    window = window_of(dead_letter_topic="dlq.jobs")
+    acquire(window, "a", 1)
+    acknowledge(window, "a", (0, 0, REJECT), stored=False)
+    assert window.dead_letters() == []
+    loaded = DeliveryWindow(window.settings, window.start_offset, window.unstored_batches())
+    assert (loaded.start_offset, [each.first_offset for each in loaded.dead_letters()]) == (0, [0])
+    loaded.on_dead_lettered(0)
+    assert loaded.start_offset == 1
+
+
+def test_skipping_deleted_records_leaves_held_ones_with_their_member():
+    window = window_of()
+    acquire(window, "a", 1)
+    window.skip(0, 9)
+    acknowledge(window, "a", (0, 0, ACCEPT))
+    assert window.start_offset == 10
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_stored_writes_restore_the_window_in_any_order(seed):
+    rng, window, writes = random.Random(seed), window_of(record_locks_max=100), []
+    for _ in range(200):
+        for first, last, _count in acquire(window, "a", rng.randint(1, 9)):
+            for offset in range(first, last + 1):
+                if rng.random() < 0.95:
+                    acknowledge(window, "a", (offset, offset, rng.choice((ACCEPT, RELEASE, REJECT))), stored=False)
+        if rng.random() < 0.1:
+            window.release_member("a")
+        writes.append(window.unstored_batches())
+        window.stored_version = window.version
+    window.release_member("a")
+    writes.append(window.unstored_batches())
+    rng.shuffle(writes)
+    stored = []
+    for batches in writes:
+        stored = merge_batches([*stored, *batches], window.start_offset)
+    window.stored_version = 0
+    assert stored == merge_batches(window.unstored_batches(), window.start_offset)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_any_acknowledgement_batches_are_parsed_or_rejected(seed):
+    rng, outcomes = random.Random(seed), set()
+    numbers = (-(2**63), -1, 0, 1, 2, 3, 2**63 - 1)
+    for _ in range(500):
+        batches = [
+            AcknowledgementBatch(
+                first_offset=rng.choice(numbers),
+                last_offset=rng.choice(numbers),
+                acknowledge_types=[rng.randint(-1, 5) for _ in range(rng.randint(0, 3))],
+            )
+            for _ in range(rng.randint(1, 2))
+        ]
+        window = window_of()
+        acquire(window, "a", 4)
+        try:
+            window.acknowledge("a", parse_acknowledgements(batches, allows_renewal=True), 0)
+            outcomes.add(ErrorCode.NONE)
+        except KafkaError as error:
+            outcomes.add(error.code)
+            assert window.held_count == 4
+    assert outcomes == {ErrorCode.NONE, ErrorCode.INVALID_REQUEST}
