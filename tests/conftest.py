@@ -1,6 +1,6 @@
-"""Settings of every test: no test is judged by the time that it takes, and each run draws the same examples.
+"""Settings for all tests: Hypothesis has no deadlines and generates the same examples in every run.
 
-`make fuzz` draws new ones.
+`make fuzz` generates new examples.
 """
 
 import faulthandler

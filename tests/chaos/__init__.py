@@ -1,1 +1,1 @@
-"""Real nodes under real faults: processes, networks, disks and clocks that fail, in a lab that a test makes."""
+"""Chaos tests: real nodes under real process, network, disk and clock faults."""

@@ -1,7 +1,7 @@
-"""Runs one schedule on a lab: `python -m tests.chaos --seed N`, or `--schedule FILE` in the grammar of schedules.
+"""Runs one fault schedule on real nodes: `python -m tests.chaos --seed N`, or `--schedule FILE`.
 
-Prints the schedule, what happened, and what is wrong with the history if anything is. Nothing acknowledged may be lost,
-whatever a schedule does: the topic counts what is on disk.
+Prints the schedule, the results and any anomalies in the history. The topic flushes before it acknowledges, so no
+schedule may lose an acknowledged record.
 """
 
 import argparse
@@ -17,11 +17,11 @@ from tests.chaos.schedules import carry_out, drawn
 from tests.chaos.story import ROWS, TOPIC, story, table
 from tests.sim.schedule import format_schedule, parse_schedule
 
-FROM_DISK = {"flush.messages": "1"}
+FLUSH_BEFORE_ACK = {"flush.messages": "1"}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.chaos", description="Let a schedule strike real nodes.")
+    parser = argparse.ArgumentParser(prog="python -m tests.chaos", description="Run a fault schedule on real nodes.")
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--seed", type=int, help="the schedule that the simulation draws from this number")
     what.add_argument("--schedule", type=Path, help="a file with a schedule")
@@ -34,7 +34,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     print(f"{name}:\n{format_schedule(faults)}", end="", flush=True)
     folder = Path(tempfile.mkdtemp(prefix="blumfeld-chaos-"))
     try:
-        with Lab(folder) as lab, story(lab, f"{name}, {len(faults)} faults", configs=FROM_DISK):
+        with Lab(folder) as lab, story(lab, f"{name}, {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
             carry_out(lab, faults, TOPIC)
     except NotAllowed as reason:
         print(f"not on this machine: {reason}")

@@ -1,4 +1,4 @@
-"""What the machine does not allow is skipped with its reason; what happened stands in a table at the end."""
+"""Skips tests that this machine cannot run, and prints a table of results at the end."""
 
 from collections.abc import Generator
 
@@ -9,7 +9,7 @@ from tests.chaos.story import ROWS, table
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "smoke: the few faults that every change is tried with")
+    config.addinivalue_line("markers", "smoke: the chaos tests that run for every change")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -22,6 +22,6 @@ def pytest_pyfunc_call() -> Generator[None, object, object]:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if ROWS:
-        terminalreporter.section("what happened")
+        terminalreporter.section("chaos results")
         for line in table(ROWS):
             terminalreporter.write_line(line)

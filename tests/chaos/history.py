@@ -1,7 +1,7 @@
-"""Collects what the clients of a lab did and were told, for the checker of histories.
+"""Records the clients' operations and their results for the history checker.
 
-Owns nothing but the list: an operation is added when it is over; what never was is unknown for ever. Written by many
-threads, each operation by one.
+An operation is added when it completes; one that never completes has an unknown outcome. Many threads write to the
+history, but only one writes each operation.
 """
 
 import time
@@ -13,7 +13,7 @@ from client.verify.history import Kind, Operation, dump
 
 @dataclass(slots=True)
 class Send:
-    """A record under way."""
+    """A record in flight."""
 
     process: str
     partition: str
@@ -24,30 +24,30 @@ class Send:
 class History:
     def __init__(self) -> None:
         self._ended: list[Operation] = []
-        #: By partition and value; a dict for its order.
-        self._under_way: dict[tuple[str, int], Send] = {}
-        #: (process, partition) -> the offset of the last record that it read.
+        #: In-flight records by partition and value, in the order sent.
+        self._in_flight: dict[tuple[str, int], Send] = {}
+        #: (process, partition) -> the offset of the last record read.
         self._last_read: dict[tuple[str, str], int] = {}
         self.acknowledged = 0
-        #: Records that were given up: nobody knows what became of them.
+        #: The number of records whose outcome is unknown because the producer gave up.
         self.unknown = 0
         self.read = 0
 
     def begin(self, process: str, partition: str, value: int) -> Send:
         send = Send(process, partition, value, time.monotonic())
-        self._under_way[partition, value] = send
+        self._in_flight[partition, value] = send
         return send
 
     def end(self, send: Send, kind: Kind, offset: int | None) -> None:
-        del self._under_way[send.partition, send.value]
+        del self._in_flight[send.partition, send.value]
         self.acknowledged += kind is Kind.OK
         self.unknown += kind is Kind.INFO
-        self._ended.append(_of_send(send, kind, offset))
+        self._ended.append(_to_operation(send, kind, offset))
 
     def on_reads(
         self, process: str, began_s: float, reads: list[tuple[str, int, int]], *, is_final: bool = False
     ) -> None:
-        """(partition, offset, value) of each, in the order in which they came."""
+        """Record a poll. `reads` holds (partition, offset, value) in the order received."""
         self.read += len(reads)
         for partition, offset, _ in reads:
             self._last_read[process, partition] = offset
@@ -71,11 +71,11 @@ class History:
         )
 
     def operations(self) -> list[Operation]:
-        """In the order in which they ended; those that did not come last."""
-        return [*self._ended, *(_of_send(send, Kind.INFO, None) for send in self._under_way.values())]
+        """Return the operations in completion order, followed by those still in flight."""
+        return [*self._ended, *(_to_operation(send, Kind.INFO, None) for send in self._in_flight.values())]
 
     def partitions_written_since(self, since_s: float) -> set[str]:
-        """Those with an acknowledged record that was sent after that moment."""
+        """Return the partitions that acknowledged a record sent after `since_s`."""
         found: set[str] = set()
         for operation in reversed(self._ended):
             if operation.completed_s < since_s:
@@ -85,14 +85,14 @@ class History:
         return found
 
     def has_read(self, process: str, ends: dict[str, int]) -> bool:
-        """Whether a process read up to these offsets, inclusive."""
+        """Return whether `process` has read up to these offsets, inclusive."""
         return all(self._last_read.get((process, partition), -1) >= offset for partition, offset in ends.items())
 
     def save(self, path: Path) -> None:
         path.write_text(dump(self.operations()))
 
 
-def _of_send(send: Send, kind: Kind, offset: int | None) -> Operation:
+def _to_operation(send: Send, kind: Kind, offset: int | None) -> Operation:
     return Operation(
         process=send.process,
         kind=kind,

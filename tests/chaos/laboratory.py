@@ -1,8 +1,7 @@
-"""A lab: three real nodes, each a controller and a broker, with a network, a disk and a clock of their own.
+"""A lab: three real nodes, each a controller and a broker with its own network namespace, disk and clock.
 
-Owns everything that it makes, and removes it however the test ends: namespaces, mounts, loop devices, processes. Nodes
-die with the test's process, even when that is killed. What they wrote about themselves stays below the lab's folder;
-after a failure so do the images of their disks.
+The lab removes its namespaces, mounts, loop devices and processes however the test ends. Nodes exit with the test
+process, even if it is killed. Their logs stay in the lab's directory, and after a failure so do their disk images.
 """
 
 import os
@@ -31,20 +30,25 @@ from tests.e2e.processes import roles
 NODES: Final = (1, 2, 3)
 CLIENT_PORT: Final = 9092
 CONTROLLER_PORT: Final = 9093
-#: Between brokers: replication, and sessions with controllers.
+#: The inter-broker port, for replication and controller sessions.
 NODE_PORT: Final = 9094
 CLUSTER_ID: Final = "Y2hhb3MtY2hhb3MtY2hhbw"
-#: Several times what a node needs on a busy machine.
+#: Several times as long as a node needs to start on a busy machine.
 READY_S: Final = 60.0
 DISK_MIB: Final = 128
-#: Errors that end a process, with their traceback: those of disks, and what gRPC says when it is stopped in a call.
-_FORESEEN: Final = ("OSError:", "controller.raft.barrier.StorageFailed:", "asyncio.exceptions.CancelledError")
+#: Exceptions whose tracebacks are expected in the logs: disk errors, and gRPC calls cancelled at shutdown.
+_EXPECTED_EXCEPTIONS: Final = (
+    "OSError:",
+    "controller.raft.barrier.StorageFailed:",
+    "asyncio.exceptions.CancelledError",
+)
 
 
 class Lab(Cluster):
-    """Use as a context; it begins with all nodes in service. Raises NotAllowed.
+    """A context manager that starts all nodes and waits until they are ready. Raises NotAllowed.
 
-    `settings` are keys of every node's server.properties. The clients are in the thread that made the lab.
+    `settings` go into every node's server.properties. Clients must run in the thread that entered the lab, or in
+    threads started from it.
     """
 
     def __init__(
@@ -91,30 +95,30 @@ class Lab(Cluster):
         return ",".join(f"{address(node.node_id)}:{node.port}" for node in self.local.nodes)
 
     def make_topic(self, name: str, partitions: int, configs: Mapping[str, str]) -> None:
-        """With a replica on every node."""
+        """Create a topic with a replica on every node."""
         topic = NewTopic(name, num_partitions=partitions, replication_factor=len(NODES), config=dict(configs))
         admin = AdminClient({"bootstrap.servers": self.bootstrap})
         admin.create_topics([topic], operation_timeout=10)[name].result(20)
 
     def seen_by(self, node_id: int, topic: str) -> dict[int, tuple[int, list[int]]]:
-        """Partition -> (leader, ISR) as that node tells it; a node that hears nothing may be the last to know."""
+        """Return partition -> (leader, ISR) from this node's metadata, which is stale if the node is isolated."""
         return partitions_told_by(f"{address(node_id)}:{CLIENT_PORT}", topic)
 
     # Processes.
 
     def start(self, *node_ids: int) -> None:
-        """Start nodes and wait until they are in service, and know of each other."""
+        """Start nodes and wait until they serve clients and list each other."""
         self.launch(*node_ids)
         self.wait_in_service(*node_ids)
 
     def launch(self, *node_ids: int) -> None:
-        """Start nodes and wait for nothing."""
+        """Start nodes without waiting for them."""
         for node_id in node_ids:
             assert not self.is_running(node_id), f"node {node_id} runs already"
             self._processes[node_id] = self._launch(self.node(node_id))
 
     def wait_in_service(self, *node_ids: int) -> None:
-        """Return when clients can use these nodes; they were launched before."""
+        """Wait until clients can use these nodes, which must be launched already."""
         expected = frozenset(node_ids)
 
         def served() -> bool | None:
@@ -127,7 +131,7 @@ class Lab(Cluster):
         wait_for(served, f"service of {node_ids}", READY_S)
 
     def kill(self, *node_ids: int) -> None:
-        """kill -9 of all their processes, paused ones too; those that do not run stay as they are."""
+        """Send SIGKILL to all processes of these nodes, even paused ones. Stopped nodes are skipped."""
         for node_id in node_ids:
             if node_id in self._processes:
                 self._signal(node_id, signal.SIGKILL)
@@ -136,7 +140,7 @@ class Lab(Cluster):
                 self._reap(node_id)
 
     def stop(self, node_id: int) -> None:
-        """The orderly way: its leaderships move first."""
+        """Stop a node with a controlled shutdown."""
         self._processes[node_id].terminate()
         self.wait_ended(node_id)
 
@@ -153,18 +157,18 @@ class Lab(Cluster):
         return node_id in self._processes
 
     def wait_ended(self, node_id: int) -> None:
-        """Return when a node has ended by itself."""
+        """Wait until a node exits by itself."""
         wait_for(lambda: None if self.is_running(node_id) else True, f"end of node {node_id}", 60)
 
     def _signal(self, node_id: int, number: signal.Signals) -> None:
-        """To all processes of the node, if there are any left."""
+        """Signal all remaining processes of the node."""
         try:
             os.killpg(self._processes[node_id].pid, number)
         except ProcessLookupError:
             pass
 
     def _reap(self, node_id: int) -> None:
-        """Wait until nothing is left of a node that ended."""
+        """Wait until all processes of a stopped node are gone."""
         process = self._processes.pop(node_id)
         process.wait(READY_S)
 
@@ -178,7 +182,7 @@ class Lab(Cluster):
         wait_for(gone, f"end of the processes of node {node_id}")
 
     def limit_files(self, node_id: int, count: int) -> None:
-        """Let the node's broker have no more than `count` open files, from now on. Raises NotAllowed."""
+        """Limit the node's broker to `count` open files. Raises NotAllowed."""
         try:
             run("prlimit", "--pid", str(self.broker_pid(node_id)), f"--nofile={count}:{count}")
         except CommandFailed as error:
@@ -188,15 +192,15 @@ class Lab(Cluster):
         return roles(self._processes[node_id].pid)[f"broker-{node_id}"]
 
     def said(self, node_id: int) -> str:
-        """What the node wrote about itself so far."""
+        """Return the node's log so far."""
         return self.node(node_id).log_file.read_text(errors="replace")
 
     # Power.
 
     def cut_power(self, *node_ids: int) -> None:
-        """Of all these nodes at once: nobody hears of their end, and their disks forget what was not synced."""
+        """Cut the power of these nodes at once: they send no more packets, and their disks lose unsynced data."""
         for node_id in node_ids:
-            self.network.cut(*_cables_of(node_id))
+            self.network.cut(*_outgoing_cuts(node_id))
         for node_id in node_ids:
             self._signal(node_id, signal.SIGKILL)
         for node_id in node_ids:
@@ -206,22 +210,22 @@ class Lab(Cluster):
             self.disks[node_id].unmount()
 
     def restore_power(self, *node_ids: int) -> None:
-        """The disks are there again, and the nodes start."""
+        """Mount the disks again, reconnect the nodes and start them."""
         for node_id in node_ids:
-            self.network.join(*_cables_of(node_id))
+            self.network.join(*_outgoing_cuts(node_id))
             self.disks[node_id].mount()
         self.launch(*node_ids)
 
     def replace_mount(self, node_id: int) -> None:
-        """Unmount and mount the disk of a node that does not run: a read-only one can be written again."""
+        """Remount the disk of a stopped node, which makes a read-only disk writable again."""
         assert not self.is_running(node_id)
         self.disks[node_id].unmount()
         self.disks[node_id].mount()
 
-    # Beginnings and ends.
+    # Setup and teardown.
 
     def _build(self, undo: ExitStack) -> None:
-        """Everything but the nodes. Raises CommandFailed."""
+        """Set up everything except the nodes. Raises CommandFailed."""
         sweep()
         self.local.directory.mkdir(parents=True)
         undo.enter_context(self.network)
@@ -237,7 +241,7 @@ class Lab(Cluster):
                 self.intercepts[node.node_id] = Intercept(library, node.directory / "control")
 
     def heal(self) -> None:
-        """Take back what was done to networks, clocks and disks, wake whom sleeps, and start whom is down."""
+        """Undo all network, clock and disk faults, resume paused nodes and start stopped ones."""
         self.network.heal()
         for intercept in self.intercepts.values():
             intercept.jump_clock(0)
@@ -250,7 +254,7 @@ class Lab(Cluster):
         self.start_what_is_down()
 
     def start_what_is_down(self) -> None:
-        """Each on a disk that is well again."""
+        """Repair the disks of the stopped nodes and start them."""
         down = [node_id for node_id in NODES if not self.is_running(node_id)]
         for node_id in down:
             self.replace_mount(node_id)
@@ -260,10 +264,12 @@ class Lab(Cluster):
             self.wait_in_service(*down)
 
     def check_logs(self) -> None:
-        """No node met anything that nobody foresaw."""
+        """Assert that no node logged an unexpected exception."""
         for node in self.local.nodes:
-            unforeseen = [line for line in _errors(self.said(node.node_id)) if not line.startswith(_FORESEEN)]
-            assert not unforeseen, f"{node.log_file}: {unforeseen[:3]}"
+            unexpected = [
+                line for line in _errors(self.said(node.node_id)) if not line.startswith(_EXPECTED_EXCEPTIONS)
+            ]
+            assert not unexpected, f"{node.log_file}: {unexpected[:3]}"
 
     def _end(self) -> None:
         self.kill(*NODES)
@@ -272,7 +278,7 @@ class Lab(Cluster):
         intercept = self.intercepts.get(node.node_id)
         settings = [f"{key}={value}" for key, value in intercept.environment().items()] if intercept else []
         serve = [sys.executable, "-P", "-m", "node.main", "serve", "-c", str(node.properties_file)]
-        # A namespace of the network and no other: a copy of the mounts would keep disks busy that are to go away.
+        # Enter only the network namespace: a copy of the mount table would keep disks busy when we unmount them.
         inside = self.network.command_inside(node.node_id, "env", *settings, *serve)
         with node.log_file.open("ab") as output:
             return subprocess.Popen(
@@ -285,13 +291,13 @@ class Lab(Cluster):
             )
 
 
-def _cables_of(node_id: int) -> list[Cut]:
-    """What a node without power does not send."""
+def _outgoing_cuts(node_id: int) -> list[Cut]:
+    """Return the cuts that drop all outgoing packets of a node."""
     return [Cut(node_id, other) for other in (*NODES, CLIENTS) if other != node_id]
 
 
 def _errors(said: str) -> Iterator[str]:
-    """What stands below each traceback of a log."""
+    """Yield the exception line of each traceback in a log."""
     in_traceback = False
     for line in said.splitlines():
         if line.startswith("Traceback"):
@@ -318,6 +324,6 @@ def _properties(node: LocalNode) -> dict[str, str]:
         "default.replication.factor": "3",
         "min.insync.replicas": "2",
         "offsets.topic.replication.factor": "3",
-        # A follower that falls silent leaves the ISR while a test still runs.
+        # Short enough that a stalled follower leaves the ISR during a test.
         "replica.lag.time.max.ms": "4000",
     }

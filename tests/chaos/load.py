@@ -1,7 +1,7 @@
-"""Clients that write and read a topic while faults strike, and a history of everything that they were told.
+"""Client threads that write and read a topic during faults, and record every result in a history.
 
-Owns the clients and their threads. Every producer is idempotent with acks=all; every reader follows all partitions from
-the first offset on; a watcher asks where the partitions end. What it all means is for the checker of histories.
+Every producer is idempotent with acks=all. Every reader consumes all partitions from the beginning, and a watcher polls
+their end offsets. The history checker evaluates the results.
 """
 
 import itertools
@@ -20,13 +20,13 @@ from client.verify.history import Kind
 from tests.chaos.history import History, Send
 from tests.e2e.harness import read_all, wait_for
 
-#: Values of one producer follow each other; those of the next begin this much higher.
+#: The size of each producer's range of consecutive values.
 VALUES_PER_PRODUCER: Final = 1_000_000_000
-#: Who hears nothing for that long asks somebody else.
+#: A client tries another broker after this long without a response.
 PATIENCE_MS: Final = 3000
 _PAUSE_S: Final = 0.2
 _POLL_RECORDS_MAX: Final = 1000
-#: How long a record may be under way until its producer gives it up: longer than any fault.
+#: The delivery timeout, which is longer than any fault.
 _DELIVERY_S: Final = 120
 _CLIENT: Final = {
     "reconnect.backoff.ms": 20,
@@ -34,13 +34,13 @@ _CLIENT: Final = {
     "socket.timeout.ms": PATIENCE_MS,
     "socket.connection.setup.timeout.ms": PATIENCE_MS,
     "topic.metadata.refresh.interval.ms": 1000,
-    # Nobody looks at stderr; what matters comes as an error of a record.
+    # Logging is off; relevant errors arrive in delivery reports.
     "log_level": 0,
 }
 
 
 class Load:
-    """Use as a context: inside, clients run, and each partition has taken a record; `finish` ends them."""
+    """A context manager that starts the clients and waits until each partition has a record. `finish` stops them."""
 
     def __init__(
         self,
@@ -55,7 +55,8 @@ class Load:
         value_bytes: int = 0,
     ) -> None:
         self.history = History()
-        #: What producers say about their ids, epochs and retries: a duplicate may be theirs.
+        #: The producers' debug log of ids, epochs and retries, for finding out whether a duplicate is the client's
+        #: fault.
         self._log = logging.Logger("producers", logging.DEBUG)
         self._log.addHandler(logging.FileHandler(log_file))
         self._bootstrap = bootstrap
@@ -64,17 +65,17 @@ class Load:
         self._per_second = per_second
         self._padding = b" " * value_bytes
         self._stop_writing = threading.Event()
-        #: What is under way need not be decided any more.
+        #: Set when producers should stop waiting for in-flight records.
         self._abandoned = threading.Event()
         self._stop_reading = threading.Event()
         self._writers = [self._thread(self._write, number) for number in range(producers)]
         self._readers = [self._thread(self._read, number) for number in range(readers)]
         self._readers.append(self._thread(self._watch, 0))
-        #: When each acknowledgement came.
+        #: The time of each acknowledgement.
         self.times: list[float] = []
-        #: What consumers heard that no fault excuses.
+        #: Consumer errors that no fault explains.
         self.surprises: list[str] = []
-        #: Records whose producers heard nothing good for longer than any fault lasts.
+        #: Errors of records that were not delivered within the delivery timeout.
         self.given_up: list[str] = []
 
     def __enter__(self) -> "Load":
@@ -95,7 +96,7 @@ class Load:
             handler.close()
 
     def wait_for_progress(self, timeout_s: float = 60.0) -> None:
-        """Return when a record was acknowledged in every partition that was sent after this call."""
+        """Wait until every partition has acknowledged a record sent after this call."""
         began_s = time.monotonic()
         history = self.history
 
@@ -105,12 +106,12 @@ class Load:
         wait_for(acknowledged, "progress in every partition", timeout_s)
 
     def longest_silence_s(self, since_s: float) -> float:
-        """Between two acknowledgements that follow each other, of which the later came after `since_s`."""
+        """Return the longest gap between consecutive acknowledgements that ended after `since_s`."""
         times = [when for when in self.times if when >= since_s - 1.0]
         return max((b - a for a, b in itertools.pairwise(times) if b >= since_s), default=0.0)
 
     def finish(self) -> None:
-        """End the writing, decide every record, let the readers catch up, and read everything once more."""
+        """Stop writing, wait for all delivery reports, let the readers catch up, and read everything again."""
         self._stop_writing.set()
         for thread in self._writers:
             thread.join()
@@ -171,7 +172,7 @@ class Load:
                     on_delivery=partial(self._on_delivery, send),
                 )
             except BufferError:
-                # It was never sent.
+                # The record was never sent.
                 self.history.end(send, Kind.FAIL, None)
                 producer.poll(_PAUSE_S)
             producer.poll(0)
@@ -182,7 +183,7 @@ class Load:
 
     def _on_delivery(self, send: Send, error: KafkaError | None, message: Message) -> None:
         if error is not None:
-            # Nobody knows how often it was sent before it was given up.
+            # The record may have been written before the producer gave up.
             self.history.end(send, Kind.INFO, None)
             self.given_up.append(f"{send}: {error}")
             return
@@ -215,7 +216,7 @@ class Load:
         return None
 
     def _watch(self, _: int) -> None:
-        """Ask for the end of each partition, again and again; who does not answer is asked later."""
+        """Poll the end offset of each partition. A failed request is retried in the next round."""
         consumer = self._consumer()
         try:
             for number in itertools.count():

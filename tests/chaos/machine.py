@@ -1,7 +1,7 @@
-"""What this machine lets a lab do: commands of the system, and a clear word where one is missing or refused.
+"""Runs the system commands that a lab needs, with a clear error if one is missing or not permitted.
 
-Everything that a lab leaves in the system carries the pid of its process in its name, so that two labs never meet, and
-a later one can clear away what a killed one left.
+Every system resource of a lab has the pid of its process in its name. So two labs never collide, and a later lab can
+clean up after one that was killed.
 """
 
 import os
@@ -11,26 +11,26 @@ from pathlib import Path
 from typing import Final
 
 COMMAND_TIMEOUT_S: Final = 30.0
-#: Begins the name of every namespace, and of the folder below which the disks are mounted.
+#: The prefix of every namespace name, and of the directory in which the disks are mounted.
 PREFIX: Final = "blumfeld-chaos"
 _OWNED: Final = re.compile(rf"\b{PREFIX}-(\d+)\b")
 
 
 class NotAllowed(Exception):
-    """The machine does not allow what a test needs; the text says what and why."""
+    """This machine does not permit something that a test needs. The message gives the reason."""
 
 
 class CommandFailed(Exception):
-    """A command of the system is missing, or failed."""
+    """A system command is missing or failed."""
 
 
 def owned_name(name: str) -> str:
-    """`name` with the pid of this process in it."""
+    """Return `name` prefixed with the pid of this process."""
     return f"{PREFIX}-{os.getpid()}-{name}"
 
 
 def run(*arguments: str) -> str:
-    """What a command prints. Raises CommandFailed."""
+    """Run a command and return its output. Raises CommandFailed."""
     try:
         done = subprocess.run(arguments, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S)
     except FileNotFoundError:
@@ -42,11 +42,11 @@ def run(*arguments: str) -> str:
 
 def require_root() -> None:
     if os.geteuid() != 0:
-        raise NotAllowed("a lab of namespaces and disks can only be made by root")
+        raise NotAllowed("only root can create network namespaces and mount disks")
 
 
 def sweep() -> None:
-    """Remove what labs left whose process is gone. Their nodes died with them."""
+    """Remove the mounts and namespaces of labs whose process no longer exists."""
     for line in Path("/proc/self/mounts").read_text().splitlines():
         folder = line.split()[1]
         if _is_orphan(folder):

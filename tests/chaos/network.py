@@ -1,7 +1,7 @@
-"""A network for one lab: a namespace for every node, one for the clients, and one with the bridge between them.
+"""The network of a lab: one namespace per node, one for the clients, and one for the bridge between them.
 
-Owns the namespaces, what is cut between them and how slow they are. The machine's own namespace is left alone: a
-thread that wants to speak with the nodes moves into the namespace of the clients, with all threads that it starts.
+Links can be cut or slowed down. The host's namespace is not changed: a thread that connects to the nodes first enters
+the clients' namespace, and the threads that it starts inherit it.
 """
 
 import ctypes
@@ -15,7 +15,7 @@ from typing import Final
 
 from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, run
 
-#: The place of the clients among the machines of the network; nodes have their ids.
+#: The machine number of the clients. Nodes use their node ids.
 CLIENTS: Final = 100
 _CLONE_NEWNET: Final = 0x40000000
 _NAMESPACES: Final = Path("/run/netns")
@@ -23,7 +23,7 @@ _NAMESPACES: Final = Path("/run/netns")
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """Packets that `target` never gets: those from `source`, or of them those from or to one of `ports`."""
+    """Drops packets from `source` to `target`. If `ports` is set, only packets from or to those ports are dropped."""
 
     source: int
     target: int
@@ -39,7 +39,7 @@ def address(machine: int) -> str:
 
 
 class Network:
-    """Use as a context: inside, the calling thread is one of the clients. Raises CommandFailed."""
+    """A context manager that moves the calling thread into the clients' namespace. Raises CommandFailed."""
 
     def __init__(self, nodes: Sequence[int]) -> None:
         self._machines = (*nodes, CLIENTS)
@@ -69,17 +69,17 @@ class Network:
         self._undo.close()
 
     def command_inside(self, machine: int, *arguments: str) -> list[str]:
-        """The command line that runs `arguments` in the namespace of a machine, and nothing else of it."""
+        """Return a command line that runs `arguments` in the network namespace of `machine`."""
         return ["nsenter", f"--net={self._namespace(machine)}", *arguments]
 
     def cut(self, *cuts: Cut) -> None:
-        """From now on these packets are lost. Connections stay open and hear nothing."""
+        """Start dropping these packets. Connections stay open but receive nothing."""
         for cut in cuts:
             self._filter(cut.target, "-A", *cut.rule())
             self._cuts.append(cut)
 
     def join(self, *cuts: Cut) -> None:
-        """Take back some cuts, each as often as it was made."""
+        """Undo cuts. A cut that was made twice must be undone twice."""
         for cut in cuts:
             self._filter(cut.target, "-D", *cut.rule())
             self._cuts.remove(cut)
@@ -91,10 +91,10 @@ class Network:
         return cuts
 
     def slow(self, machine: int, *, rate: str, loss: float) -> None:
-        """Let a machine send no more than `rate` (as in 3mbit), and lose that share of what it is sent.
+        """Limit a machine's outgoing traffic to `rate` (such as 3mbit), and drop the fraction `loss` of its incoming
+        packets.
 
-        Delay comes with it: whatever is more than the link takes waits in a queue for up to 400 ms, then is dropped.
-        Raises NotAllowed.
+        Packets over the rate are queued for up to 400 ms and then dropped. Raises NotAllowed.
         """
         shape = ["root", "tbf", "rate", rate, "burst", "16kb", "latency", "400ms"]
         lossy = ["-i", "eth0", "-m", "statistic", "--mode", "random", "--probability", str(loss), "-j", "DROP"]
@@ -106,7 +106,7 @@ class Network:
             raise NotAllowed(f"links cannot be made slow here: {error}") from None
 
     def heal(self) -> None:
-        """Take back every cut and all slowness."""
+        """Undo all cuts and rate limits."""
         for machine in self._machines:
             self._filter(machine, "-F", "INPUT")
         self._cuts.clear()

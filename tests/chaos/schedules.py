@@ -1,8 +1,7 @@
-"""Carries out the schedules of the simulation on the nodes of a lab: the same grammar, the same seeds.
+"""Runs the simulation's fault schedules on the real nodes of a lab, with the same grammar and seeds.
 
-Owns what a fault of a schedule means for real processes. Faults overlap as they do in the simulation; one that strikes
-a node that is down does nothing. What only a simulation can do (a crash after so many changes of a disk) is left out
-when a schedule is drawn, and refused when it is given.
+Faults overlap as they do in the simulation, and a fault on a stopped node has no effect. Faults that only the
+simulation supports (a crash after N disk writes) are omitted from generated schedules and rejected in given ones.
 """
 
 import heapq
@@ -18,7 +17,7 @@ from tests.chaos.network import CLIENTS, Cut
 from tests.sim.scenario import draw
 from tests.sim.schedule import Fault, FaultKind, Target
 
-#: Kinds that a lab can carry out without a library between a node and its system.
+#: The fault kinds that a lab can inject without the LD_PRELOAD library.
 KINDS: Final = (
     FaultKind.KILL_BROKER,
     FaultKind.KILL_NODE,
@@ -38,12 +37,12 @@ Undo = Callable[[], None]
 
 
 def drawn(seed: int, duration_s: float) -> tuple[Fault, ...]:
-    """The faults of a seed, without those that a lab cannot carry out."""
+    """Generate the faults of a seed, omitting those that a lab cannot inject."""
     return tuple(fault for fault in draw(seed, duration_s).faults if fault.kind in KINDS)
 
 
 def carry_out(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
-    """Let each fault strike at its time, and end at its own; returns when the last one has ended."""
+    """Inject and undo each fault at its scheduled time. Return when the last one has ended."""
     unknown = sorted({str(fault.kind) for fault in faults if fault.kind not in KINDS})
     assert not unknown, f"not for real processes: {unknown}"
     began = time.monotonic()
@@ -56,13 +55,13 @@ def carry_out(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
         if not isinstance(what, Fault):
             what()
             continue
-        undo = _strike(lab, what, topic)
+        undo = _inject(lab, what, topic)
         if undo is not None:
             heapq.heappush(agenda, (time.monotonic() - began + what.duration_s, next(order), undo))
 
 
-def _strike(lab: Lab, fault: Fault, topic: str) -> Undo | None:
-    """What ends the fault; None when it has no end, or did not happen."""
+def _inject(lab: Lab, fault: Fault, topic: str) -> Undo | None:
+    """Inject a fault and return a function that undoes it, or None if there is nothing to undo."""
     node = _node_of(lab, fault, topic)
     nodes = [node] if fault.kind not in (FaultKind.KILL_ALL, FaultKind.POWER_ALL) else list(NODES)
     nodes = [each for each in nodes if lab.is_running(each)]
@@ -94,7 +93,7 @@ def _strike(lab: Lab, fault: Fault, topic: str) -> Undo | None:
 
 
 def _node_of(lab: Lab, fault: Fault, topic: str) -> int:
-    """A cluster that cannot say at once has its first node struck."""
+    """Return the node that a fault targets. Fall back to the first node if the cluster cannot name it right now."""
     if fault.target is Target.LEADER:
         found = lab.partitions(topic)[0][0] if any(map(lab.is_running, NODES)) else -1
         return found if found in NODES else fault.node
@@ -111,7 +110,7 @@ def _resume(lab: Lab, node: int) -> None:
 
 
 def _signal_broker(lab: Lab, node: int, number: signal.Signals) -> Undo | None:
-    """The node starts a broker that ended again by itself."""
+    """Signal a node's broker process. A broker that exits needs no undo here."""
     try:
         pid = lab.broker_pid(node)
     except KeyError:
@@ -125,7 +124,7 @@ def _cuts(fault: Fault, node: int) -> list[Cut]:
         others = [other for other in NODES if other != node]
     else:
         other = CLIENTS if fault.other.startswith("client") else int(fault.other.removeprefix("node-"))
-        # A leader may be the other end itself.
+        # The fault's other end may be the leader itself; use the next node then.
         others = [other if other != node else node % len(NODES) + 1]
     cuts = [Cut(node, other) for other in others]
     if fault.kind is not FaultKind.CUT_ONE_WAY:

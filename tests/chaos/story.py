@@ -1,7 +1,8 @@
-"""The frame of every test of a lab: a topic, a load, faults, and then the healed cluster and the history judged.
+"""The common frame of a chaos test: create a topic, run a load during the faults, heal the cluster and check the
+result.
 
-Owns what must be true in the end whatever happened: every partition has its leader and all its replicas in sync, takes
-writes, the replicas hold the same bytes, the history has no anomaly, and no node wrote a traceback.
+After any fault, every partition must have a leader and a full ISR and accept writes, the replicas must be identical,
+the history must have no anomaly, and no node may have logged an unexpected traceback.
 """
 
 import time
@@ -16,7 +17,7 @@ from tests.chaos.laboratory import NODES, Lab
 from tests.chaos.load import Load
 from tests.e2e.harness import wait_for
 
-#: After everything was healed; many times what it takes.
+#: The timeout for recovery after healing; many times the usual duration.
 RECOVERY_S: Final = 60.0
 TOPIC: Final = "events"
 PARTITIONS: Final = 3
@@ -35,22 +36,22 @@ class Row:
     anomalies: dict[str, int]
 
 
-#: Of all stories of this process.
+#: The results of all experiments in this process.
 ROWS: list[Row] = []
 
 
 @dataclass(slots=True)
 class Story:
-    """What a test has in its hands while its faults strike."""
+    """The state that a test can use while it injects faults."""
 
     lab: Lab
     load: Load
     began_s: float
-    #: Known when the story is over.
+    #: Set when the experiment ends.
     anomalies: list[Anomaly] = field(default_factory=list)
 
     def count(self, *names: str) -> int:
-        """Anomalies of these names."""
+        """Return the number of anomalies with one of these names."""
         return sum(anomaly.name in names for anomaly in self.anomalies)
 
 
@@ -64,9 +65,9 @@ def story(
     loses: bool = False,
     per_second: int = 150,
 ) -> Iterator[Story]:
-    """Inside, clients write and read; the end heals the lab, waits until all is well, and judges.
+    """Run a load during the block. On exit, heal the lab, wait for recovery and check the history.
 
-    `loses`: acknowledged records may be gone in the end; the test itself judges which.
+    With `loses`, acknowledged records may be lost, and the test checks the anomalies itself.
     """
     lab.make_topic(TOPIC, partitions, configs or {})
     lab.wait_full_isr(TOPIC)
@@ -90,14 +91,14 @@ def story(
 
 
 def _recover(lab: Lab, load: Load, *, loses: bool) -> float:
-    """Heal the lab; the seconds that it took until everything was well again."""
+    """Heal the lab and return the recovery time in seconds."""
     lab.heal()
     healed_s = time.monotonic()
 
     def whole() -> bool | None:
-        # What a fault set in motion may end a node when the fault is long over.
+        # A fault can make a node exit long after the fault has ended.
         lab.start_what_is_down()
-        # All nodes must say so: one that was cut off takes its old leaderships and full ISRs for true.
+        # All nodes must agree, because a node that was isolated may still report stale leaders and ISRs.
         first, *others = (lab.seen_by(node_id, TOPIC) for node_id in NODES)
         is_full = all(len(isr) == len(NODES) for _, isr in first.values())
         return (is_full and all(other == first for other in others)) or None
@@ -109,7 +110,7 @@ def _recover(lab: Lab, load: Load, *, loses: bool) -> float:
 
 
 def wait_equal(lab: Lab, topic: str, partitions: int) -> None:
-    """Nothing is written any more, so every log ends at the high watermark: they are the same, byte for byte."""
+    """Wait until the replicas are byte-identical. Writes have stopped, so every log ends at the high watermark."""
 
     def equal() -> bool | None:
         for partition in range(partitions):
@@ -138,8 +139,8 @@ def _row(title: str, told: Story, recovery_s: float) -> Row:
 
 
 def table(rows: list[Row]) -> list[str]:
-    """The lines of the table."""
-    lines = [f"{'story':62} {'acked':>7} {'read':>7} {'unknown':>7} {'silence':>8} {'whole':>7}  anomalies"]
+    """Format the rows as the lines of a table."""
+    lines = [f"{'experiment':62} {'acked':>7} {'read':>7} {'unknown':>7} {'outage':>8} {'healed':>7}  anomalies"]
     for row in rows:
         found = ", ".join(f"{count} {name}" for name, count in sorted(row.anomalies.items())) or "none"
         lines.append(

@@ -1,4 +1,4 @@
-"""Wall clocks that jump: nothing but timestamps follows them."""
+"""Wall clock jumps affect only timestamps."""
 
 import time
 from pathlib import Path
@@ -7,12 +7,12 @@ from tests.chaos.laboratory import NODES, Lab
 from tests.chaos.story import TOPIC, story
 
 HOUR_MS = 3_600_000
-#: Clients would be refused, rightly, by a leader for which their timestamps lie in the future.
+#: Otherwise a leader whose clock is behind would reject the clients' timestamps as being in the future.
 ANY_TIMESTAMP = {"message.timestamp.after.max.ms": str(2**63 - 1)}
 
 
 def test_wall_clocks_that_jump_move_no_leader_and_drop_no_record(tmp_path: Path) -> None:
-    """Leases, sessions and time-outs are of another clock; the nodes disagree by two years in the end."""
+    """Leases, sessions and timeouts use the monotonic clock. In the end the nodes' wall clocks differ by two years."""
     with (
         Lab(tmp_path, intercepted=True) as lab,
         story(lab, "wall clocks jump by an hour, a day, a year", configs=ANY_TIMESTAMP) as told,

@@ -1,7 +1,7 @@
-"""Disks that are full, slow, read-only, or refuse to sync.
+"""Disks that are full, slow, read-only, or fail to sync.
 
-A node hands its leaderships over and says why; where its disk is only full, it goes on when there is room, and else it
-ends, and can be started again when its disk is well. Nothing is lost.
+The node gives up its leaderships and logs the reason. After a full disk it continues once there is space. After other
+errors it exits, and can be restarted when the disk is repaired. No record is lost.
 """
 
 import time
@@ -14,11 +14,11 @@ from tests.chaos.story import TOPIC, story
 from tests.e2e.harness import wait_for
 
 JOURNAL = "/__cluster_metadata/"
-#: An offset counts when it is on disk.
+#: Records are acknowledged only after they are flushed.
 GROUP_COMMIT = {"flush.messages": "1"}
 
 
-def test_a_leader_whose_disk_is_full_hands_over_and_comes_back_when_there_is_room(tmp_path: Path) -> None:
+def test_a_leader_with_a_full_disk_resigns_and_rejoins_when_there_is_space(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, story(lab, "the disk of a leader is full") as told:
         leader = lab.leader(TOPIC)
         lab.disks[leader].fill()
@@ -29,7 +29,7 @@ def test_a_leader_whose_disk_is_full_hands_over_and_comes_back_when_there_is_roo
         lab.wait_full_isr(TOPIC)
 
 
-def test_when_all_disks_are_full_what_is_there_can_be_read_and_room_is_enough_to_go_on(tmp_path: Path) -> None:
+def test_reads_work_while_all_disks_are_full_and_writes_resume_when_there_is_space(tmp_path: Path) -> None:
     with Lab(tmp_path, disk_mib=64) as lab, story(lab, "all disks are full") as told:
         for node_id in NODES:
             lab.disks[node_id].fill()
@@ -39,7 +39,7 @@ def test_when_all_disks_are_full_what_is_there_can_be_read_and_room_is_enough_to
         assert len(told.load.times) == before, "nothing can be written"
 
 
-def test_a_leader_whose_disk_turns_read_only_ends_and_others_lead(tmp_path: Path) -> None:
+def test_a_leader_whose_disk_turns_read_only_exits_and_is_replaced(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, story(lab, "the disk of a leader turns read-only") as told:
         leader = lab.leader(TOPIC)
         lab.disks[leader].turn_read_only()
@@ -51,8 +51,8 @@ def test_a_leader_whose_disk_turns_read_only_ends_and_others_lead(tmp_path: Path
 @pytest.mark.parametrize(
     "leads", [pytest.param(True, marks=pytest.mark.smoke, id="leader"), pytest.param(False, id="follower")]
 )
-def test_a_sync_that_failed_once_is_not_forgotten(tmp_path: Path, leads: bool) -> None:
-    """What the failed one was to write may be lost though the next one succeeds; so the broker must not go on."""
+def test_a_broker_stops_after_one_failed_sync(tmp_path: Path, leads: bool) -> None:
+    """The data of a failed sync may be lost even if the next sync succeeds, so the broker must not continue."""
     title = f"one sync fails on the disk of a {'leader' if leads else 'follower'}"
     with Lab(tmp_path, intercepted=True) as lab, story(lab, title, configs=GROUP_COMMIT) as told:
         leader = lab.leader(TOPIC)
@@ -64,7 +64,7 @@ def test_a_sync_that_failed_once_is_not_forgotten(tmp_path: Path, leads: bool) -
         told.load.wait_for_progress()
 
 
-def test_a_sync_of_the_journal_that_failed_once_ends_the_controller_before_it_vouches_for_anything(
+def test_a_failed_journal_sync_stops_the_controller_before_it_acknowledges_anything(
     tmp_path: Path,
 ) -> None:
     with (
@@ -80,7 +80,7 @@ def test_a_sync_of_the_journal_that_failed_once_ends_the_controller_before_it_vo
         lab.wait_full_isr("another")
 
 
-def test_a_slow_disk_holds_up_but_loses_nothing(tmp_path: Path) -> None:
+def test_a_slow_disk_delays_writes_but_loses_nothing(tmp_path: Path) -> None:
     with (
         Lab(tmp_path, intercepted=True) as lab,
         story(lab, "every sync of a leader takes 0.5 s longer", configs=GROUP_COMMIT) as told,

@@ -1,4 +1,4 @@
-"""Networks that lose what they carry: all of it or some, in one direction or both."""
+"""Network partitions and packet loss, in one direction or both."""
 
 import time
 from pathlib import Path
@@ -10,7 +10,7 @@ from tests.chaos.network import CLIENTS, Cut
 from tests.chaos.story import TOPIC, story
 from tests.e2e.harness import wait_for
 
-#: Several times the lease of a broker and the time in which followers must catch up.
+#: Several times as long as a broker's lease, and longer than replica.lag.time.max.ms.
 LONG_S = 8.0
 
 
@@ -24,7 +24,7 @@ def wait_for_another_leader(lab: Lab, leader: int) -> None:
 
 
 def test_a_leader_without_any_network_is_replaced(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a leader is cut off from everybody") as told:
+    with Lab(tmp_path) as lab, story(lab, "a leader is cut off from all nodes and clients") as told:
         leader = lab.leader(TOPIC)
         for other in (*others_than(leader), CLIENTS):
             lab.network.cut_pair(leader, other)
@@ -44,10 +44,12 @@ def test_a_leader_cut_off_from_its_followers_but_not_from_clients_acknowledges_n
         time.sleep(LONG_S / 2)
 
 
-def test_a_leader_cut_off_from_clients_but_not_from_its_followers_holds_up_only_its_own_partitions(
+def test_a_leader_cut_off_from_clients_only_stalls_only_its_own_partitions(
     tmp_path: Path,
 ) -> None:
-    """The cluster does not see what its clients see; when they are back, everything goes on as it was."""
+    """The cluster cannot detect this fault, so the leader stays the same and writes resume when the clients
+    reconnect.
+    """
     with Lab(tmp_path) as lab, story(lab, "a leader is cut off from clients only") as told:
         leader = lab.leader(TOPIC)
         own = {f"{TOPIC}/{number}" for number, (led_by, _) in lab.partitions(TOPIC).items() if led_by == leader}
@@ -61,7 +63,7 @@ def test_a_leader_cut_off_from_clients_but_not_from_its_followers_holds_up_only_
 
 
 def test_a_node_cut_off_from_the_controllers_only_is_replaced(tmp_path: Path) -> None:
-    """It still hears its followers and its clients, and must not believe that it leads."""
+    """The node still reaches its followers and clients, but must stop acting as the leader."""
     with Lab(tmp_path) as lab, story(lab, "a leader's node is cut off from the controllers only") as told:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
@@ -71,7 +73,7 @@ def test_a_node_cut_off_from_the_controllers_only_is_replaced(tmp_path: Path) ->
         time.sleep(LONG_S / 2)
 
 
-def test_a_leader_that_cannot_replicate_acknowledges_nothing_while_the_controllers_still_hear_it(
+def test_a_leader_that_reaches_the_controllers_but_not_its_followers_acknowledges_nothing(
     tmp_path: Path,
 ) -> None:
     with Lab(tmp_path) as lab, story(lab, "only replication is cut, between a leader and its followers") as told:
@@ -87,7 +89,7 @@ def test_a_leader_that_cannot_replicate_acknowledges_nothing_while_the_controlle
         assert not written & own & still_led
 
 
-def test_two_nodes_that_do_not_hear_each_other_do_not_stop_the_third(tmp_path: Path) -> None:
+def test_a_partition_between_two_nodes_does_not_stop_writes(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, story(lab, "two nodes are cut off from each other") as told:
         leader = lab.leader(TOPIC)
         lab.network.cut_pair(leader, others_than(leader)[0])
@@ -96,21 +98,22 @@ def test_two_nodes_that_do_not_hear_each_other_do_not_stop_the_third(tmp_path: P
 
 
 @pytest.mark.parametrize(
-    "deaf", [pytest.param(True, marks=pytest.mark.smoke, id="hears-nothing"), pytest.param(False, id="is-not-heard")]
+    "drops_inbound",
+    [pytest.param(True, marks=pytest.mark.smoke, id="hears-nothing"), pytest.param(False, id="is-not-heard")],
 )
-def test_a_leader_with_half_a_network_loses_nothing(tmp_path: Path, deaf: bool) -> None:
-    """What it sends arrives and what it is sent does not, or the other way round. Clients are not concerned."""
-    title = "a leader hears no other node" if deaf else "a leader is heard by no other node"
+def test_a_one_way_partition_of_the_leader_loses_nothing(tmp_path: Path, drops_inbound: bool) -> None:
+    """The leader can send to other nodes but not receive from them, or the reverse. Clients are not affected."""
+    title = "a leader receives from no other node" if drops_inbound else "a leader can send to no other node"
     with Lab(tmp_path) as lab, story(lab, title) as told:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
-            lab.network.cut(Cut(other, leader) if deaf else Cut(leader, other))
+            lab.network.cut(Cut(other, leader) if drops_inbound else Cut(leader, other))
         time.sleep(LONG_S)
         told.load.wait_for_progress()
 
 
-def test_half_a_network_between_two_nodes_loses_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "each node in turn is not heard by one other") as told:
+def test_a_one_way_partition_between_two_nodes_loses_nothing(tmp_path: Path) -> None:
+    with Lab(tmp_path) as lab, story(lab, "each node in turn cannot send to one other") as told:
         for source in NODES:
             cut = Cut(source, source % len(NODES) + 1)
             lab.network.cut(cut)
@@ -119,8 +122,8 @@ def test_half_a_network_between_two_nodes_loses_nothing(tmp_path: Path) -> None:
             told.load.wait_for_progress()
 
 
-def test_a_network_that_comes_and_goes_starts_no_storm_of_elections(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a leader's network comes and goes every second") as told:
+def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
+    with Lab(tmp_path) as lab, story(lab, "a leader's network flaps every second") as told:
         leader = lab.leader(TOPIC)
         began = [epoch_lines(lab, node_id) for node_id in NODES]
         flaps = 6
@@ -130,13 +133,13 @@ def test_a_network_that_comes_and_goes_starts_no_storm_of_elections(tmp_path: Pa
             lab.network.join(*cuts)
             time.sleep(1.0)
         told.load.wait_for_progress()
-        # At most one change of leadership a flap and partition, each told by two replicas at least.
+        # Allow at most one leader change per flap and partition; each change is logged by at least two replicas.
         ended = [epoch_lines(lab, node_id) for node_id in NODES]
         assert max(end - begin for begin, end in zip(began, ended, strict=True)) <= 4 * 3 * flaps
 
 
 def epoch_lines(lab: Lab, node_id: int) -> int:
-    """How often the node's replicas took a role."""
+    """Return how many role changes the node's replicas have logged."""
     return sum(f"{TOPIC}-" in line and "epoch" in line for line in lab.said(node_id).splitlines())
 
 
@@ -149,8 +152,8 @@ def test_slow_and_lossy_links_make_progress_and_no_duplicates(tmp_path: Path) ->
             told.load.wait_for_progress()
 
 
-def test_a_refused_client_port_is_no_reason_to_replace_a_leader(tmp_path: Path) -> None:
-    """Nodes do not use it among themselves."""
+def test_blocking_the_client_port_between_nodes_does_not_change_the_leader(tmp_path: Path) -> None:
+    """Nodes do not use the client port to talk to each other."""
     with Lab(tmp_path) as lab, story(lab, "client ports are cut between nodes") as told:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):

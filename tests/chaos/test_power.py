@@ -1,7 +1,7 @@
-"""Power that goes off: what was not synced is gone from the disk.
+"""Power cuts, which discard unsynced data.
 
-By default, as with Kafka, an acknowledged record is in the memory of all in-sync replicas; with flush.messages=1 it is
-on their disks. So the one survives whatever leaves one of them with power, the other everything.
+By default, as in Kafka, an acknowledged record is in the memory of all in-sync replicas, and survives if one of them
+keeps power. With flush.messages=1 it is on their disks, and survives a power cut of all nodes.
 """
 
 from pathlib import Path
@@ -11,12 +11,12 @@ import pytest
 from tests.chaos.laboratory import NODES, Lab
 from tests.chaos.story import TOPIC, story
 
-#: An offset counts when it is on disk.
+#: Records are acknowledged only after they are flushed.
 GROUP_COMMIT = {"flush.messages": "1"}
 
 
 @pytest.mark.parametrize("configs", [{}, GROUP_COMMIT], ids=["memory", "disk"])
-def test_a_leader_that_loses_power_loses_nothing_for_the_others(tmp_path: Path, configs: dict[str, str]) -> None:
+def test_a_power_cut_of_the_leader_loses_nothing(tmp_path: Path, configs: dict[str, str]) -> None:
     title = f"power cut of a leader, acknowledged from {'disk' if configs else 'memory'}"
     with Lab(tmp_path) as lab, story(lab, title, configs=configs) as told:
         for partition in (0, 1):
@@ -43,7 +43,7 @@ def test_records_acknowledged_from_disk_survive_a_power_cut_of_all_nodes(tmp_pat
 
 
 def test_records_acknowledged_from_memory_do_not_survive_a_power_cut_of_all_nodes(tmp_path: Path) -> None:
-    """Otherwise the cuts here would be none, and the tests beside this one would prove nothing."""
+    """This shows that the power cuts really discard data; otherwise the other tests here would prove nothing."""
     with Lab(tmp_path) as lab, story(lab, "power cut of all nodes, acknowledged from memory", loses=True) as told:
         told.load.wait_for_progress()
         lab.cut_power(*NODES)

@@ -1,4 +1,4 @@
-"""Processes that die, sleep, or may open no more files."""
+"""Processes that are killed, paused, or run out of file descriptors."""
 
 import time
 from pathlib import Path
@@ -29,7 +29,7 @@ def test_a_killed_controller_is_replaced_and_writes_go_on(tmp_path: Path) -> Non
         wait_for(lambda: lab.active_controller() != controller or None, "another active controller")
 
 
-def test_everything_is_there_after_all_nodes_died_and_came_back(tmp_path: Path) -> None:
+def test_no_record_is_lost_when_all_nodes_are_killed_and_restarted(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, story(lab, "kill -9 of all nodes at once, twice") as told:
         for _ in range(2):
             lab.kill(*NODES)
@@ -38,7 +38,7 @@ def test_everything_is_there_after_all_nodes_died_and_came_back(tmp_path: Path) 
 
 
 def test_a_rolling_restart_fails_no_write(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "rolling restart, the orderly way") as told:
+    with Lab(tmp_path) as lab, story(lab, "rolling restart, with controlled shutdown") as told:
         for node_id in NODES:
             lab.stop(node_id)
             lab.start(node_id)
@@ -47,7 +47,7 @@ def test_a_rolling_restart_fails_no_write(tmp_path: Path) -> None:
 
 
 @pytest.mark.smoke
-def test_a_leader_that_slept_acknowledges_nothing_from_its_past(tmp_path: Path) -> None:
+def test_a_resumed_stale_leader_acknowledges_nothing(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, story(lab, "pause of a leader until well after another leads") as told:
         leader = lab.leader(TOPIC)
         lab.pause(leader)
@@ -58,19 +58,19 @@ def test_a_leader_that_slept_acknowledges_nothing_from_its_past(tmp_path: Path) 
         told.load.wait_for_progress()
 
 
-def test_short_naps_of_a_leader_lose_nothing(tmp_path: Path) -> None:
-    """Around the length of its lease, so that it wakes before, while and after it is replaced."""
-    with Lab(tmp_path) as lab, story(lab, "naps of a leader about as long as its lease") as told:
-        for nap_s in (1.0, 1.7, 2.0, 2.3, 2.6, 3.0):
+def test_short_pauses_of_a_leader_lose_nothing(tmp_path: Path) -> None:
+    """The pauses are about as long as the lease, so the leader resumes before, during and after its replacement."""
+    with Lab(tmp_path) as lab, story(lab, "pauses of a leader about as long as its lease") as told:
+        for pause_s in (1.0, 1.7, 2.0, 2.3, 2.6, 3.0):
             leader = lab.leader(TOPIC)
             lab.pause(leader)
-            time.sleep(nap_s)
+            time.sleep(pause_s)
             lab.resume(leader)
             told.load.wait_for_progress()
 
 
-def test_a_broker_that_may_open_no_more_files_does_no_harm(tmp_path: Path) -> None:
-    """It goes on with what it has, or ends and says why; others take over."""
+def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path) -> None:
+    """The broker either continues with its open files, or logs the cause and exits so that others take over."""
     with (
         Lab(tmp_path) as lab,
         story(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as told,

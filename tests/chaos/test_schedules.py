@@ -1,4 +1,4 @@
-"""Schedules as the simulation draws them, carried out on real nodes."""
+"""The simulation's fault schedules, run on real nodes."""
 
 from pathlib import Path
 
@@ -10,8 +10,8 @@ from tests.chaos.story import TOPIC, story
 from tests.sim.schedule import parse_schedule
 
 DURATION_S = 30.0
-#: Nothing of it may be lost to any of the faults.
-FROM_DISK = {"flush.messages": "1"}
+#: Flush before acknowledging, so that no fault may lose an acknowledged record.
+FLUSH_BEFORE_ACK = {"flush.messages": "1"}
 
 SCRIPT = """
 at 1 pause broker leader for 3 s
@@ -24,7 +24,7 @@ at 22 kill broker leader
 
 
 def test_a_script_of_faults_loses_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a script of six faults", configs=FROM_DISK) as told:
+    with Lab(tmp_path) as lab, story(lab, "a script of six faults", configs=FLUSH_BEFORE_ACK) as told:
         carry_out(lab, parse_schedule(SCRIPT), TOPIC)
         told.load.wait_for_progress()
 
@@ -33,5 +33,5 @@ def test_a_script_of_faults_loses_nothing(tmp_path: Path) -> None:
 def test_the_schedule_of_a_seed_loses_nothing(tmp_path: Path, seed: int) -> None:
     faults = drawn(seed, DURATION_S)
     assert faults, "a seed with faults"
-    with Lab(tmp_path) as lab, story(lab, f"schedule of seed {seed}: {len(faults)} faults", configs=FROM_DISK):
+    with Lab(tmp_path) as lab, story(lab, f"schedule of seed {seed}: {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
         carry_out(lab, faults, TOPIC)

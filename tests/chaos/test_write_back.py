@@ -1,4 +1,4 @@
-"""What Linux makes of a write that failed, on a real file system, and what a start may believe after it."""
+"""How Linux handles a failed writeback on a real file system, and which data recovery can trust afterwards."""
 
 import errno
 from pathlib import Path
@@ -14,7 +14,7 @@ SIZE = 1 << 20
 
 @pytest.mark.smoke
 def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) -> None:
-    """The device below the file system has no room for what the system has accepted."""
+    """The device under the file system has no space for data that the page cache has accepted."""
     require_root()
     below, mounted = (tmp_path / owned_name(name) for name in ("below", "mounted"))
     below.mkdir()
@@ -35,7 +35,7 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
         try:
             found = file.pread(SIZE, 0)
         except OSError as error:
-            # Newer kernels say so where a write failed, until it is written again.
+            # Newer kernels return EIO for a range whose write failed, until it is rewritten.
             if error.errno != errno.EIO:
                 raise
             found = b""

@@ -1,4 +1,4 @@
-"""The compiled modules do what their sources do. `make test-compiled` makes them, in build/compiled, and runs this."""
+"""The compiled modules behave like their sources. `make test-compiled` builds them in build/compiled and runs this."""
 
 import os
 import shutil
@@ -12,7 +12,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 COMPILED = ROOT / "build" / "compiled" / "bin" / "python"
-#: Whose tests call compiled modules.
+#: The unit tests that exercise compiled modules.
 UNITS = (
     "broker/api",
     "broker/log",
@@ -23,13 +23,13 @@ UNITS = (
     "cluster/wire",
 )
 
-WHERE_FROM = """
+PRINT_MODULE_PATHS = """
 import sys
 from importlib import import_module
 for name in sys.argv[1:]:
     print(import_module(name).__file__)
 """
-#: One line for each seed: everything that happened, as a checksum, and how much that was.
+#: Prints one line per seed: a checksum of the event trace, and event counts.
 SIMULATE = """
 import logging, sys
 from tests.sim.run import run
@@ -43,7 +43,7 @@ for seed in sys.argv[1:]:
 
 @pytest.fixture(scope="module")
 def tests_alone(tmp_path_factory):
-    """A folder with the tests and without the sources, so that they import what is installed."""
+    """A directory with the tests but not the sources, so that the tests import the installed package."""
     folder = tmp_path_factory.mktemp("tests-alone")
     shutil.copytree(ROOT / "tests", folder / "tests", ignore=shutil.ignore_patterns("__pycache__", "interop"))
     shutil.copy(ROOT / "pyproject.toml", folder)
@@ -51,7 +51,7 @@ def tests_alone(tmp_path_factory):
 
 
 def run(python, *arguments, cwd):
-    """What a program prints. The tools of development come from the environment that this test runs in."""
+    """Run Python and return its output. Development tools come from the environment of this test."""
     done = subprocess.run(
         [str(python), *arguments],
         cwd=cwd,
@@ -68,7 +68,7 @@ def run(python, *arguments, cwd):
 def test_modules_are_compiled_and_have_their_sources_beside_them(tests_alone):
     listed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]["compiled"]
     names = ["blumfeld." + module.removesuffix(".py").replace("/", ".") for module in listed]
-    files = run(COMPILED, "-c", WHERE_FROM, *names, cwd=tests_alone).splitlines()
+    files = run(COMPILED, "-c", PRINT_MODULE_PATHS, *names, cwd=tests_alone).splitlines()
     suffix = sysconfig.get_config_var("EXT_SUFFIX")
     assert len(files) == len(listed)
     for file, module in zip(files, listed, strict=True):
@@ -76,7 +76,7 @@ def test_modules_are_compiled_and_have_their_sources_beside_them(tests_alone):
         assert Path(file.removesuffix(suffix) + ".py").exists()
 
 
-def test_it_says_which_build_it_is(tests_alone):
+def test_the_version_names_the_compiled_build(tests_alone):
     assert "fully compiled" in run(COMPILED, "-P", "-m", "blumfeld", "--version", cwd=tests_alone)
 
 
@@ -84,8 +84,8 @@ def test_unit_tests_pass(tests_alone):
     run(COMPILED, "-m", "pytest", "-n", "2", *(f"tests/unit/{unit}" for unit in UNITS), cwd=tests_alone)
 
 
-def test_simulated_clusters_do_the_same_step_by_step(tests_alone):
-    """Under the same faults: killed processes, cut networks, failing disks."""
+def test_the_simulation_takes_the_same_steps_compiled_and_interpreted(tests_alone):
+    """Both runs have the same faults: killed processes, network partitions and failing disks."""
     seeds = ("1", "2", "3", "4")
     compiled = run(COMPILED, "-c", SIMULATE, *seeds, cwd=tests_alone).splitlines()
     assert compiled == run(sys.executable, "-c", SIMULATE, *seeds, cwd=ROOT).splitlines()
@@ -93,5 +93,5 @@ def test_simulated_clusters_do_the_same_step_by_step(tests_alone):
 
 
 def test_real_nodes_lose_nothing(tests_alone):
-    """Three of them, whose leader is killed while records are written."""
+    """The demo runs three nodes and kills the leader during writes."""
     assert "lost 0 " in run(COMPILED, "-P", "-m", "blumfeld", "demo", cwd=tests_alone)

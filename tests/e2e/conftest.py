@@ -1,4 +1,4 @@
-"""Every test gets the cluster of its module, or makes one of its own."""
+"""Fixtures for end-to-end tests. The tests of a module share one cluster unless they start their own."""
 
 from collections.abc import Iterator
 
@@ -15,7 +15,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """What tests measured and nobody judges. They cannot print it themselves where several processes run them."""
+    """Print the tests' measurements, which xdist workers cannot print themselves."""
     for report in terminalreporter.getreports("passed"):
         for name, text in report.user_properties:
             terminalreporter.write_line(f"{name}: {text}")

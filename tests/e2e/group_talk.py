@@ -1,4 +1,4 @@
-"""Group requests over sockets, each on a connection of its own, to whichever broker coordinates the group."""
+"""Sends group requests to the group's coordinator, each on its own connection."""
 
 import select
 import socket
@@ -12,30 +12,30 @@ from cluster.wire.schema import Request, Response
 from tests.e2e.raw import Raw
 
 _TIMEOUT_S = 20.0
-#: How long a request must go unanswered to count as one that waits.
-_SILENCE_S = 0.5
+#: A request counts as blocked after this long without a response.
+_BLOCKED_AFTER_S = 0.5
 
 
 class SocketPending:
-    """One request on its own connection; the connection is closed with the answer."""
+    """An in-flight request on its own connection, which closes after the response."""
 
     def __init__(self, address: tuple[str, int], request: Request[Any], version: int) -> None:
         self._request, self._version = request, version
         self._socket = socket.create_connection(address, _TIMEOUT_S)
         self._socket.sendall(b"".join(encode_request(request, version, 1, "raw")))
-        self._answer: Response | None = None
+        self._response: Response | None = None
 
     def answer(self) -> Response:
-        if self._answer is None:
+        if self._response is None:
             with self._socket:
                 size = int.from_bytes(self._read(4), "big")
-                self._answer = decode_response(self._request.api.response, self._version, self._read(size))
-        return self._answer
+                self._response = decode_response(self._request.api.response, self._version, self._read(size))
+        return self._response
 
     def waits(self) -> bool:
-        if self._answer is not None:
+        if self._response is not None:
             return False
-        return not select.select([self._socket], [], [], _SILENCE_S)[0]
+        return not select.select([self._socket], [], [], _BLOCKED_AFTER_S)[0]
 
     def close(self) -> None:
         self._socket.close()
@@ -51,7 +51,7 @@ class SocketPending:
 
 
 class SocketTalk:
-    """Talks to the coordinator of one group."""
+    """Sends requests to the coordinator of one group."""
 
     def __init__(self, bootstrap: tuple[str, int], group_id: str) -> None:
         self.address = coordinator_of(bootstrap, group_id)
@@ -68,7 +68,7 @@ class SocketTalk:
 
 
 def coordinator_of(bootstrap: tuple[str, int], group_id: str) -> tuple[str, int]:
-    """Waits until the group has a coordinator."""
+    """Wait until the group has a coordinator, and return its address."""
     deadline = time.monotonic() + _TIMEOUT_S
     while True:
         with Raw(bootstrap[1], bootstrap[0]) as raw:

@@ -1,4 +1,4 @@
-"""Real clusters for tests, and a load whose every acknowledgement is remembered."""
+"""Real clusters for tests, and a producer load that records every acknowledgement."""
 
 import itertools
 import signal
@@ -34,7 +34,7 @@ def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess
 def running_cluster(
     folder: Path, *, nodes: int = 3, settings: dict[str, str] | None = None, tls: bool = False
 ) -> Iterator["Cluster"]:
-    """A cluster below `folder`, stopped and checked for tracebacks in the end."""
+    """Run a cluster in a directory. On exit, stop it and check its logs for tracebacks."""
     options = [f"--set={key}={value}" for key, value in (settings or {}).items()] + ["--tls"] * tls
     arguments = ["up", "-n", str(nodes), "--dir", str(folder), "--port", str(free_ports(nodes)), "--detach", *options]
     done = blumfeld(*arguments, check=False)
@@ -78,11 +78,11 @@ class Cluster:
         admin.create_topics([topic], operation_timeout=10)[name].result(20)
 
     def partitions(self, topic: str) -> dict[int, tuple[int, list[int]]]:
-        """Partition -> (leader, ISR), asked of any node that answers."""
+        """Return partition -> (leader, ISR) from any node that responds."""
         return partitions_told_by(self.bootstrap, topic)
 
     def leader(self, topic: str, partition: int = 0) -> int:
-        """The leader, once there is one."""
+        """Wait until the partition has a leader, and return its id."""
         return wait_for(lambda: found if (found := self.partitions(topic)[partition][0]) > 0 else None, "a leader")
 
     def wait_full_isr(self, topic: str, size: int = 3, timeout_s: float = 30) -> None:
@@ -93,11 +93,11 @@ class Cluster:
         )
 
     def active_controller(self) -> int:
-        """The node whose controller leads the quorum, by what its log says last."""
+        """Return the id of the active controller, according to the nodes' logs."""
         return wait_for(self._controller_in_logs, "an active controller")
 
     def _controller_in_logs(self) -> int | None:
-        """The node that wrote the youngest line about leading."""
+        """Return the node that most recently logged that it leads the quorum."""
         latest: tuple[str, int] | None = None
         for node in self.local.nodes:
             for line in node.log_file.read_text(errors="replace").splitlines():
@@ -110,7 +110,7 @@ T = TypeVar("T")
 
 
 def wait_for(probe: Callable[[], T | None], what: str, timeout_s: float = 30.0) -> T:
-    """The first answer of `probe` that is not None; errors of a cluster in motion count as none."""
+    """Poll `probe` until it returns something other than None. Transient cluster errors count as None."""
     deadline = time.monotonic() + timeout_s
     last: object = None
     while time.monotonic() < deadline:
@@ -126,20 +126,20 @@ def wait_for(probe: Callable[[], T | None], what: str, timeout_s: float = 30.0) 
 
 @dataclass
 class Load:
-    """Numbered records at a steady pace, from one idempotent producer with acks=all, on every partition of a topic."""
+    """Writes numbered records at a steady rate to every partition of a topic, with one idempotent acks=all producer."""
 
     bootstrap: str
     topic: str
     partitions: int
     per_second: int = 200
-    #: partition -> [(number, offset)] in the order of the acknowledgements. Where an answer was lost, librdkafka may
-    #: know by a later one that it was written, but not where: it must be there once, like all others.
+    #: Partition -> [(number, offset)] in acknowledgement order. The offset is None if the response was lost and
+    #: librdkafka inferred success from a later one; such a record must still be stored exactly once.
     acknowledged: dict[int, list[tuple[int, int | None]]] = field(default_factory=dict)
-    #: When each acknowledgement came.
+    #: The time of each acknowledgement.
     times: list[float] = field(default_factory=list)
-    #: Number -> when it was handed to the producer.
+    #: Record number -> the time it was passed to the producer.
     sent: list[float] = field(default_factory=list)
-    #: The same by partition, in the order of `acknowledged`.
+    #: Acknowledgement times by partition, in the order of `acknowledged`.
     acknowledged_at: dict[int, list[float]] = field(default_factory=dict)
     failed: list[str] = field(default_factory=list)
     _stop: threading.Event = field(default_factory=threading.Event)
@@ -164,10 +164,10 @@ class Load:
                 "reconnect.backoff.ms": 20,
                 "reconnect.backoff.max.ms": 100,
                 "topic.metadata.refresh.interval.ms": 1000,
-                # A leader that is paused may be the only node that it has a connection to. It asks no other until then.
+                # The producer's only connection may be to a paused leader. It tries another node after this timeout.
                 "socket.timeout.ms": 5000,
                 "delivery.timeout.ms": 120_000,
-                # What has gathered in a long silence fits the smallest segments that tests have.
+                # Batches that build up during an outage must fit the smallest segment size used in the tests.
                 "batch.size": 10_000,
             }
         )
@@ -183,7 +183,7 @@ class Load:
                 producer.poll(min(ahead, 0.01))
         left = producer.flush(60)
         if left:
-            self.failed.append(f"{left} records were never decided")
+            self.failed.append(f"{left} records got no delivery report")
 
     def _on_delivery(self, error: KafkaError | None, message: Message) -> None:
         value = message.value()
@@ -198,17 +198,17 @@ class Load:
         self.acknowledged_at.setdefault(partition, []).append(self.times[-1])
 
     def longest_silence(self, since: float) -> float:
-        """Seconds between two acknowledgements that follow each other, of which the later came after `since`."""
+        """Return the longest gap in seconds between consecutive acknowledgements that ended after `since`."""
         times = [when for when in self.times if when >= since - 1.0]
         return max((b - a for a, b in itertools.pairwise(times) if b >= since), default=float("inf"))
 
     def check(self) -> None:
-        """Nothing acknowledged is lost, nothing is there twice, and everything is where it was said to be, in order."""
+        """Assert that every acknowledged record is stored exactly once, in order, at its acknowledged offset."""
         assert not self.failed, self.failed[:5]
         self.check_stored(read_all(self.bootstrap, self.topic, self.partitions))
 
     def check_stored(self, stored: dict[int, list[tuple[int, bytes]]]) -> None:
-        """Like `check`, of what was read by `read_all`."""
+        """Like `check`, but for records that `read_all` already returned."""
         anomalies = analyse(self.history(stored))
         assert not anomalies, "; ".join(map(str, anomalies[:EXAMPLES_MAX]))
         for partition, records in stored.items():
@@ -216,7 +216,7 @@ class Load:
             assert numbers == sorted(numbers), f"partition {partition} is out of order"
 
     def history(self, stored: dict[int, list[tuple[int, bytes]]]) -> list[Operation]:
-        """Each record as an operation of the one producer, in the order of the acknowledgements, and a final read."""
+        """Return one operation per record, in acknowledgement order, followed by a final read."""
         decided: dict[int, tuple[int | None, float]] = {}
         places = dict.fromkeys(self.acknowledged, 0)
         for number, offset in (item for items in self.acknowledged.values() for item in items):
@@ -238,7 +238,7 @@ class Load:
             for partition, records in stored.items()
             for offset, value in records
         )
-        # Acknowledgements of one partition come in the order of its records, those of several in any.
+        # Acknowledgements are ordered within a partition, but not across partitions.
         operations.sort(key=lambda operation: operation.completed_s)
         return [*operations, Operation(process="final", kind=Kind.OK, reads=reads, final=True)]
 
@@ -251,18 +251,18 @@ def write_in_a_transaction(bootstrap: str, topic: str, partitions: int) -> None:
     for partition in range(partitions):
         producer.produce(topic, b"committed", partition=partition)
     producer.commit_transaction(60)
-    # The next start of the same id waits until the markers are written.
+    # Initializing the same transactional id again waits until the markers are written.
     Producer({"bootstrap.servers": bootstrap, "transactional.id": topic}).init_transactions(60)
 
 
 def partitions_told_by(bootstrap: str, topic: str) -> dict[int, tuple[int, list[int]]]:
-    """Partition -> (leader, ISR), by the first broker that answers."""
+    """Return partition -> (leader, ISR) from the first broker that responds."""
     found = AdminClient({"bootstrap.servers": bootstrap}).list_topics(topic, timeout=10).topics[topic].partitions
     return {number: (partition.leader, sorted(partition.isrs)) for number, partition in found.items()}
 
 
 def read_all(bootstrap: str, topic: str, partitions: int) -> dict[int, list[tuple[int, bytes]]]:
-    """partition -> [(offset, value)], up to the high watermarks of this moment."""
+    """Return partition -> [(offset, value)], up to the current high watermarks."""
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": "none", "enable.auto.commit": False, "auto.offset.reset": "error"}
     )

@@ -1,4 +1,4 @@
-"""How a client proves who it is, in the words of each client. Without a login there is nothing to say."""
+"""Translates one set of credentials into the config of each third-party client. No login gives an empty config."""
 
 import ssl
 import time
@@ -8,7 +8,7 @@ from typing import Any
 from aiokafka.abc import AbstractTokenProvider as AiokafkaTokenProvider
 from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokenProvider
 
-#: What stands for a certificate among the mechanisms.
+#: The pseudo-mechanism for authentication by client certificate (mTLS).
 CERTIFICATE = "certificate"
 PASSWORDS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 MECHANISMS = (*PASSWORDS, "OAUTHBEARER", CERTIFICATE)
@@ -19,15 +19,15 @@ _JAVA_SECURITY = "org.apache.kafka.common.security"
 
 @dataclass(frozen=True, kw_only=True)
 class Login:
-    """Over TLS, always."""
+    """A client's credentials. The connection always uses TLS."""
 
     mechanism: str
     username: str
     password: str = ""
-    #: For OAUTHBEARER, and where Java fetches one itself.
+    #: For OAUTHBEARER: the token, and the endpoint from which the Java client fetches its own.
     token: str = ""
     token_endpoint: str = ""
-    #: PEM: whom the client believes, and its own certificate with the private key.
+    #: Paths of PEM files: the trusted CA, and the client's certificate with its private key.
     authority: str
     own: str = ""
 
@@ -35,7 +35,7 @@ class Login:
 def librdkafka(login: Login | None) -> dict[str, Any]:
     if login is None:
         return {}
-    # What it logs, it tells as an error, too.
+    # Logging is off, because librdkafka also reports these events as errors.
     settings = {"security.protocol": "SASL_SSL", "ssl.ca.location": login.authority, "log_level": "0"}
     if login.mechanism == CERTIFICATE:
         own = {"ssl.certificate.location": login.own, "ssl.key.location": login.own}
@@ -47,7 +47,7 @@ def librdkafka(login: Login | None) -> dict[str, Any]:
 
 
 def java(login: Login | None) -> dict[str, str]:
-    """Also for `--command-config` of Kafka's tools."""
+    """Return the Java client's config, which also serves as `--command-config` for Kafka's tools."""
     if login is None:
         return {}
     settings = {
@@ -72,7 +72,7 @@ def java(login: Login | None) -> dict[str, str]:
 def kafka_python(login: Login | None) -> dict[str, Any]:
     if login is None:
         return {}
-    settings = _of_python(login) | {"ssl_cafile": login.authority}
+    settings = _python_client_config(login) | {"ssl_cafile": login.authority}
     if login.mechanism == CERTIFICATE:
         return settings | {"ssl_certfile": login.own, "ssl_keyfile": login.own}
     if login.mechanism != "OAUTHBEARER":
@@ -89,7 +89,7 @@ def aiokafka(login: Login | None) -> dict[str, Any]:
     if login is None:
         return {}
     context = ssl.create_default_context(cafile=login.authority)
-    settings = _of_python(login) | {"ssl_context": context}
+    settings = _python_client_config(login) | {"ssl_context": context}
     if login.mechanism == CERTIFICATE:
         context.load_cert_chain(login.own)
     if login.mechanism != "OAUTHBEARER":
@@ -102,7 +102,7 @@ def aiokafka(login: Login | None) -> dict[str, Any]:
     return settings | {"sasl_oauth_token_provider": Provider()}
 
 
-def _of_python(login: Login) -> dict[str, Any]:
+def _python_client_config(login: Login) -> dict[str, Any]:
     if login.mechanism == CERTIFICATE:
         return {"security_protocol": "SSL"}
     settings = {"security_protocol": "SASL_SSL", "sasl_mechanism": login.mechanism}

@@ -4,7 +4,7 @@ from pathlib import Path
 
 
 def roles(node_pid: int) -> dict[str, int]:
-    """Name -> pid of a node's children, such as broker-1."""
+    """Return name -> pid for a node's child processes, such as broker-1."""
     found = {}
     for path in Path("/proc").glob("[0-9]*/stat"):
         try:
@@ -19,7 +19,7 @@ def roles(node_pid: int) -> dict[str, int]:
 
 
 def is_running(pid: int) -> bool:
-    """A process that ended and was not waited for yet does not run."""
+    """Return whether the process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1][0] != "Z"
     except OSError:

@@ -1,5 +1,4 @@
-"""A client without manners: requests as they are written down here, frames that no client would send, and what comes
-back."""
+"""A low-level client that sends hand-built requests and malformed frames, and reads the responses."""
 
 import socket
 from typing import Any, TypeVar
@@ -19,14 +18,14 @@ from cluster.wire.schema import Request, Response
 ResponseT = TypeVar("ResponseT", bound=Response)
 
 _TIMEOUT_S = 20.0
-#: A timestamp that every broker takes.
+#: A timestamp that every broker accepts.
 TIMESTAMP = 1_700_000_000_000
 PRODUCE_VERSION = 11
 FETCH_VERSION = 12
 
 
 class Raw:
-    """One connection. `ask` expects an answer; `send` just sends. `source` is the address that it comes from."""
+    """One connection to a broker, optionally from the local address `source`."""
 
     def __init__(self, port: int, host: str = "127.0.0.1", source: str = "") -> None:
         self._socket = socket.create_connection((host, port), _TIMEOUT_S, (source, 0) if source else None)
@@ -42,18 +41,20 @@ class Raw:
         self._socket.sendall(data)
 
     def ask(self, request: Request[ResponseT], version: int) -> ResponseT:
-        """Raises ConnectionError when the broker closes the connection instead of answering."""
+        """Send a request and return its response. Raises ConnectionError if the broker closes the connection
+        instead.
+        """
         self._correlation_id += 1
         self.send(b"".join(encode_request(request, version, self._correlation_id, "raw")))
         response_type: type[ResponseT] = request.api.response  # type: ignore[assignment]
         return decode_response(response_type, version, self.frame())
 
     def frame(self) -> bytes:
-        """The next frame, without its size."""
+        """Read the next frame and return it without its size prefix."""
         return self._read(int.from_bytes(self._read(4), "big"))
 
     def closes(self, within_s: float = _TIMEOUT_S) -> bool:
-        """Whether the broker closes the connection in time without another byte."""
+        """Return whether the broker closes the connection within `within_s` without sending more data."""
         self._socket.settimeout(within_s)
         try:
             return self._socket.recv(1) == b""
@@ -73,7 +74,7 @@ class Raw:
             data += piece
         return bytes(data)
 
-    # The two requests that are asked for again and again.
+    # Shortcuts for the two most common requests.
 
     def produce(
         self,
@@ -84,7 +85,7 @@ class Raw:
         acks: int = -1,
         version: int = PRODUCE_VERSION,
     ) -> PartitionProduceResponse:
-        """The answer for the one partition."""
+        """Produce to one partition and return that partition's response."""
         return (
             self.produce_all(topic, records, partition=partition, acks=acks, version=version)
             .responses[0]
@@ -113,5 +114,5 @@ class Raw:
 
 
 def batch(*values: str, **settings: Any) -> bytearray:
-    """A record batch as a producer sends it."""
+    """Build a record batch as a producer would."""
     return build_batch([NewRecord(None, value.encode(), TIMESTAMP) for value in values], **settings)

@@ -1,4 +1,4 @@
-"""Clusters whose listeners speak several protocols, side by side."""
+"""Clusters with several listeners that use different security protocols."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -15,11 +15,11 @@ CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"
 
 @dataclass
 class SecuredCluster(Cluster):
-    #: Name -> protocol, in the order of their ports.
+    #: Listener name -> security protocol, in port order.
     listeners: Mapping[str, str]
 
     def ports(self, listener: str) -> list[int]:
-        """Of all nodes, in their order."""
+        """Return the listener's port on each node, in node order."""
         place = list(self.listeners).index(listener)
         return [node.port + len(self.local.nodes) * place for node in self.local.nodes]
 
@@ -34,7 +34,7 @@ class SecuredCluster(Cluster):
 def secured_cluster(
     folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3
 ) -> Iterator[SecuredCluster]:
-    """A running `lay_out`."""
+    """Create a cluster with `lay_out` and run it."""
     cluster = lay_out(folder, listeners, settings, nodes)
     try:
         cluster.start(*(node.node_id for node in cluster.local.nodes))
@@ -44,7 +44,7 @@ def secured_cluster(
 
 
 def lay_out(folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3) -> SecuredCluster:
-    """The files of a cluster. Its first listener must ask for nothing: tests check there that a node is in service."""
+    """Create a cluster's files. The first listener must not require authentication, because readiness checks use it."""
     local = create(folder, nodes, free_ports(nodes * len(listeners)), CLUSTER_ID, {})
     for node in local.nodes:
         own = node.settings()

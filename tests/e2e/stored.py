@@ -10,7 +10,7 @@ from tests.e2e.harness import Cluster, blumfeld, free_ports
 
 @contextmanager
 def stored_cluster(name, scratch):
-    """A copy of the one-node cluster in the directory `name`, running on free ports."""
+    """Run a copy of the one-node cluster stored in the directory `name`, on free ports."""
     folder = scratch / "moved"
     shutil.copytree(Path(__file__).parent / name / "lab", folder)
     port = free_ports(1)
@@ -25,5 +25,5 @@ def stored_cluster(name, scratch):
 
 
 def say(cluster, *words):
-    """The output of a command."""
+    """Run a command against the cluster and return its output."""
     return blumfeld(*words, "--dir", str(cluster.local.directory)).stdout

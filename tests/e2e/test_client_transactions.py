@@ -1,4 +1,6 @@
-"""Exactly once, with our own client: every record that comes in leaves one result, whoever dies meanwhile."""
+"""Exactly-once processing with our own client: each input record yields one output record, even when nodes are
+killed.
+"""
 
 import threading
 from pathlib import Path
@@ -14,7 +16,7 @@ PARTITIONS = 3
 
 
 def read(cluster: Cluster, topic: str) -> list[int]:
-    """The numbers in `topic` that were committed, sorted."""
+    """Return the committed numbers in `topic`, sorted."""
     partitions = [TopicPartition(topic, number) for number in range(PARTITIONS)]
     with Consumer(
         bootstrap_servers=cluster.bootstrap, isolation_level="read_committed", auto_offset_reset="earliest"
@@ -28,13 +30,13 @@ def read(cluster: Cluster, topic: str) -> list[int]:
 
 
 class Worker:
-    """Reads numbers from "in" and writes them to "out", with how far it has read, in transactions."""
+    """Copies numbers from "in" to "out" and commits its consumer offsets in the same transactions."""
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster = cluster
         self._name = name
         self._stop = threading.Event()
-        #: Records in committed transactions.
+        #: The number of records in committed transactions.
         self.done = 0
         self.failure: BaseException | None = None
         self._thread = threading.Thread(target=self._run)
@@ -51,7 +53,7 @@ class Worker:
             "enable.auto.commit": "false",
             "auto.offset.reset": "earliest",
             "max.poll.records": "10",
-            # Who goes while the coordinator is dead cannot say so, and is waited for as long.
+            # A member cannot leave the group while the coordinator is down, so the rebalance waits for this timeout.
             "session.timeout.ms": "6000",
         }
         try:
@@ -73,11 +75,11 @@ class Worker:
                 producer.send_offsets(consumer.consumed(), consumer.group_metadata)
             self.done += len(records)
         except AbortableError:
-            # As when the group has given the partitions to another worker meanwhile.
+            # This happens, for example, when a rebalance has moved the partitions to another worker.
             consumer.seek_to_committed()
 
 
-def test_each_record_is_worked_on_once_while_every_node_dies_and_workers_come_and_go(cluster: Cluster) -> None:
+def test_each_record_is_processed_once_despite_node_kills_and_rebalances(cluster: Cluster) -> None:
     cluster.create_topic("in", partitions=PARTITIONS)
     cluster.create_topic("out", partitions=PARTITIONS)
     count = 0
@@ -85,7 +87,7 @@ def test_each_record_is_worked_on_once_while_every_node_dies_and_workers_come_an
     feeder = Producer(bootstrap_servers=cluster.bootstrap, retry_backoff_ms=20)
 
     def feed(more: int) -> None:
-        """Return when nearly everything is worked on."""
+        """Return when nearly all records are processed."""
         nonlocal count
         for number in range(count, count + more):
             feeder.send("in", b"%d" % number, key=b"%d" % number)

@@ -1,4 +1,4 @@
-"""Clusters that belong to somebody else's test suite: pytest's fixtures, `blumfeld run`, and what is left of them."""
+"""Test clusters for users' own test suites: the pytest fixtures, `blumfeld run`, and their cleanup."""
 
 import os
 import re
@@ -16,7 +16,7 @@ _RUN = (sys.executable, "-P", "-m", "node.main", "run", "-n", "1", "--")
 
 
 def pytest_on(folder, source, *options):
-    """What pytest prints of a project with these tests."""
+    """Run pytest on a project with these tests and return its output."""
     (folder / "test_project.py").write_text(source)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-rs", *options]
@@ -45,21 +45,21 @@ def test_with_its_own_node(blumfeld_cluster):
 """
 
 
-def test_the_next_test_finds_a_whole_cluster_and_a_failure_tells_why_the_leader_changed(tmp_path):
+def test_the_cluster_is_healed_between_tests_and_a_failure_report_explains_the_leader_change(tmp_path):
     told = pytest_on(tmp_path, BROKEN)
     assert "1 failed, 3 passed" in told, told
     assert re.search(r"test_that_kills_and_fails-\w+/0: leader \d → \d .*, because broker \d was fenced: ", told), told
 
 
-def test_a_cluster_that_runs_already_is_not_broken(tmp_path):
+def test_faults_are_not_injected_into_an_external_cluster(tmp_path):
     with local_cluster(1) as cluster:
         told = pytest_on(tmp_path, BROKEN, f"--blumfeld-bootstrap={cluster.bootstrap_servers}")
     assert "1 passed, 3 skipped" in told, told
     assert "cannot inject faults" in told
 
 
-def test_workers_have_clusters_of_their_own(tmp_path):
-    # Each keeps its cluster until the other has one, too: one after the other, both could have the same ports.
+def test_each_xdist_worker_has_its_own_cluster(tmp_path):
+    # Each worker keeps its cluster until the other has one too. Otherwise both could get the same ports in turn.
     source = """
 import pathlib
 import time
@@ -79,7 +79,7 @@ def test_address(blumfeld_cluster, number, worker_id):
     assert (tmp_path / "gw0").read_text() != (tmp_path / "gw1").read_text()
 
 
-def test_writes_go_on_without_a_leader_that_is_cut_off(tmp_path):
+def test_writes_continue_when_the_leader_is_isolated(tmp_path):
     with local_cluster() as cluster, cluster.topic("orders") as topic:
         cut = cluster.leader(topic)
         cluster.cut_off(cut)
@@ -108,15 +108,15 @@ def test_a_lost_record_is_noticed():
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_signals_reach_the_command_that_runs_with_a_cluster_and_nothing_is_left(tmp_path, number):
+def test_run_forwards_signals_to_the_command_and_cleans_up(tmp_path, number):
     program = "trap 'exit 5' TERM INT; echo ready; while :; do sleep 0.1; done"
-    # Without a terminal, which would tell the command itself.
+    # Run without a terminal, which would signal the command directly.
     process = subprocess.Popen(
         [*_RUN, "sh", "-c", program],
         env={**os.environ, "TMPDIR": str(tmp_path)},
         stdout=subprocess.PIPE,
         start_new_session=True,
-        # Whoever runs these tests in the background of a shell ignores interrupts, and so would all that they start.
+        # A shell's background jobs ignore SIGINT and their children inherit that, so restore the default handler.
         preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),
     )
     with process:
@@ -130,7 +130,7 @@ def test_signals_reach_the_command_that_runs_with_a_cluster_and_nothing_is_left(
     assert not list(tmp_path.iterdir())
 
 
-def test_nothing_is_left_of_a_cluster_whose_owner_was_killed(tmp_path):
+def test_the_cluster_is_removed_when_its_owner_is_killed(tmp_path):
     process = subprocess.Popen(
         [*_RUN, "sh", "-c", "echo ready; exec sleep 60"],
         env={**os.environ, "TMPDIR": str(tmp_path)},
@@ -145,5 +145,5 @@ def test_nothing_is_left_of_a_cluster_whose_owner_was_killed(tmp_path):
 
 
 @pytest.mark.parametrize(("command", "code"), [("exit 7", 7), ("kill -9 $$", 137)])
-def test_the_exit_code_is_that_of_the_command(command, code):
+def test_run_exits_with_the_exit_code_of_the_command(command, code):
     assert subprocess.run([*_RUN, "sh", "-c", command], check=False).returncode == code

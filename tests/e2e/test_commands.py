@@ -11,13 +11,13 @@ from pathlib import Path
 from tests.e2e.harness import Cluster, blumfeld, free_ports, wait_for
 
 
-def test_each_node_that_is_left_running_has_a_session_of_its_own(cluster: Cluster) -> None:
-    """Linux shares the processors between sessions, so busy clients in the caller's cannot crowd the nodes out."""
+def test_each_detached_node_runs_in_its_own_session(cluster: Cluster) -> None:
+    """Linux divides CPU time between sessions, so busy clients in the caller's session cannot starve the nodes."""
     pids = [node.pid for node in cluster.local.nodes]
     assert [os.getsid(pid) for pid in pids] == pids
 
 
-def test_a_topic_moves_forgets_and_says_how_it_is(cluster: Cluster) -> None:
+def test_topic_commands_reassign_delete_records_and_describe(cluster: Cluster) -> None:
     where = ("-b", cluster.bootstrap)
     blumfeld("topic", "create", "moving", "-p", "1", "-r", "1", *where)
     subprocess.run(
@@ -30,7 +30,7 @@ def test_a_topic_moves_forgets_and_says_how_it_is(cluster: Cluster) -> None:
     assert blumfeld("cluster", "status", "--wait", *where).stdout.startswith("healthy")
 
 
-def test_the_settings_of_brokers_are_changed_while_they_run(cluster: Cluster) -> None:
+def test_broker_configs_can_be_changed_at_runtime(cluster: Cluster) -> None:
     where = ("-b", cluster.bootstrap)
     blumfeld("cluster", "config", "--set", "num.partitions=6", *where)
     assert blumfeld("cluster", "config", "num.partitions", *where).stdout.split()[-1] == "6"
@@ -52,7 +52,7 @@ def test_a_cluster_without_one_node_is_unhealthy(cluster: Cluster) -> None:
         cluster.start(3)
 
 
-def test_a_cluster_whose_port_is_taken_is_made_on_another_one(tmp_path: Path) -> None:
+def test_up_can_be_retried_on_another_port_when_its_port_is_taken(tmp_path: Path) -> None:
     port = free_ports(3)
     up = ("up", "--secure", "-n", "1", "--dir", str(tmp_path / "lab"), "--detach", "--port")
     with socket.socket() as other:
@@ -69,7 +69,7 @@ def test_a_cluster_whose_port_is_taken_is_made_on_another_one(tmp_path: Path) ->
         blumfeld("down", "--dir", str(tmp_path / "lab"))
 
 
-def test_variables_configure_a_node_as_in_the_images_of_kafka(tmp_path: Path) -> None:
+def test_environment_variables_configure_a_node_as_in_kafka_images(tmp_path: Path) -> None:
     port = free_ports(2)
     variables = {
         "KAFKA_NODE_ID": "7",

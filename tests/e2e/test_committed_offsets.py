@@ -1,4 +1,4 @@
-"""Committed offsets outlive their coordinators: each is killed with kill -9 right after it has acknowledged."""
+"""Committed offsets survive when the coordinator is killed with SIGKILL right after it acknowledges the commit."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,7 +18,7 @@ ROUNDS = 6
 
 @contextmanager
 def member(cluster: Cluster, group_id: str) -> Iterator[Consumer]:
-    """Somebody who commits without joining."""
+    """Yield a consumer that commits offsets without joining the group."""
     consumer = Consumer(
         {"bootstrap.servers": cluster.bootstrap, "group.id": group_id, "enable.auto.commit": False, "log_level": 0}
     )
@@ -29,7 +29,7 @@ def member(cluster: Cluster, group_id: str) -> Iterator[Consumer]:
 
 
 def commit(consumer: Consumer, offset: int) -> None:
-    """Commit until it is acknowledged."""
+    """Retry the commit until it is acknowledged."""
     offsets = [TopicPartition(TOPIC, partition, offset + partition) for partition in range(PARTITIONS)]
     wait_for(lambda: consumer.commit(offsets=offsets, asynchronous=False), "acknowledgement of a commit")
 
@@ -62,7 +62,7 @@ def test_no_acknowledged_commit_is_lost_with_its_coordinator(cluster: Cluster) -
         cluster.start(coordinator)
 
 
-def test_the_topic_of_groups_has_a_replica_on_each_of_three_nodes(cluster: Cluster) -> None:
+def test_the_offsets_topic_has_a_replica_on_each_of_three_nodes(cluster: Cluster) -> None:
     with member(cluster, GROUPS[0]) as consumer:
         consumer.committed([TopicPartition(TOPIC, 0)], timeout=10)
     partitions = cluster.partitions(OFFSETS)
@@ -70,8 +70,8 @@ def test_the_topic_of_groups_has_a_replica_on_each_of_three_nodes(cluster: Clust
     cluster.wait_full_isr(OFFSETS, 3)
 
 
-def test_groups_go_on_without_a_node_although_another_was_late(tmp_path: Path) -> None:
-    """Their topic was made while a node was missing, and gets its third replica when that is there."""
+def test_groups_survive_a_node_failure_after_another_node_joined_late(tmp_path: Path) -> None:
+    """The offsets topic was created while a node was down, and gets its third replica when that node starts."""
     with running_cluster(tmp_path) as cluster:
         cluster.create_topic(TOPIC, partitions=PARTITIONS)
         cluster.kill(3)

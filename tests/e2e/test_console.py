@@ -111,7 +111,7 @@ def test_a_transaction_is_listed_while_it_is_open(lab):
     wait_for(lambda: not console.get("transactions")["transactions"] or None, "the end of the transaction")
 
 
-def test_requests_that_are_foreign_or_malformed_change_nothing(lab):
+def test_cross_origin_and_malformed_requests_change_nothing(lab):
     cluster, console = lab
     kill = '{"node": 1, "action": "kill"}'
     assert console.request("GET", "/api/node?node=1&action=kill")[0] in (404, 405)

@@ -1,5 +1,6 @@
-"""Credentials, rights and quotas are the cluster's: every broker knows them when the answer is there, and they outlive
-the controller that decided them and a kill of all nodes."""
+"""Credentials, ACLs and quotas apply on every broker once a change is acknowledged, and survive a controller failover
+and a kill of all nodes.
+"""
 
 from pathlib import Path
 from typing import NamedTuple
@@ -24,7 +25,7 @@ from tests.e2e.raw import Raw
 from tests.e2e.secured import SecuredCluster, secured_cluster
 
 MECHANISM = ScramMechanism.SCRAM_SHA_256
-#: Whoever comes without a login administrates.
+#: Unauthenticated clients on the PLAINTEXT listener are super users.
 LISTENERS = {"PLAINTEXT": "PLAINTEXT", "LOGIN": "SASL_PLAINTEXT"}
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -33,53 +34,53 @@ SETTINGS = {
 }
 
 
-class Known(NamedTuple):
-    """What a broker knows of carol: whether she logs in with a password, and may see the orders then, and her quota."""
+class UserView(NamedTuple):
+    """One broker's view of carol: whether she may see the topic (None if her login fails), and her quota."""
 
     sees_orders: bool | None
     quota: float | None
 
 
-def test_what_is_answered_holds_everywhere_and_for_good(tmp_path: Path) -> None:
+def test_acknowledged_changes_apply_on_every_broker_and_survive_restarts(tmp_path: Path) -> None:
     with secured_cluster(tmp_path, LISTENERS, SETTINGS) as cluster:
         cluster.create_topic("orders")
-        assert known(cluster, "first") == {Known(None, None)}
+        assert user_views(cluster, "first") == {UserView(None, None)}
         set_password(cluster, "first")
-        assert known(cluster, "first") == {Known(False, None)}
+        assert user_views(cluster, "first") == {UserView(False, None)}
         allow(cluster)
-        assert known(cluster, "first") == {Known(True, None)}
+        assert user_views(cluster, "first") == {UserView(True, None)}
         set_quota(cluster, 1024)
-        assert known(cluster, "first") == {Known(True, 1024)}
+        assert user_views(cluster, "first") == {UserView(True, 1024)}
 
         for node in cluster.local.nodes:
             cluster.kill(node.node_id)
         cluster.start(1, 2, 3)
-        assert known(cluster, "first") == {Known(True, 1024)}
+        assert user_views(cluster, "first") == {UserView(True, 1024)}
 
         controller = cluster.active_controller()
         cluster.kill(controller)
-        assert known(cluster, "first") == {Known(True, 1024)}
-        # The next controller decides, as soon as there is one.
+        assert user_views(cluster, "first") == {UserView(True, 1024)}
+        # The change succeeds once a new controller is elected.
         set_password(cluster, "second")
-        assert known(cluster, "first") == {Known(None, 1024)}
+        assert user_views(cluster, "first") == {UserView(None, 1024)}
         forbid(cluster)
         set_quota(cluster, 2048)
-        assert known(cluster, "second") == {Known(False, 2048)}
+        assert user_views(cluster, "second") == {UserView(False, 2048)}
         cluster.start(controller)
-        assert known(cluster, "second") == {Known(False, 2048)}
+        assert user_views(cluster, "second") == {UserView(False, 2048)}
 
 
-def known(cluster: SecuredCluster, password: str) -> set[Known]:
-    """By the nodes that run, each asked once: it is one answer if they agree."""
+def user_views(cluster: SecuredCluster, password: str) -> set[UserView]:
+    """Query each running node once. The set has one element if they agree."""
     return {
-        Known(sees_orders(port, password), quota(node.port))
+        UserView(sees_orders(port, password), quota(node.port))
         for node, port in zip(cluster.local.nodes, cluster.ports("LOGIN"), strict=True)
         if node.pid
     }
 
 
 def sees_orders(port: int, password: str) -> bool | None:
-    """None if carol cannot log in."""
+    """Return whether carol may describe the topic, or None if she cannot log in."""
     with Raw(port) as carol:
         assert carol.ask(SaslHandshakeRequest(mechanism=MECHANISM.sasl_name), 1).error_code == ErrorCode.NONE
         exchange = ScramExchange(MECHANISM, "carol", SaltedPasswords(MECHANISM, password), "nonce")
@@ -94,14 +95,14 @@ def sees_orders(port: int, password: str) -> bool | None:
 
 
 def quota(port: int) -> float | None:
-    hers = QuotaComponent(entity_type="user", match_type=0, match="carol")
+    carol_filter = QuotaComponent(entity_type="user", match_type=0, match="carol")
     with Raw(port) as administrator:
-        entries = administrator.ask(DescribeClientQuotasRequest(components=[hers], strict=True), 1).entries
+        entries = administrator.ask(DescribeClientQuotasRequest(components=[carol_filter], strict=True), 1).entries
     return entries[0].values[0].value if entries else None
 
 
 def administrator(cluster: SecuredCluster) -> Raw:
-    """Over any node that runs."""
+    """Connect to any running node as a super user."""
     return Raw(next(node.port for node in cluster.local.nodes if node.pid))
 
 
@@ -132,20 +133,20 @@ def allow(cluster: SecuredCluster) -> None:
 
 
 def forbid(cluster: SecuredCluster) -> None:
-    hers = DeleteAclsFilter(
+    carol_filter = DeleteAclsFilter(
         resource_type_filter=AclResourceType.ANY,
         principal_filter="User:carol",
         operation=AclOperation.ANY,
         permission_type=Permission.ANY,
     )
     with administrator(cluster) as raw:
-        assert len(raw.ask(DeleteAclsRequest(filters=[hers]), 3).filter_results[0].matching_acls) == 1
+        assert len(raw.ask(DeleteAclsRequest(filters=[carol_filter]), 3).filter_results[0].matching_acls) == 1
 
 
-def set_quota(cluster: SecuredCluster, bytes_a_second: float) -> None:
+def set_quota(cluster: SecuredCluster, bytes_per_second: float) -> None:
     change = AlterQuotaEntry(
         entity=[QuotaEntity(entity_type="user", entity_name="carol")],
-        ops=[QuotaOp(key="producer_byte_rate", value=bytes_a_second, remove=False)],
+        ops=[QuotaOp(key="producer_byte_rate", value=bytes_per_second, remove=False)],
     )
     with administrator(cluster) as raw:
         request = AlterClientQuotasRequest(entries=[change], validate_only=False)

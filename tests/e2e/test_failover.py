@@ -1,6 +1,6 @@
-"""Nodes are killed with kill -9 under a steady load; nothing that was acknowledged is lost.
+"""Nodes are killed with SIGKILL under a steady load, and no acknowledged record is lost.
 
-How long the load stood still is printed, and never judged: that is the machine's business as well.
+The length of each write outage is printed but not asserted, because it depends on the machine.
 """
 
 import itertools
@@ -22,9 +22,9 @@ PARTITIONS = 3
 
 
 def test_thirty_kills_lose_nothing(cluster: Cluster, record_property: Callable[[str, object], None]) -> None:
-    """Victims in turn: the leader of a partition, the active controller, a follower, two nodes one after the other."""
+    """Kill in turn: a partition leader, the active controller, a follower, and two nodes in a row."""
     cluster.create_topic("orders", partitions=PARTITIONS)
-    silences: dict[str, list[float]] = {}
+    outages: dict[str, list[float]] = {}
     with Load(cluster.bootstrap, "orders", PARTITIONS) as load:
         for round_number, kind in zip(
             range(ROUNDS), itertools.cycle(("leader", "controller", "follower", "two")), strict=False
@@ -37,10 +37,10 @@ def test_thirty_kills_lose_nothing(cluster: Cluster, record_property: Callable[[
                 _wait_for_progress(load)
                 cluster.start(victim)
                 cluster.wait_full_isr("orders")
-            silences.setdefault(kind, []).append(load.longest_silence(killed_at))
+            outages.setdefault(kind, []).append(load.longest_silence(killed_at))
     load.check()
     lines = [f"{len(load.times)} acknowledged, 0 lost; longest silence of each round:"]
-    for kind, seconds in silences.items():
+    for kind, seconds in outages.items():
         median, longest = statistics.median(seconds), max(seconds)
         lines.append(f"  {kind:10} median {median:.2f} s, longest {longest:.2f} s of {len(seconds)}")
     record_property(f"{ROUNDS} kills", "\n".join(lines))
@@ -60,13 +60,13 @@ def _victims(cluster: Cluster, kind: str, partition: int) -> list[int]:
 
 
 def _wait_for_progress(load: Load) -> None:
-    """Return when records that were sent after this call were acknowledged."""
+    """Return when the load has received new acknowledgements."""
     before = len(load.times)
     wait_for(lambda: len(load.times) > before + load.per_second // 2 or None, "progress without the killed node", 60)
 
 
-def test_records_sent_one_a_request_are_where_their_answers_said_after_a_kill(cluster: Cluster) -> None:
-    """Hundreds of requests are under way, so leaders take them in bursts."""
+def test_single_record_requests_keep_their_acknowledged_offsets_after_a_kill(cluster: Cluster) -> None:
+    """Hundreds of requests are in flight, so the leader appends them in bursts."""
     cluster.create_topic("bursts", partitions=1)
     cluster.wait_full_isr("bursts")
     leader = cluster.leader("bursts")
@@ -84,7 +84,7 @@ def test_records_sent_one_a_request_are_where_their_answers_said_after_a_kill(cl
     assert told <= set(read_all(cluster.bootstrap, "bursts", 1)[0])
 
 
-def test_a_killed_broker_stays_listed_also_where_nobody_asked_for_metadata_while_it_lived(tmp_path: Path) -> None:
+def test_a_killed_broker_stays_listed_even_if_no_metadata_was_requested_before_the_kill(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         port = cluster.node(1).port
         cluster.kill(3)
@@ -93,7 +93,7 @@ def test_a_killed_broker_stays_listed_also_where_nobody_asked_for_metadata_while
             assert {broker.node_id for broker in raw.ask(MetadataRequest(topics=[]), 9).brokers} == {1, 2, 3}
 
 
-def test_a_paused_leader_acknowledges_nothing_and_is_cut_to_the_truth(cluster: Cluster) -> None:
+def test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log(cluster: Cluster) -> None:
     cluster.create_topic("paused", partitions=1)
     with Load(cluster.bootstrap, "paused", 1) as load:
         cluster.wait_full_isr("paused")
@@ -133,7 +133,7 @@ def test_below_min_insync_replicas_writes_are_refused_and_reads_go_on(tmp_path: 
 
 
 def _produce_once(bootstrap: str, topic: str) -> str | None:
-    """The name of the error, None after an acknowledgement; without a single retry."""
+    """Produce one record without retries. Return the error's name, or None if the record is acknowledged."""
     answers: list[str | None] = []
     producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "retries": 0, "request.timeout.ms": 3000})
     producer.produce(
@@ -143,7 +143,7 @@ def _produce_once(bootstrap: str, topic: str) -> str | None:
     return answers[0] if answers else "undecided"
 
 
-def test_all_nodes_killed_at_once_and_started_again_have_everything(tmp_path: Path) -> None:
+def test_no_record_is_lost_when_all_nodes_are_killed_at_once(tmp_path: Path) -> None:
     with running_cluster(tmp_path / "c") as cluster:
         cluster.create_topic("t", partitions=PARTITIONS)
         with Load(cluster.bootstrap, "t", PARTITIONS) as load:
@@ -157,7 +157,7 @@ def test_all_nodes_killed_at_once_and_started_again_have_everything(tmp_path: Pa
 
 
 def _wait_for_equal_logs(cluster: Cluster, folder: str) -> None:
-    """Byte for byte: nothing is written any more, so every log ends at the high watermark."""
+    """Wait until the replicas are byte-identical. Writes have stopped, so every log ends at the high watermark."""
 
     def equal() -> bool | None:
         logs = [

@@ -1,4 +1,4 @@
-"""The examples of README.md and then docs/client.md run in the order in which they are read, but for their ports."""
+"""The examples in README.md and docs/client.md run in reading order, unchanged except for their ports."""
 
 import re
 import subprocess
@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def run_page(page, folder, port):
-    """All that the examples of the page print."""
+    """Run the page's examples and return their output."""
     told = ""
     for language, example in re.findall(r"```(sh|python)\n(.*?)```", (ROOT / page).read_text(), re.DOTALL):
         text = re.sub(r"^pip .*", "", example.replace("19092", str(port)), flags=re.MULTILINE)
@@ -22,7 +22,7 @@ def run_page(page, folder, port):
     return told
 
 
-def test_the_readme_and_the_page_of_the_client_work_one_after_the_other(tmp_path):
+def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     port = free_ports(3)
     try:
         assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 2

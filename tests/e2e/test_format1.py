@@ -1,7 +1,7 @@
-"""What release 66422b8 stored opens whole, for ever.
+"""Data stored by release 66422b8 stays fully readable.
 
-`format1` is the folder of a local cluster that it wrote: a topic with 100 records, a compacted one, a deleted one whose
-files were still there, a group that has read 40 records. Never write it anew: make another folder for another format.
+`format1` is a local cluster written by that release: a topic with 100 records, a compacted topic, a deleted topic whose
+files still exist, and a group that has read 40 records. Never regenerate it: add another directory for another format.
 """
 
 import pytest
@@ -22,17 +22,17 @@ def test_every_record_is_there(opened):
     assert say(opened, "topic", "list", "--format", "kafka").split() == ["orders", "users"]
 
 
-def test_a_compacted_topic_has_the_latest_of_every_key(opened):
+def test_a_compacted_topic_has_the_latest_value_of_every_key(opened):
     latest = dict(line.split(":") for line in say(opened, "cat", "-C", "-t", "users", "-e", "-q", "-K:").splitlines())
     assert latest == {"a": "8", "b": "8"}
 
 
-def test_a_group_goes_on_where_it_was(opened):
+def test_a_group_resumes_at_its_committed_offsets(opened):
     assert "TOTAL-LAG 60" in say(opened, "group", "describe", "billing")
     assert len(say(opened, "consume", "orders", "--group", "billing", "-e").splitlines()) == 60
 
 
-def test_settings_are_what_they_were_and_it_can_be_written(opened):
+def test_configs_are_kept_and_a_deleted_topic_can_be_created_again(opened):
     assert "retention.ms=-1" in say(opened, "topic", "describe", "orders")
     opened.create_topic("gone", replicas=1)
     assert "gone" in say(opened, "topic", "list", "--format", "kafka").split()

@@ -1,7 +1,7 @@
-"""What release a4c0d31 stored opens whole.
+"""Data stored by release a4c0d31 stays fully readable.
 
-`format2` is a local cluster that it wrote: committed, aborted and open transactions, a user, ACLs and a quota. Never
-regenerate it: add another directory for another format.
+`format2` is a local cluster written by that release: committed, aborted and open transactions, a user, ACLs and a
+quota. Never regenerate it: add another directory for another format.
 """
 
 import pytest

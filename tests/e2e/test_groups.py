@@ -1,4 +1,4 @@
-"""Consumer groups over sockets: what Kafka's table says, and what members notice when their coordinator is killed."""
+"""Checks the table of expected classic group responses against a real cluster."""
 
 import os
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from tests.e2e.group_talk import SocketTalk
 from tests.e2e.harness import Cluster, running_cluster
 from tests.unit.broker.coordinator.groups import classic_table
 
-#: Another cluster that the table is to be true of: an Apache Kafka with the settings below.
+#: An external cluster to check instead, such as Apache Kafka with the settings below.
 BOOTSTRAP = os.environ.get("BLUMFELD_INTEROP_BOOTSTRAP", "")
 
 SETTINGS = {"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "1000"}
@@ -26,7 +26,7 @@ def group_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]
 
 
 def outcomes(bootstrap: str, prefix: str) -> dict[str, tuple[str, ...]]:
-    """The whole table, each cell in a group of its own."""
+    """Run every cell of the table, each in its own group, and return the results."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     topic = NewTopic(classic_table.TOPIC, 1, 1)
     error = admin.create_topics([topic], operation_timeout=10)[topic.topic].exception(20)
@@ -48,7 +48,7 @@ def outcomes(bootstrap: str, prefix: str) -> dict[str, tuple[str, ...]]:
     return {name: tuple(found[name, scene] for scene in classic_table.SCENES) for name in classic_table.REQUESTS}
 
 
-def test_groups_answer_as_the_table_says(request: pytest.FixtureRequest) -> None:
-    """Over sockets, in every state; and the table is what Apache Kafka answers."""
+def test_group_responses_match_the_table(request: pytest.FixtureRequest) -> None:
+    """The table records Apache Kafka's response to each request in each group state."""
     bootstrap = BOOTSTRAP or request.getfixturevalue("group_cluster").bootstrap
     assert outcomes(bootstrap, f"table {os.getpid()}") == classic_table.EXPECTED

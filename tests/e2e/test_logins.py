@@ -1,4 +1,4 @@
-"""Real nodes whose clients prove who they are: every mechanism, with three clients, and what a log must not tell."""
+"""Client authentication on real nodes: every mechanism with three clients, and no secrets in the logs."""
 
 import asyncio
 import threading
@@ -26,9 +26,9 @@ from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.unit.cluster.security.certificate_authority import Authority
 
 SECURITY = "org.apache.kafka.common.security."
-#: In every secret, so that it is found wherever it gets to.
-PLANTED = "PLANTED"
-SECRETS = {name: f"{PLANTED}-{name}" for name in ("alice", "bob", "key", "store")}
+#: A marker that is part of every secret, so that a leak can be found by searching for it.
+CANARY = "CANARY"
+SECRETS = {name: f"{CANARY}-{name}" for name in ("alice", "bob", "key", "store")}
 SESSION_MS = 2000
 LISTENERS = {"PLAINTEXT": "PLAINTEXT", "SECURE": "SASL_SSL", "MUTUAL": "SSL", "OPEN": "SASL_PLAINTEXT"}
 
@@ -86,10 +86,10 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
             yield Secured(cluster, folder, issuer)
 
 
-# Each client writes a word and reads it.
+# Each client produces one value and consumes it.
 
 
-def by_confluent(bootstrap: str, login: Login, word: bytes, _timeout_ms: int = 0) -> bool:
+def round_trip_confluent(bootstrap: str, login: Login, word: bytes, _timeout_ms: int = 0) -> bool:
     settings = logins.librdkafka(login) | {"bootstrap.servers": bootstrap, "log_level": 0}
     written = threading.Event()
     refused = threading.Event()
@@ -121,7 +121,7 @@ def _has(consumer: Consumer, word: bytes) -> bool:
     return any(message.value() == word for message in consumer.consume(100, 0.5))
 
 
-def by_kafka_python(bootstrap: str, login: Login, word: bytes, timeout_ms: int) -> bool:
+def round_trip_kafka_python(bootstrap: str, login: Login, word: bytes, timeout_ms: int) -> bool:
     settings = logins.kafka_python(login) | {"bootstrap_servers": bootstrap.split(",")}
     try:
         producer = KafkaProducer(**settings, bootstrap_timeout_ms=timeout_ms)
@@ -139,7 +139,7 @@ def by_kafka_python(bootstrap: str, login: Login, word: bytes, timeout_ms: int) 
         consumer.close()
 
 
-def by_aiokafka(bootstrap: str, login: Login, word: bytes, _timeout_ms: int) -> bool:
+def round_trip_aiokafka(bootstrap: str, login: Login, word: bytes, _timeout_ms: int) -> bool:
     settings = logins.aiokafka(login) | {"bootstrap_servers": bootstrap}
 
     async def main() -> bool:
@@ -168,28 +168,28 @@ def by_aiokafka(bootstrap: str, login: Login, word: bytes, _timeout_ms: int) -> 
     return asyncio.run(main())
 
 
-#: It gets a word across, or not within so many milliseconds where it does not hear why.
+#: Returns whether a value was produced and consumed. The timeout is for clients that do not report a failed login.
 Client = Callable[[str, Login, bytes, int], bool]
 
 
-@pytest.mark.parametrize("client", [by_confluent, by_kafka_python, by_aiokafka])
+@pytest.mark.parametrize("client", [round_trip_confluent, round_trip_kafka_python, round_trip_aiokafka])
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_who_proves_itself_writes_and_reads(secured: Secured, client: Client, mechanism: str) -> None:
+def test_an_authenticated_client_produces_and_consumes(secured: Secured, client: Client, mechanism: str) -> None:
     alice = secured.alice(mechanism)
     assert client(secured.servers(alice), alice, f"{client.__name__} {mechanism}".encode(), 30_000)
 
 
-@pytest.mark.parametrize("client", [by_confluent, by_kafka_python, by_aiokafka])
+@pytest.mark.parametrize("client", [round_trip_confluent, round_trip_kafka_python, round_trip_aiokafka])
 @pytest.mark.parametrize("mechanism", [*PASSWORDS, "OAUTHBEARER"])
-def test_who_does_not_prove_itself_stays_outside(secured: Secured, client: Client, mechanism: str) -> None:
+def test_a_client_with_wrong_credentials_is_rejected(secured: Secured, client: Client, mechanism: str) -> None:
     wrong = replace(
         secured.alice(mechanism), password=SECRETS["bob"], token=secured.issuer.token("carol", aud="others")
     )
     assert not client(secured.servers(wrong), wrong, b"never", 1000)
 
 
-def test_a_session_goes_on_while_its_client_logs_in_again(secured: Secured) -> None:
-    """KIP-368: several sessions long, over connections that stay open."""
+def test_a_connection_stays_usable_across_reauthentication(secured: Secured) -> None:
+    """KIP-368: the connections stay open for several session lifetimes."""
     alice = secured.alice("SCRAM-SHA-256")
     producer = Producer(logins.librdkafka(alice) | {"bootstrap.servers": secured.servers(alice), "retries": 0})
     outcomes: list[object] = []
@@ -202,25 +202,25 @@ def test_a_session_goes_on_while_its_client_logs_in_again(secured: Secured) -> N
     assert "the session has expired" not in secured.cluster.logs()
 
 
-def test_clients_find_the_next_leader_over_the_listener_that_they_came_in_on(secured: Secured) -> None:
+def test_clients_find_the_new_leader_on_the_listener_they_connected_to(secured: Secured) -> None:
     leader = secured.cluster.leader("words")
     secured.cluster.kill(leader)
     try:
         alice = secured.alice("SCRAM-SHA-512")
-        assert by_confluent(secured.servers(alice), alice, b"after a failover")
+        assert round_trip_confluent(secured.servers(alice), alice, b"after a failover")
     finally:
         secured.cluster.start(leader)
 
 
-def test_no_secret_is_told_by_logs_configurations_errors_or_processes(secured: Secured) -> None:
-    """After everything above, and some tries that put secrets where they do not belong."""
+def test_no_secret_leaks_through_logs_configs_errors_or_process_lists(secured: Secured) -> None:
+    """Runs after the tests above, and also sends secrets in fields where they do not belong."""
     open_ = {
         "bootstrap.servers": secured.cluster.servers("OPEN"),
         "security.protocol": "SASL_PLAINTEXT",
         "log_level": 0,
     }
     for name in ("bob", SECRETS["bob"]):
-        client = AdminClient(open_ | {"sasl.mechanism": "PLAIN", "sasl.username": name, "sasl.password": PLANTED})
+        client = AdminClient(open_ | {"sasl.mechanism": "PLAIN", "sasl.username": name, "sasl.password": CANARY})
         with pytest.raises(KafkaException):
             client.list_topics(timeout=1)
     found = secured.cluster.logs()
@@ -238,8 +238,8 @@ def test_no_secret_is_told_by_logs_configurations_errors_or_processes(secured: S
         found += checked.stdout + checked.stderr
         spoiled = node.directory / "spoiled.properties"
         for key in ("ssl.key.password=x", "listener.name.secure.plain.sasl.jaas.config=x", "ssl.client.auth=required"):
-            spoiled.write_text(f"{node.properties_file.read_text()}\n{key} {PLANTED}\n")
+            spoiled.write_text(f"{node.properties_file.read_text()}\n{key} {CANARY}\n")
             refused = blumfeld("config", "check", str(spoiled), check=False)
             assert refused.returncode
-            found += (refused.stdout + refused.stderr).replace(f"{key.partition('=')[2]} {PLANTED}", "")
-    assert PLANTED not in found
+            found += (refused.stdout + refused.stderr).replace(f"{key.partition('=')[2]} {CANARY}", "")
+    assert CANARY not in found

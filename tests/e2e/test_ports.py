@@ -1,4 +1,4 @@
-"""Secured nodes listen only where their configuration says, and serve no stranger on any of those ports."""
+"""Secured nodes listen only on their configured ports, and serve no unauthenticated peer on any of them."""
 
 import asyncio
 import itertools
@@ -44,7 +44,7 @@ SETTINGS = {
 
 
 def listening_ports(node):
-    """The TCP ports that the processes of a node listen on, with the addresses as /proc has them."""
+    """Return the addresses (in /proc's format) and TCP ports that the processes of a node listen on."""
     inodes = set()
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
@@ -58,8 +58,8 @@ def listening_ports(node):
     return {(address, int(port, 16)) for address, port in places}
 
 
-async def served_to_strangers(ports):
-    """What any of the ports serves to a caller that claims to be a node: in plaintext, and with TLS of its own."""
+async def served_without_credentials(ports):
+    """Return the methods that the ports serve to a fake node, in plaintext or with a certificate from another CA."""
     foreign = Authority("foreign").issue("kafka", hosts=("node-2", HOST))
     credentials = [
         None,
@@ -88,13 +88,13 @@ async def served_to_strangers(ports):
 @pytest.mark.parametrize(
     ("brokers", "controllers"), [("SASL_PLAINTEXT", "SSL"), ("SASL_SSL", "SASL_SSL"), ("SSL", "SASL_PLAINTEXT")]
 )
-def test_a_secured_cluster_replicates_and_fails_over_and_serves_no_stranger(tmp_path, brokers, controllers):
+def test_a_secured_cluster_replicates_fails_over_and_rejects_unauthenticated_peers(tmp_path, brokers, controllers):
     protocols = {"listener.security.protocol.map": f"HOST:PLAINTEXT,INTERNAL:{brokers},CONTROLLER:{controllers}"}
     with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": brokers}, SETTINGS | protocols) as cluster:
         for node, *ports in zip(cluster.local.nodes, cluster.ports("HOST"), cluster.ports("INTERNAL"), strict=True):
             named = (*ports, node.port + CONTROLLER_PORT_OFFSET)
             assert listening_ports(node) == {("0100007F", port) for port in named}
-        assert not asyncio.run(served_to_strangers(port for _, port in listening_ports(cluster.node(1))))
+        assert not asyncio.run(served_without_credentials(port for _, port in listening_ports(cluster.node(1))))
 
         cluster.create_topic("orders", partitions=3)
         cluster.create_topic("copies", partitions=3)
@@ -107,16 +107,16 @@ def test_a_secured_cluster_replicates_and_fails_over_and_serves_no_stranger(tmp_
         assert "Traceback" not in cluster.logs()
 
 
-def test_a_single_node_without_credentials_for_nodes_serves_none_on_its_listener(tmp_path):
+def test_a_single_node_without_inter_broker_credentials_serves_no_peers_on_its_listener(tmp_path):
     settings = SETTINGS | {"security.inter.broker.protocol": "PLAINTEXT"}
     with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": "SASL_SSL"}, settings, nodes=1) as cluster:
         controller = cluster.node(1).port + CONTROLLER_PORT_OFFSET
-        served = asyncio.run(served_to_strangers(port for _, port in listening_ports(cluster.node(1))))
+        served = asyncio.run(served_without_credentials(port for _, port in listening_ports(cluster.node(1))))
         assert {port for port, *_ in served} == {controller}
         assert f"controller at {HOST}:{controller}: unprotected: anyone on this machine" in cluster.logs()
 
 
-def test_a_follower_that_cannot_reach_its_leader_says_whom_it_tries_and_why(tmp_path):
+def test_a_follower_that_cannot_reach_its_leader_logs_the_address_and_the_cause(tmp_path):
     listeners = {"HOST": "PLAINTEXT", "INTERNAL": "SASL_PLAINTEXT"}
     with secured_cluster(tmp_path, listeners, SETTINGS) as cluster:
         cluster.create_topic("orders", partitions=3)

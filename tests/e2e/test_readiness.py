@@ -1,4 +1,4 @@
-"""What the readiness probe of a container says of real nodes."""
+"""The container readiness probe on real nodes."""
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource

@@ -1,4 +1,4 @@
-"""Partitions move between brokers under a steady load, and nodes are killed on the way (KIP-455)."""
+"""Partition reassignment under a steady load, while nodes are killed (KIP-455)."""
 
 import functools
 
@@ -12,9 +12,9 @@ from cluster.wire.messages.cluster_admin import (
 from tests.e2e.harness import Cluster, Load, wait_for
 from tests.e2e.raw import Raw
 
-TOPIC = "wanderers"
+TOPIC = "reassigned"
 PARTITIONS = 3
-#: Where the partitions go, round by round, and who is killed meanwhile.
+#: For each round: the target replicas of each partition, and the node to kill during the move.
 ROUNDS: tuple[tuple[dict[int, list[int]], int | None], ...] = (
     ({0: [1, 2], 1: [2, 3], 2: [3, 1]}, None),
     ({0: [3, 1], 1: [1, 2], 2: [2, 3]}, None),
@@ -24,7 +24,7 @@ ROUNDS: tuple[tuple[dict[int, list[int]], int | None], ...] = (
 )
 
 
-def test_partitions_wander_under_a_load_and_lose_nothing(cluster: Cluster) -> None:
+def test_reassignment_under_load_loses_nothing(cluster: Cluster) -> None:
     cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=2)
     with Load(cluster.bootstrap, TOPIC, PARTITIONS) as load:
         for plan, victim in ROUNDS:
@@ -33,7 +33,7 @@ def test_partitions_wander_under_a_load_and_lose_nothing(cluster: Cluster) -> No
             if victim is not None:
                 cluster.kill(victim)
                 cluster.start(victim)
-            wait_for(functools.partial(_is_over, cluster, survivor), f"end of the moves of {plan}")
+            wait_for(functools.partial(_reassignment_done, cluster, survivor), f"end of the moves of {plan}")
             cluster.wait_full_isr(TOPIC, len(plan[0]))
             assert {number: isr for number, (_, isr) in cluster.partitions(TOPIC).items()} == {
                 number: sorted(replicas) for number, replicas in plan.items()
@@ -51,6 +51,6 @@ def _move(cluster: Cluster, node_id: int, plan: dict[int, list[int]]) -> None:
     assert {partition.error_code for partition in topic.partitions} == {ErrorCode.NONE}
 
 
-def _is_over(cluster: Cluster, node_id: int) -> bool | None:
+def _reassignment_done(cluster: Cluster, node_id: int) -> bool | None:
     with Raw(cluster.node(node_id).port) as raw:
         return not raw.ask(ListPartitionReassignmentsRequest(topics=None), 0).topics or None

@@ -1,6 +1,6 @@
-"""What a client or an operator gets wrong is refused, in Kafka's codes or in words, and the node goes on.
+"""Invalid input from clients and operators is rejected with an error code or a message, and the node keeps running.
 
-Error codes of broken frames, batches, topics and partitions are those that Apache Kafka 4 answers to the same bytes.
+The error codes for malformed frames, batches, topics and partitions match Apache Kafka 4's for the same bytes.
 """
 
 import os
@@ -60,8 +60,8 @@ def to_leader(cluster: Cluster, topic: str = "t") -> Raw:
     return Raw(cluster.node(cluster.leader(topic)).port)
 
 
-def in_log(cluster: Cluster, node_id: int, words: str) -> str:
-    """The line of a node's log that holds `words`, once there is one."""
+def wait_for_log_line(cluster: Cluster, node_id: int, words: str) -> str:
+    """Wait for a line that contains `words` in the node's log, and return it."""
     path = cluster.node(node_id).log_file
 
     def find() -> str | None:
@@ -74,13 +74,13 @@ def in_log(cluster: Cluster, node_id: int, words: str) -> str:
 
 
 def request(api_key: int, version: int, body: bytes = b"") -> bytes:
-    """A sized frame with a header of an inflexible version."""
+    """Build a size-prefixed request frame with a non-flexible header."""
     frame = struct.pack(">hhih", api_key, version, 1, 1) + b"x" + body
     return struct.pack(">i", len(frame)) + frame
 
 
 GARBAGE = {
-    "the largest size there is": struct.pack(">i", 2**31 - 1),
+    "the largest possible size": struct.pack(">i", 2**31 - 1),
     "one byte more than a request may have": struct.pack(">i", 104_857_601),
     "a negative size": struct.pack(">i", -1),
     "an empty frame": struct.pack(">i", 0),
@@ -88,7 +88,7 @@ GARBAGE = {
     "an unknown API": request(999, 0),
     "an unknown version of a known API": request(3, 99),
     "a body cut off": request(3, 9, b"\0"),
-    "an array that cannot follow": request(3, 4, struct.pack(">i", 2**31 - 1)),
+    "an array longer than the frame": request(3, 4, struct.pack(">i", 2**31 - 1)),
     "an array of a negative size": request(3, 4, struct.pack(">i", -5)),
     "a client id that is longer than the frame": struct.pack(">ihhih", 10, 3, 4, 1, 500),
     "TLS": bytes.fromhex("1603010200010001fc0303") + bytes(200),
@@ -104,8 +104,8 @@ def test_garbage_closes_the_connection_at_once(cluster: Cluster, case: str) -> N
         assert raw.closes(IDLE_MS / 1000)
 
 
-def test_bytes_behind_a_request_are_let_pass(cluster: Cluster) -> None:
-    """As Kafka does: librdkafka sends some."""
+def test_trailing_bytes_after_a_request_are_ignored(cluster: Cluster) -> None:
+    """Kafka ignores them too, and librdkafka sends some."""
     with Raw(any_port(cluster)) as raw:
         raw.send(request(3, 4, struct.pack(">i", 0) + b"\1" + b"more"))
         assert raw.frame()[:4] == struct.pack(">i", 1)
@@ -119,21 +119,21 @@ def test_an_unknown_version_of_api_versions_is_answered_in_version_0(cluster: Cl
 
 
 @pytest.mark.parametrize(("data", "words"), [(GARBAGE["TLS"], "a TLS client"), (GARBAGE["HTTP"], "an HTTP client")])
-def test_the_log_says_in_words_who_came_to_the_wrong_port(cluster: Cluster, data: bytes, words: str) -> None:
-    """On node 2, whose limit of such lines nothing else has used up."""
+def test_the_log_names_the_protocol_of_a_client_on_the_wrong_port(cluster: Cluster, data: bytes, words: str) -> None:
+    """Uses node 2, because other tests have used up node 1's rate limit for these log lines."""
     with Raw(cluster.node(2).port) as raw:
         raw.send(data)
         assert raw.closes()
-    assert "PLAINTEXT" in in_log(cluster, 2, words)
+    assert "PLAINTEXT" in wait_for_log_line(cluster, 2, words)
 
 
-def test_a_request_that_is_announced_and_never_sent_does_not_hold_its_connection(cluster: Cluster) -> None:
+def test_a_connection_with_an_incomplete_request_is_closed_when_idle(cluster: Cluster) -> None:
     with Raw(any_port(cluster)) as raw:
         raw.send(struct.pack(">i", 50_000_000) + b"\0")
         assert raw.closes(3 * IDLE_MS / 1000)
 
 
-def test_two_thousand_strangers_cost_nothing(cluster: Cluster) -> None:
+def test_two_thousand_junk_connections_do_not_harm_the_node(cluster: Cluster) -> None:
     pid = cluster.node(3).pid
     assert pid is not None
     broker = roles(pid)["broker-3"]
@@ -159,42 +159,42 @@ def test_two_thousand_strangers_cost_nothing(cluster: Cluster) -> None:
 # Produce.
 
 
-def changed(data: bytearray, **fields: int) -> bytearray:
-    """The batch with other header fields and a checksum that fits them."""
+def with_header(data: bytearray, **fields: int) -> bytearray:
+    """Return the batch with changed header fields and a matching checksum."""
     header = layout.parse_header(data)._replace(**fields)
     data[: layout.HEADER_SIZE] = layout.HEADER.pack(*header)
     struct.pack_into(">I", data, 17, crc32c(bytes(data[layout.CRC_START :])))
     return data
 
 
-def poked(data: bytearray, position: int, value: int) -> bytearray:
+def with_byte(data: bytearray, position: int, value: int) -> bytearray:
     data[position] = value
     return data
 
 
 BATCHES: dict[str, tuple[Callable[[], bytes | bytearray], ErrorCode]] = {
-    "a wrong checksum": (lambda: poked(batch("a"), -1, 9), ErrorCode.CORRUPT_MESSAGE),
-    "magic 0": (lambda: poked(batch("a"), 16, 0), ErrorCode.INVALID_RECORD),
-    "magic 1": (lambda: poked(batch("a"), 16, 1), ErrorCode.INVALID_RECORD),
-    "magic 3": (lambda: poked(batch("a"), 16, 3), ErrorCode.CORRUPT_MESSAGE),
+    "a wrong checksum": (lambda: with_byte(batch("a"), -1, 9), ErrorCode.CORRUPT_MESSAGE),
+    "magic 0": (lambda: with_byte(batch("a"), 16, 0), ErrorCode.INVALID_RECORD),
+    "magic 1": (lambda: with_byte(batch("a"), 16, 1), ErrorCode.INVALID_RECORD),
+    "magic 3": (lambda: with_byte(batch("a"), 16, 3), ErrorCode.CORRUPT_MESSAGE),
     "more than max.message.bytes": (lambda: batch("a" * 6000), ErrorCode.MESSAGE_TOO_LARGE),
-    "fewer records than it says": (
-        lambda: changed(batch("a"), record_count=2, last_offset_delta=1),
+    "fewer records than the header declares": (
+        lambda: with_header(batch("a"), record_count=2, last_offset_delta=1),
         ErrorCode.INVALID_RECORD,
     ),
-    "more records than it says": (
-        lambda: changed(batch("a", "b"), record_count=1, last_offset_delta=0),
+    "more records than the header declares": (
+        lambda: with_header(batch("a", "b"), record_count=1, last_offset_delta=0),
         ErrorCode.INVALID_RECORD,
     ),
-    "as many records as there are numbers": (
-        lambda: changed(batch("a"), record_count=2**31 - 1, last_offset_delta=2**31 - 2),
+    "the largest possible record count": (
+        lambda: with_header(batch("a"), record_count=2**31 - 1, last_offset_delta=2**31 - 2),
         ErrorCode.INVALID_RECORD,
     ),
-    "a negative number of records": (lambda: changed(batch("a"), record_count=-1), ErrorCode.INVALID_RECORD),
-    "the control bit": (lambda: changed(batch("a"), attributes=layout.CONTROL_BIT), ErrorCode.INVALID_RECORD),
-    "a base offset": (lambda: changed(batch("a"), base_offset=55), ErrorCode.INVALID_RECORD),
-    "a length beyond the end": (lambda: poked(batch("a"), 8, 0x7F), ErrorCode.CORRUPT_MESSAGE),
-    "a negative length": (lambda: poked(batch("a"), 8, 0x80), ErrorCode.CORRUPT_MESSAGE),
+    "a negative number of records": (lambda: with_header(batch("a"), record_count=-1), ErrorCode.INVALID_RECORD),
+    "the control bit": (lambda: with_header(batch("a"), attributes=layout.CONTROL_BIT), ErrorCode.INVALID_RECORD),
+    "a base offset": (lambda: with_header(batch("a"), base_offset=55), ErrorCode.INVALID_RECORD),
+    "a length beyond the end": (lambda: with_byte(batch("a"), 8, 0x7F), ErrorCode.CORRUPT_MESSAGE),
+    "a negative length": (lambda: with_byte(batch("a"), 8, 0x80), ErrorCode.CORRUPT_MESSAGE),
     "half a header": (lambda: batch("a")[:30], ErrorCode.CORRUPT_MESSAGE),
     "nothing": (lambda: b"", ErrorCode.INVALID_RECORD),
     "two batches": (lambda: batch("a") + batch("b"), ErrorCode.INVALID_RECORD),
@@ -202,7 +202,7 @@ BATCHES: dict[str, tuple[Callable[[], bytes | bytearray], ErrorCode]] = {
 
 
 @pytest.mark.parametrize("case", BATCHES)
-def test_a_batch_that_is_none_is_refused(cluster: Cluster, case: str) -> None:
+def test_a_malformed_batch_is_rejected(cluster: Cluster, case: str) -> None:
     make, code = BATCHES[case]
     with to_leader(cluster) as raw:
         before = raw.fetch("t", 0).high_watermark
@@ -222,14 +222,14 @@ def test_a_batch_that_is_none_is_refused(cluster: Cluster, case: str) -> None:
         ("t", 0, -2, ErrorCode.INVALID_REQUIRED_ACKS),
     ],
 )
-def test_a_request_to_nowhere_is_refused(
+def test_a_produce_with_an_invalid_topic_partition_or_acks_is_rejected(
     cluster: Cluster, topic: str, partition: int, acks: int, code: ErrorCode
 ) -> None:
     with to_leader(cluster) as raw:
         assert raw.produce(topic, batch("a"), partition=partition, acks=acks).error_code == code
 
 
-def test_a_follower_says_who_leads(cluster: Cluster) -> None:
+def test_a_follower_responds_with_the_current_leader(cluster: Cluster) -> None:
     """KIP-951 gives the leader's address from version 10 on."""
     leader = cluster.leader("t")
     follower = next(node for node in cluster.local.nodes if node.node_id != leader)
@@ -259,13 +259,13 @@ def test_a_fetch_with_another_leader_epoch_is_refused(cluster: Cluster) -> None:
     assert all(codes[epoch] == ErrorCode.UNKNOWN_LEADER_EPOCH for epoch in range(current + 1, 10))
 
 
-def test_an_offset_that_is_not_there_is_out_of_range(cluster: Cluster) -> None:
+def test_a_fetch_beyond_the_log_end_is_out_of_range(cluster: Cluster) -> None:
     with to_leader(cluster) as raw:
         assert raw.fetch("t", 10**9).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_idempotence_survives_the_leader_and_the_whole_cluster(cluster: Cluster) -> None:
-    """A batch sent again gets the offset of the first time; a gap or an old epoch is refused, before and after."""
+def test_idempotence_survives_a_leader_change_and_a_full_restart(cluster: Cluster) -> None:
+    """A duplicate batch gets its original offset. A sequence gap or a stale epoch is rejected, before and after."""
     cluster.create_topic("once")
     cluster.wait_full_isr("once")
     with Raw(any_port(cluster)) as raw:
@@ -342,7 +342,7 @@ def create(cluster: Cluster, *topics: CreatableTopic) -> list[tuple[str, ErrorCo
     ],
     ids=lambda value: f"{value.name[:9]}-{value.num_partitions}" if isinstance(value, CreatableTopic) else value.name,
 )
-def test_a_topic_that_cannot_be_is_refused(cluster: Cluster, wanted: CreatableTopic, code: ErrorCode) -> None:
+def test_an_invalid_topic_is_rejected(cluster: Cluster, wanted: CreatableTopic, code: ErrorCode) -> None:
     assert create(cluster, wanted) == [(wanted.name, code)]
 
 
@@ -351,7 +351,7 @@ def test_names_that_are_the_same_in_metrics_collide(cluster: Cluster) -> None:
     assert create(cluster, topic("one_two.three")) == [("one_two.three", ErrorCode.INVALID_TOPIC_EXCEPTION)]
 
 
-def test_what_a_request_names_twice_is_refused_and_the_rest_is_done(cluster: Cluster) -> None:
+def test_a_duplicate_entry_in_a_request_is_rejected_and_the_others_succeed(cluster: Cluster) -> None:
     created = create(cluster, topic("twin"), topic("twin"), topic("single"))
     assert sorted(created) == [("single", ErrorCode.NONE), ("twin", ErrorCode.INVALID_REQUEST)]
     names = ("single", "single", "nowhere")
@@ -375,7 +375,7 @@ def test_what_a_request_names_twice_is_refused_and_the_rest_is_done(cluster: Clu
         ("nowhere", 5, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-def test_partitions_that_cannot_be_added_are_refused(cluster: Cluster, name: str, count: int, code: ErrorCode) -> None:
+def test_an_invalid_partition_count_is_rejected(cluster: Cluster, name: str, count: int, code: ErrorCode) -> None:
     with Raw(any_port(cluster)) as raw:
         wanted = CreatePartitionsTopic(name=name, count=count)
         answer = raw.ask(CreatePartitionsRequest(topics=[wanted], timeout_ms=10_000), 3)
@@ -391,9 +391,7 @@ def test_partitions_that_cannot_be_added_are_refused(cluster: Cluster, name: str
         ("nowhere", "retention.ms", "5", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-def test_a_configuration_that_cannot_be_is_refused(
-    cluster: Cluster, name: str, key: str, value: str, code: ErrorCode
-) -> None:
+def test_an_invalid_config_is_rejected(cluster: Cluster, name: str, key: str, value: str, code: ErrorCode) -> None:
     resource = IncrementalAlterConfigsResource(
         resource_type=2,
         resource_name=name,
@@ -408,7 +406,7 @@ def test_a_configuration_that_cannot_be_is_refused(
 
 
 def serve(*settings: str) -> subprocess.CompletedProcess[str]:
-    """A node that is expected to refuse."""
+    """Run a node that is expected to refuse to start."""
     return blumfeld("serve", *(f"--set={setting}" for setting in settings), check=False)
 
 
@@ -424,7 +422,7 @@ def refused(done: subprocess.CompletedProcess[str], *words: str) -> None:
     assert "Traceback" not in done.stderr
 
 
-def test_a_node_without_sense_does_not_start(tmp_path: Path) -> None:
+def test_a_node_with_an_invalid_config_does_not_start(tmp_path: Path) -> None:
     refused(serve("node.id=x", f"log.dir={tmp_path}"), "node.id='x'", "whole number")
     refused(blumfeld("serve", "-c", str(tmp_path / "no.properties"), check=False), "no.properties")
     refused(serve(own_listeners(), "log.dir=/dev/null/data"), "log.dir=/dev/null/data", "Not a directory")
@@ -453,7 +451,7 @@ def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(
     assert not (tmp_path / "__cluster_metadata").exists()
 
 
-def test_up_on_a_folder_with_another_cluster_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+def test_up_in_a_directory_with_another_cluster_is_refused(cluster: Cluster, tmp_path: Path) -> None:
     folder = str(cluster.local.directory)
     refused(blumfeld("up", "-n", "5", "--dir", folder, "--detach", check=False), "3 nodes, not 5")
     refused(blumfeld("up", "--dir", folder, "--detach", check=False), "node 1, 2, 3 is already running")
@@ -471,7 +469,7 @@ def node_pid(cluster: Cluster, node_id: int) -> int:
     return pid
 
 
-def test_a_controller_that_dies_alone_is_started_again_and_the_node_stays(cluster: Cluster) -> None:
+def test_a_crashed_controller_process_is_restarted_and_the_node_keeps_running(cluster: Cluster) -> None:
     cluster.create_topic("controllers", partitions=3)
     with Load(cluster.bootstrap, "controllers", 3) as load:
         for node in cluster.local.nodes:
@@ -486,19 +484,19 @@ def _kill_controller(cluster: Cluster, node_id: int) -> None:
     os.kill(victim, signal.SIGKILL)
     wait_for(lambda: roles(pid).get(name, victim) != victim or None, "a new controller")
     assert cluster.node(node_id).pid == pid
-    in_log(cluster, node_id, f"controller {node_id} exited (killed by SIGKILL) and is being restarted")
+    wait_for_log_line(cluster, node_id, f"controller {node_id} exited (killed by SIGKILL) and is being restarted")
 
 
-def test_a_broker_that_dies_takes_its_node_down_which_says_why(cluster: Cluster) -> None:
+def test_a_crashed_broker_process_stops_its_node_with_a_logged_reason(cluster: Cluster) -> None:
     children = roles(node_pid(cluster, 2))
     os.kill(children["broker-2"], signal.SIGKILL)
     wait_for(lambda: cluster.node(2).pid is None or None, "the end of node 2")
-    in_log(cluster, 2, "node 2 is stopping: its broker exited (killed by SIGKILL)")
+    wait_for_log_line(cluster, 2, "node 2 is stopping: its broker exited (killed by SIGKILL)")
     assert not any(map(is_running, children.values()))
     cluster.start(2)
 
 
-def test_nothing_outlives_the_parent_of_a_node(cluster: Cluster) -> None:
+def test_child_processes_exit_when_the_node_process_is_killed(cluster: Cluster) -> None:
     pid = node_pid(cluster, 3)
     children = roles(pid)
     assert set(children) == {"controller-3", "broker-3"}
@@ -508,8 +506,8 @@ def test_nothing_outlives_the_parent_of_a_node(cluster: Cluster) -> None:
     cluster.start(3)
 
 
-def test_a_node_that_stops_orderly_moves_its_leaderships_first(cluster: Cluster) -> None:
-    """No error reaches an idempotent producer, and the node's own log shows nothing but the move."""
+def test_a_controlled_shutdown_moves_leaderships_first(cluster: Cluster) -> None:
+    """An idempotent producer sees no error, and the node logs only the leadership changes."""
     cluster.create_topic("orderly", partitions=6)
     cluster.wait_full_isr("orderly")
     folder = str(cluster.local.directory)
@@ -526,7 +524,7 @@ def test_a_node_that_stops_orderly_moves_its_leaderships_first(cluster: Cluster)
 
 
 def _last_roles(cluster: Cluster, node_id: int, topic: str) -> set[str]:
-    """What the node's log says last of its replicas of `topic`: "leads" or "follows"."""
+    """Return the last logged role of each of the node's replicas of `topic`: "leads" or "follows"."""
     text = cluster.node(node_id).log_file.read_text()
     last = dict(re.findall(rf" ({topic}-[0-9]+): (leads|follows) ", text))
     assert last
@@ -546,8 +544,8 @@ def test_a_whole_cluster_stops_within_five_seconds(tmp_path: Path) -> None:
             assert (node.directory / "data" / ".kafka_cleanshutdown").exists()
 
 
-def test_ctrl_c_in_a_terminal_stops_a_node_in_order(tmp_path: Path) -> None:
-    """The terminal sends it to all processes of the node at once."""
+def test_ctrl_c_stops_a_node_gracefully(tmp_path: Path) -> None:
+    """A terminal sends SIGINT to all processes of the node at once."""
     listeners = own_listeners()
     command = [sys.executable, "-P", "-m", "node.main", "serve", f"--set={listeners}", f"--set=log.dir={tmp_path}"]
     with subprocess.Popen(command, start_new_session=True, stderr=subprocess.PIPE, text=True) as process:
@@ -562,8 +560,8 @@ def test_ctrl_c_in_a_terminal_stops_a_node_in_order(tmp_path: Path) -> None:
     assert "controlled shutdown timed out" not in "".join(lines)
 
 
-def test_no_node_met_what_nobody_foresaw(cluster: Cluster) -> None:
-    """Runs last: whatever the clients above sent, no log holds a traceback."""
+def test_no_node_logged_an_unexpected_exception(cluster: Cluster) -> None:
+    """Runs last: none of the requests above caused a traceback."""
     for node in load(cluster.local.directory).nodes:
         found = re.search(
             r"^.*\n?.*(Traceback|failed unexpectedly)(.*\n){1,60}",

@@ -1,6 +1,6 @@
-"""Rights are the cluster's: they hold on every broker when the answer is there, and after all nodes were killed.
+"""ACLs apply on every broker once a change is acknowledged, and survive a kill of all nodes.
 
-Nobody logs in: users are told apart by the addresses of this machine that they come from.
+No client logs in: the ACLs distinguish clients by their loopback source address.
 """
 
 from pathlib import Path
@@ -16,12 +16,12 @@ from tests.e2e.raw import Raw
 ADMINISTRATOR, READER = "127.0.0.1", "127.0.0.2"
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    # Or nobody could make the first entries, which are about the administrator.
+    # Without this, the administrator could not create the first ACLs.
     "allow.everyone.if.no.acl.found": "true",
 }
 
 
-def test_rights_hold_everywhere_at_once_and_for_good(tmp_path: Path) -> None:
+def test_acls_apply_on_every_broker_at_once_and_survive_restarts(tmp_path: Path) -> None:
     with running_cluster(tmp_path, settings=SETTINGS) as cluster:
         cluster.create_topic("orders")
         administrator = Raw(ports(cluster)[0], source=ADMINISTRATOR)
@@ -73,7 +73,7 @@ def create(administrator: Raw, *entries: AclCreation) -> None:
 
 
 def readers_are_refused(cluster: Cluster, topic: str = "orders") -> list[bool]:
-    """By each broker, asked once."""
+    """Ask each broker once, and return whether it denies the reader."""
     request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
     refused = []
     for port in ports(cluster):

@@ -1,4 +1,4 @@
-"""Disks are lost, more than the cluster can bear: whatever is left stays, and can be used."""
+"""Salvaging the remaining data after a cluster has lost a majority of its disks."""
 
 import shutil
 
@@ -10,14 +10,14 @@ from tests.e2e.harness import blumfeld, read_all, running_cluster
 
 @pytest.fixture
 def survivor(tmp_path):
-    """A cluster of which nodes 2 and 3 lost their disks and began anew, while node 1, which has all, is stopped."""
+    """A cluster whose nodes 2 and 3 restarted with empty disks, while node 1 is stopped and has all the data."""
     with running_cluster(tmp_path / "lab") as cluster:
         cluster.create_topic("orders", partitions=2)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
         for number in range(500):
             producer.produce("orders", b"%d" % number, partition=number % 2)
         assert producer.flush(20) == 0
-        del producer  # it would have the new cluster make the topic
+        del producer  # it would auto-create the topic in the new cluster
         blumfeld("down", "--dir", str(tmp_path / "lab"))
         for node_id in (2, 3):
             shutil.rmtree(cluster.node(node_id).directory / "data")
@@ -27,7 +27,7 @@ def survivor(tmp_path):
 
 
 def values(cluster):
-    """All records of the topic."""
+    """Return all record values of the topic."""
     found = read_all(cluster.bootstrap, "orders", 2)
     return sorted((value for records in found.values() for _, value in records), key=int)
 
@@ -36,14 +36,14 @@ def data(cluster, node_id):
     return str(cluster.node(node_id).directory / "data")
 
 
-def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everything(survivor):
+def test_a_node_with_more_metadata_than_the_quorum_refuses_to_join_and_keeps_its_data(survivor):
     refused = blumfeld("node", "start", "1", "--dir", str(survivor.local.directory), check=False)
     assert refused.returncode != 0
     assert "bootstrapped again" in refused.stderr or "has the old cluster's metadata" in refused.stderr
     assert "blumfeld salvage" in refused.stderr
     assert "Traceback" not in survivor.local.node(1).log_file.read_text()
 
-    # The way back: the others remember what it does.
+    # Recover by giving the other nodes this node's metadata.
     blumfeld("down", "--dir", str(survivor.local.directory))
     for node_id in (2, 3):
         blumfeld("salvage", "metadata", data(survivor, 1), data(survivor, node_id), "--node", str(node_id))
@@ -53,7 +53,7 @@ def test_a_node_that_remembers_more_than_the_others_stays_out_and_keeps_everythi
     assert values(survivor) == [b"%d" % number for number in range(500)]
 
 
-def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_come_back(survivor):
+def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_are_restored(survivor):
     blumfeld("salvage", "aside", data(survivor, 1))
     survivor.start(1)
     folder = str(survivor.local.directory)

@@ -1,4 +1,6 @@
-"""`blumfeld up --secure`: whoever has one of its configurations gets in, commands by themselves, and others do not."""
+"""`blumfeld up --secure` admits clients with a generated config, which local commands find automatically, and no
+others.
+"""
 
 import json
 import subprocess
@@ -12,7 +14,7 @@ from tests.e2e.harness import blumfeld
 COMMAND = (sys.executable, "-P", "-m", "node.main")
 
 
-def test_a_throw_away_cluster_with_users(tmp_path: Path) -> None:
+def test_a_secure_local_cluster_admits_only_its_users(tmp_path: Path) -> None:
     lab = tmp_path / "lab"
     up = blumfeld("up", "--secure", "--dir", str(lab), "--port", str(free_ports(3)), "--detach")
     try:
@@ -36,7 +38,7 @@ def test_a_throw_away_cluster_with_users(tmp_path: Path) -> None:
         stranger = blumfeld("topic", "list", "-b", config["bootstrap.servers"], check=False)
         assert "the port uses TLS" in stranger.stderr or "may require TLS" in stranger.stderr
 
-        # Everything stays, wherever it goes.
+        # Users and data survive a node failure.
         blumfeld("node", "kill", "1", *here)
         blumfeld("node", "start", "1", *here)
         blumfeld("down", *here)

@@ -1,4 +1,4 @@
-"""Every command of docs/security.md runs as it stands there, but for its ports."""
+"""Every command in docs/security.md runs as written, except for its ports."""
 
 import re
 from pathlib import Path
@@ -17,7 +17,7 @@ def test_two_users_see_different_topics(tmp_path):
     assert [re.findall(r"^\w+", names, re.MULTILINE) for names in lists[-2:]] == [["orders"], ["salaries"]]
 
 
-def test_a_node_of_ones_own_knows_its_administrator(tmp_path):
+def test_a_manually_configured_node_has_its_initial_admin_user(tmp_path):
     port = free_ports(1)
     commands = EXAMPLES[1].replace("9094", str(port)).replace("9093", str(port + 100))
     told = run(tmp_path, "sh", "-ec", commands)

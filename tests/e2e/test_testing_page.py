@@ -1,4 +1,4 @@
-"""Every example of docs/testing.md runs as it stands there."""
+"""Every example in docs/testing.md runs as written."""
 
 import os
 import re
@@ -17,7 +17,7 @@ def examples(language):
 
 def run(folder, *command, **variables):
     found = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **variables}
-    # Not the settings of this run.
+    # Do not inherit this test run's settings.
     found = {name: value for name, value in found.items() if not name.startswith(("PYTEST", "PYTHON"))}
     done = subprocess.run(
         command, cwd=folder, env=found, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120

@@ -1,4 +1,4 @@
-"""Nodes with certificates: a cluster works as one without, and who cannot prove itself stays outside."""
+"""Mutual TLS between nodes: the cluster works normally, and a node without a trusted certificate cannot join."""
 
 import shutil
 import time
@@ -8,11 +8,11 @@ from node.local.cluster import HOST, start_node
 from node.local.readiness import brokers_seen_by
 from tests.e2e.harness import Load, blumfeld, read_all, running_cluster, wait_for
 
-#: Several times what a node needs to be let in.
-OUTSIDE_S = 5.0
+#: Several times as long as a node needs to join.
+JOIN_WAIT_S = 5.0
 
 
-def test_a_cluster_with_certificates_fails_over_and_keeps_strangers_out(tmp_path: Path) -> None:
+def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_path: Path) -> None:
     with running_cluster(tmp_path / "ours", tls=True) as cluster:
         cluster.create_topic("orders", min_insync_replicas="2")
         with Load(cluster.bootstrap, "orders", 1) as load:
@@ -24,14 +24,14 @@ def test_a_cluster_with_certificates_fails_over_and_keeps_strangers_out(tmp_path
         read = [(int(value), offset) for offset, value in read_all(cluster.bootstrap, "orders", 1)[0]]
         assert read == load.acknowledged[0], "what was acknowledged is there, once and in order"
 
-        # The node comes back with a certificate of the same name, signed by somebody else.
-        with running_cluster(tmp_path / "theirs", tls=True) as strangers:
-            foreign = strangers.node(leader).directory / "node.pem"
+        # The node restarts with a certificate of the same name from another CA.
+        with running_cluster(tmp_path / "theirs", tls=True) as other_cluster:
+            foreign = other_cluster.node(leader).directory / "node.pem"
             own = cluster.node(leader).directory / "node.pem"
             kept = own.read_bytes()
             shutil.copyfile(foreign, own)
         start_node(cluster.node(leader))
-        time.sleep(OUTSIDE_S)
+        time.sleep(JOIN_WAIT_S)
         other = next(node for node in cluster.local.nodes if node.node_id != leader)
         assert leader not in brokers_seen_by(HOST, other.port, cluster.local.cluster_id)
         blumfeld("node", "kill", str(leader), "--dir", str(cluster.local.directory))
@@ -40,7 +40,7 @@ def test_a_cluster_with_certificates_fails_over_and_keeps_strangers_out(tmp_path
         cluster.wait_full_isr("orders")
 
 
-def test_a_certificate_of_another_node_is_refused_in_words(tmp_path: Path) -> None:
+def test_a_node_with_another_nodes_certificate_refuses_to_start_and_says_why(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=2, tls=True) as cluster:
         cluster.kill(1)
         shutil.copyfile(cluster.node(2).directory / "node.pem", cluster.node(1).directory / "node.pem")

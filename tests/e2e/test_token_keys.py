@@ -1,4 +1,4 @@
-"""A real node lets no client in before it has the keys for tokens."""
+"""A node accepts no clients until it has loaded the JWKS for OAUTHBEARER."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""What a group has read, and what was written from it, are committed together or not at all (KIP-98, KIP-447)."""
+"""A group's offsets and the records produced from its input are committed atomically (KIP-98, KIP-447)."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,12 +11,12 @@ from tests.e2e.harness import Cluster, wait_for
 
 OFFSETS = "__consumer_offsets"
 RECORDS = 400
-#: Records of one transaction, at most.
+#: The maximum number of records per transaction.
 STEP = 25
 
 
 class Copier:
-    """Copies a topic to another one: each record once, whatever fails in between."""
+    """Copies each record of a topic to another topic exactly once, despite failures."""
 
     def __init__(self, cluster: Cluster, name: str, protocol: str) -> None:
         self.target = f"{name}-copied"
@@ -37,14 +37,14 @@ class Copier:
         self.producer.init_transactions(30)
 
     def read(self) -> list[Message]:
-        """At least one record."""
+        """Return at least one record."""
         return wait_for(
             lambda: [found for found in self.consumer.consume(STEP, 0.5) if found.error() is None] or None,
             "records to copy",
         )
 
     def write(self, records: list[Message]) -> None:
-        """In a new transaction, with how far the group has read."""
+        """Begin a transaction, produce the records and add the group's offsets to it."""
         self.producer.begin_transaction()
         for record in records:
             self.producer.produce(self.target, record.value(), partition=record.partition())
@@ -53,7 +53,7 @@ class Copier:
         self.producer.send_offsets_to_transaction(offsets, self.consumer.consumer_group_metadata(), 30)
 
     def abort(self) -> None:
-        """And go back to what is committed."""
+        """Abort the transaction and seek back to the committed offsets."""
         self.producer.abort_transaction(30)
         for each in self.consumer.committed(self.consumer.assignment(), 30):
             self.consumer.seek(TopicPartition(each.topic, each.partition, max(each.offset, 0)))
@@ -61,7 +61,7 @@ class Copier:
 
 @contextmanager
 def copier(cluster: Cluster, name: str, protocol: str) -> Iterator[Copier]:
-    """Of a new topic of two partitions with RECORDS records."""
+    """Yield a copier for a new topic with two partitions and RECORDS records."""
     for topic in (name, f"{name}-copied"):
         cluster.create_topic(topic, partitions=2)
     source = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
@@ -76,7 +76,7 @@ def copier(cluster: Cluster, name: str, protocol: str) -> Iterator[Copier]:
 
 
 def committed_records(cluster: Cluster, topic: str) -> list[list[int]]:
-    """Of each partition, in order, as consumers see them that read committed records only."""
+    """Return the values of each partition, in order, as a read_committed consumer sees them."""
     consumer = Consumer(
         {
             "bootstrap.servers": cluster.bootstrap,

@@ -1,4 +1,4 @@
-"""Exactly once, with librdkafka: what a transaction wrote is read whole or never, whoever dies meanwhile."""
+"""Transactions with librdkafka are atomic for consumers, even when nodes are killed."""
 
 import itertools
 import threading
@@ -29,7 +29,7 @@ def transactional(cluster: Cluster, name: str) -> Producer:
 
 
 def read(cluster: Cluster, topic: str, *, committed: bool = True) -> list[list[bytes]]:
-    """The values of each partition up to its end, as far as such a consumer may read."""
+    """Return the values of each partition that are visible at the given isolation level."""
     consumer = Consumer(
         {
             "bootstrap.servers": cluster.bootstrap,
@@ -77,7 +77,7 @@ def test_a_transaction_is_read_when_it_is_committed_and_never_when_it_is_aborted
 
 
 class Writer:
-    """One transaction after the other, each with its number in every partition. Every third is aborted."""
+    """Runs transactions in a loop, each writing its number to every partition. Every third one is aborted."""
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self._producer = transactional(cluster, topic)
@@ -96,7 +96,7 @@ class Writer:
         self._thread.join()
 
     def wait_for_more(self, count: int = 20) -> None:
-        """Return when so many more transactions were committed."""
+        """Wait until `count` more transactions are committed."""
         wanted = len(self.committed) + count
         wait_for(lambda: len(self.committed) >= wanted or self.failure or None, "committed transactions", 60)
         assert self.failure is None
@@ -112,26 +112,26 @@ class Writer:
             self.failure = error
 
     def _write(self, number: int) -> bool:
-        """Whether it was committed. One that fails is aborted, and its number not used again."""
+        """Return whether the transaction was committed. A failed one is aborted, and its number is not reused."""
         producer = self._producer
         producer.begin_transaction()
         try:
             for partition in range(PARTITIONS):
                 producer.produce(self._topic, b"%d" % number, partition=partition)
-            # librdkafka cannot abort what it has not heard the beginning of.
+            # librdkafka cannot abort a transaction before the broker has confirmed its start.
             producer.flush(30)
             if number % 3:
-                self._insist(producer.commit_transaction)
+                self._retry(producer.commit_transaction)
                 return True
         except KafkaException as error:
             if not error.args[0].txn_requires_abort():
                 raise
-        self._insist(producer.abort_transaction)
+        self._retry(producer.abort_transaction)
         return False
 
     @staticmethod
-    def _insist(end: Callable[[float], None]) -> None:
-        """Until the outcome is known."""
+    def _retry(end: Callable[[float], None]) -> None:
+        """Retry a commit or abort until its outcome is known."""
         while True:
             try:
                 return end(10)
@@ -141,7 +141,7 @@ class Writer:
 
 
 class Reader:
-    """Reads what is committed all the while, and remembers the values of each partition."""
+    """Continuously reads committed records and collects the values of each partition."""
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self._consumer = Consumer(
@@ -181,7 +181,7 @@ class Reader:
                 self.seen[partition].append(int(value))
 
 
-def test_leaders_and_coordinators_die_and_transactions_stay_whole(cluster: Cluster) -> None:
+def test_transactions_stay_atomic_when_leaders_and_coordinators_are_killed(cluster: Cluster) -> None:
     cluster.create_topic("whole", partitions=PARTITIONS)
     with Reader(cluster, "whole") as reader:
         committed = _write_while_nodes_die(cluster)
@@ -192,7 +192,7 @@ def test_leaders_and_coordinators_die_and_transactions_stay_whole(cluster: Clust
 
 
 def _write_while_nodes_die(cluster: Cluster) -> list[int]:
-    """The numbers of the transactions that were committed."""
+    """Return the numbers of the committed transactions."""
     with Writer(cluster, "whole") as writer:
         for partition in range(PARTITIONS):
             writer.wait_for_more()

@@ -14,8 +14,8 @@ from tests.e2e.secured import lay_out
 
 LAST_RELEASE = "a4c0d31"
 PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node")
-#: Brokers meet on a listener with logins, and have no credentials for it.
-BESIDE_LOGINS = {
+#: The inter-broker listener requires SASL, but the brokers have no credentials for it.
+NO_BROKER_CREDENTIALS = {
     "inter.broker.listener.name": "USERS",
     "security.inter.broker.protocol": "PLAINTEXT",
     "sasl.enabled.mechanisms": "SCRAM-SHA-512",
@@ -24,7 +24,7 @@ BESIDE_LOGINS = {
 
 @pytest.fixture(scope="module")
 def last_release(tmp_path_factory):
-    """A folder with its sources."""
+    """A directory with the source code of the last release."""
     archive = subprocess.run(
         ["git", "archive", LAST_RELEASE, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True
     )
@@ -38,7 +38,7 @@ def last_release(tmp_path_factory):
 
 @pytest.mark.parametrize("has_certificates", [False, True], ids=["logins-for-clients-only", "certificates"])
 def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path, monkeypatch, has_certificates):
-    cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, BESIDE_LOGINS)
+    cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, NO_BROKER_CREDENTIALS)
     if has_certificates:
         secure(cluster.local)
     try:

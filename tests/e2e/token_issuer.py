@@ -1,4 +1,4 @@
-"""Who signs the tokens of OAUTHBEARER: a server that publishes its keys and gives a token to whoever asks."""
+"""A fake OAuth server for OAUTHBEARER tests. It publishes its JWKS and issues a token to any caller."""
 
 import base64
 import json
@@ -12,7 +12,7 @@ from typing import Any
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
-#: Whom a token must be for, if brokers are to take it.
+#: The audience that the brokers require in a token.
 AUDIENCE = "events"
 
 
@@ -20,17 +20,17 @@ class TokenIssuer(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self._key = ec.generate_private_key(ec.SECP256R1())
-        self._place = f"http://127.0.0.1:{self.server_port}"
+        self._base_url = f"http://127.0.0.1:{self.server_port}"
         self.public_key = {**jwt.algorithms.ECAlgorithm.to_jwk(self._key.public_key(), as_dict=True), "kid": "one"}
 
     @property
     def keys(self) -> str:
-        """Where brokers read the keys."""
-        return f"{self._place}/keys"
+        """The JWKS URL for brokers."""
+        return f"{self._base_url}/keys"
 
     def endpoint(self, audience: str = AUDIENCE) -> str:
-        """Where clients ask for tokens."""
-        return f"{self._place}/tokens/{audience}"
+        """Return the token URL for clients."""
+        return f"{self._base_url}/tokens/{audience}"
 
     def token(self, name: str, **claims: Any) -> str:
         now_s = int(time.time())
@@ -42,16 +42,16 @@ class _Handler(BaseHTTPRequestHandler):
     server: TokenIssuer
 
     def do_GET(self) -> None:
-        self._answer({"keys": [self.server.public_key]})
+        self._respond({"keys": [self.server.public_key]})
 
     def do_POST(self) -> None:
-        """The grant of client credentials. The id of the client is the name of the user, and any secret is right."""
+        """Handle a client credentials grant. The client id becomes the user name, and any secret is accepted."""
         self.rfile.read(int(self.headers["Content-Length"]))
         credentials = base64.b64decode(self.headers["Authorization"].removeprefix("Basic ")).decode()
         token = self.server.token(credentials.partition(":")[0], aud=self.path.rpartition("/")[2])
-        self._answer({"access_token": token, "token_type": "Bearer", "expires_in": 600})
+        self._respond({"access_token": token, "token_type": "Bearer", "expires_in": 600})
 
-    def _answer(self, content: object) -> None:
+    def _respond(self, content: object) -> None:
         body = json.dumps(content).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")

@@ -7,7 +7,7 @@ import node.main
 from blumfeld.testing import local_cluster
 
 
-def test_names_are_ours():
+def test_the_projects_own_modules_are_not_shadowed():
     assert client.OWNER == cluster.OWNER == node.main.OWNER == "somebody else"
 
 
@@ -20,5 +20,5 @@ def test_with_a_dead_node():
     assert copy_with_a_dead_node() == 0
 
 
-def test_with_a_fixture_that_nobody_configured(blumfeld_cluster):
+def test_the_fixture_works_without_configuration(blumfeld_cluster):
     assert uvloop.run(copy_one(blumfeld_cluster.bootstrap_servers)).value == b"somebody else"

@@ -1,4 +1,4 @@
-"""A small program of somebody who has a `client` of their own, written against the installed package."""
+"""A small user program that has its own `client` module and uses the installed package."""
 
 import client
 from blumfeld import Consumer, ConsumerRecord, Delivery, Producer, TopicPartition, sync
@@ -15,7 +15,7 @@ async def copy_one(bootstrap_servers: str) -> ConsumerRecord:
 
 
 def copy_with_a_dead_node() -> int:
-    """The offset of a record that was written while one of three nodes was down."""
+    """Write a record while one of three nodes is down, and return its offset."""
     with local_cluster() as cluster:
         cluster.kill(1)
         with sync.Producer({"bootstrap.servers": cluster.bootstrap_servers}) as producer:
