@@ -14,17 +14,17 @@ _TIMEOUT_S = 120
 
 
 class Done(NamedTuple):
-    """What was acknowledged, or read."""
+    """The amount of data that was acknowledged or read."""
 
     records: int
-    #: The bytes of their values.
+    #: The total size of the record values.
     bytes: int
     seconds: float
 
 
 @contextmanager
 def connected(cluster: Cluster, topic: str, *options: str) -> Iterator[Callable[[], Done]]:
-    """A client that is ready to begin, and the function that lets it work. Both raise RuntimeError when it fails."""
+    """Start a client and yield a function that runs its workload. Both raise RuntimeError if the client fails."""
     command = [str(tools.APPLICATION), f"-brokers={cluster.bootstrap}", f"-topic={topic}", *options]
     if cluster.authority is not None:
         command.append(f"-ca={cluster.authority}")

@@ -1,12 +1,12 @@
-"""Speed of clients for Python on one cluster: this project's, aiokafka and kafka-python, with the same workload.
+"""Compares the Python clients on one cluster with the same workload: Blumfeld's, aiokafka and kafka-python.
 
-    python bench/clients.py                                 starts a node of this checkout, measures, stops it
-    python bench/clients.py --bootstrap 127.0.0.1:9092      measures on a cluster that runs already
+    python bench/clients.py                                 start a node of this checkout, measure, stop it
+    python bench/clients.py --bootstrap 127.0.0.1:9092      measure on a running cluster
 
-Every client has a process of its own, one after the other. Records have no key and go to all partitions in turn;
-acks=all, idempotence on, batches of 128 KiB that linger for 5 ms. Reading is from the beginning, without a group, of
-what librdkafka wrote; connecting counts, which some clients do when they are made and others when they first read.
-Each figure is the median of the runs.
+The clients run one after another, each in its own process. Records have no key and are spread round-robin over the
+partitions, with acks=all, idempotence, batches of 128 KiB and a linger of 5 ms. Consumers read records written by
+librdkafka from the beginning, without a group. Connecting is included in the time, because some clients connect when
+they are created and others on the first read. Each figure is the median of the runs.
 """
 
 import argparse
@@ -175,7 +175,7 @@ def fresh_topic(bootstrap: str) -> Iterator[str]:
 
 
 def measure(bootstrap: str, work: str, topic: str, count: int, size: int) -> tuple[float, float]:
-    """(seconds that it took, seconds of processor time of the client, with its start) in a process of its own."""
+    """Run a client in its own process. Return the elapsed seconds, and its CPU seconds including startup."""
     command = [sys.executable, __file__, "--bootstrap", bootstrap, "--work", work, "--topic", topic]
     done = subprocess.run(
         [*command, "--count", str(count), "--size", str(size)], check=True, capture_output=True, text=True, timeout=600

@@ -1,7 +1,4 @@
-"""The two clusters that are compared, three nodes each on this machine: started, paused, killed and watched alike.
-
-Owns their processes and folders. Never measures.
-"""
+"""Starts, pauses, kills and monitors the two three-node clusters that are compared, through one interface."""
 
 import json
 import os
@@ -27,13 +24,13 @@ from node.local.certificate_authority import make_certificates
 
 NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)
-#: Both clusters give their controllers the ports that are so far above those of the brokers.
-_CONTROLLERS = 100
-#: A random one may begin with "-", which Apache Kafka's tools take for an option.
+#: The offset of the controller ports from the broker ports, in both clusters.
+_CONTROLLER_PORT_OFFSET = 100
+#: Fixed, because a random id may begin with "-", which Apache Kafka's tools parse as an option.
 _CLUSTER_ID = "Ymx1bWZlbGQtYmVuY2gtMQ"
 _START_S = 90.0
 
-#: As Kafka's own start scripts run it.
+#: The JVM options of Kafka's own start scripts.
 _JAVA = (
     "java", "-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
     "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true",
@@ -55,12 +52,12 @@ class Cluster(Protocol):
 
     @property
     def authority(self) -> Path | None:
-        """The certificate that clients trust; None for a cluster without TLS."""
+        """The CA certificate that clients trust; None for a cluster without TLS."""
         ...
 
     @property
     def formatting_s(self) -> float:
-        """How long its storage was made ready before the first node was started."""
+        """The time spent formatting storage before the first node was started."""
         ...
 
     def groups(self) -> dict[int, int]:
@@ -68,7 +65,7 @@ class Cluster(Protocol):
         ...
 
     def start_again(self, node: int) -> None:
-        """Start a node that was killed, with the data that it had."""
+        """Restart a killed node with its existing data."""
         ...
 
 
@@ -93,10 +90,9 @@ class Blumfeld:
 
 
 class Servers(ABC):
-    """Three combined nodes, each started from a server.properties with only what a cluster on one machine needs.
+    """Three combined nodes, each started from a minimal server.properties.
 
-    With `tls` every connection is encrypted: of clients, between brokers, and to controllers. Clients show no
-    certificate.
+    With `tls`, all connections are encrypted: client, inter-broker and controller. Clients need no certificate.
     """
 
     name: str
@@ -141,11 +137,11 @@ class Servers(ABC):
 
     @abstractmethod
     def _format(self) -> None:
-        """Make the storage of all nodes ready."""
+        """Format the storage of all nodes."""
 
     @abstractmethod
     def _command(self) -> tuple[str, ...]:
-        """What runs a node, when the path of its properties follows."""
+        """Return the command that runs a node, without the path of its properties file."""
 
     def _properties(self, node: int) -> Path:
         return self.folder / f"node-{node}.properties"
@@ -154,7 +150,7 @@ class Servers(ABC):
         return self.folder / f"node-{node}.pem"
 
     def _settings(self, node: int) -> Iterator[tuple[str, str]]:
-        broker, controller = f"127.0.0.1:{self._port + node - 1}", self._port + _CONTROLLERS
+        broker, controller = f"127.0.0.1:{self._port + node - 1}", self._port + _CONTROLLER_PORT_OFFSET
         protocol = "PLAINTEXT" if self.authority is None else "SSL"
         yield "process.roles", "broker,controller"
         yield "node.id", str(node)
@@ -203,14 +199,14 @@ class Kafka(Servers):
                 process.kill()
 
     def _command(self) -> tuple[str, ...]:
-        # A killed node leaves the libraries that it unpacked.
+        # A killed JVM leaves its unpacked native libraries behind, so keep them in our directory.
         return (*_JAVA, f"-Djava.io.tmpdir={self.folder}", "kafka.Kafka")
 
 
 def _free_ports() -> int:
-    """The first of a cluster's ports for brokers."""
+    """Return the first of a cluster's broker ports."""
     for first in _PORTS:
-        if not any(_is_taken(first + role + node - 1) for role in (0, _CONTROLLERS) for node in NODES):
+        if not any(_is_taken(first + role + node - 1) for role in (0, _CONTROLLER_PORT_OFFSET) for node in NODES):
             return first
     raise RuntimeError("no ports are free")
 
@@ -259,13 +255,13 @@ def servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
 
 Opener = Callable[[], AbstractContextManager[Cluster]]
 
-#: How to start each cluster, beside any others.
+#: Cluster name -> a function that starts it on free ports.
 OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(servers, Kafka, tls=False)}
 TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
 
 
 def security(cluster: Cluster) -> dict[str, str]:
-    """What librdkafka needs to connect."""
+    """Return the security config that librdkafka needs to connect."""
     return {} if cluster.authority is None else {"security.protocol": "ssl", "ssl.ca.location": str(cluster.authority)}
 
 
@@ -274,7 +270,7 @@ def pids(cluster: Cluster) -> tuple[int, ...]:
 
 
 def pause(cluster: Cluster) -> None:
-    """Take the processor from all processes of the cluster."""
+    """Suspend all processes of the cluster."""
     _signal(cluster, signal.SIGSTOP)
 
 
@@ -283,7 +279,7 @@ def resume(cluster: Cluster) -> None:
 
 
 def kill(cluster: Cluster, node: int) -> None:
-    """kill -9 of all processes of a node."""
+    """Send SIGKILL to all processes of a node."""
     os.killpg(cluster.groups()[node], signal.SIGKILL)
 
 
@@ -296,7 +292,7 @@ def _signal(cluster: Cluster, number: signal.Signals) -> None:
 
 
 def wait_in_sync(cluster: Cluster, topic: str | None = None, patience_s: float = 60.0) -> None:
-    """Return when all nodes are there and every replica, or those of `topic`, has been in sync for a while."""
+    """Wait until all nodes are up and all replicas (or those of `topic`) have stayed in sync for a while."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
     deadline = time.monotonic() + patience_s
     calm = 0
@@ -321,7 +317,7 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
 
 
 def discard(cluster: Cluster, topic: str, patience_s: float = 10.0) -> None:
-    """Drop what a deleted topic left: for a minute nodes keep its records, which would get to the disk meanwhile."""
+    """Discard a deleted topic's data. Nodes keep its files for a minute, during which they would be written to disk."""
     deadline = time.monotonic() + patience_s
     while not all(folder.name.endswith("-delete") for folder in _folders_of(cluster.folder, topic)):
         if time.monotonic() > deadline:

@@ -1,14 +1,14 @@
-"""Blumfeld beside Apache Kafka: the same clients on the same machine, in turns.
+"""Compares Blumfeld with Apache Kafka: the same clients on the same machine, one cluster at a time.
 
     make bench                                    everything, about 25 minutes
-    make bench PICK=app                           what applications do, also with TLS, about 12 minutes
-    make bench QUICK=1                            one short round of that
-    make bench PICK=app-2,latency ROUNDS=1        the workloads whose names begin so, one round of each
+    make bench PICK=app                           the application workloads, also with TLS, about 12 minutes
+    make bench QUICK=1                            one short round of those
+    make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
     make bench PAGE=1                             write the latest results into docs/performance.md and README.md
 
-Each cluster has three nodes. While one is measured the other stands still and takes no processor time. A figure is the
-median of the rounds, behind it the lowest and the highest; ratios are Blumfeld / Apache Kafka.
+Each cluster has three nodes. While one is measured, the other is suspended and uses no CPU. Each figure is the median
+of the rounds, followed by the minimum and the maximum. Ratios are Blumfeld / Apache Kafka.
 """
 
 import argparse
@@ -43,26 +43,26 @@ OURS, THEIRS = OPENERS
 FOLDER = tools.ROOT / "build" / "bench"
 RESULTS = FOLDER / "results.json"
 
-#: How long a run takes; shorter ones are for a quick look.
+#: The duration of a normal run and of a quick run.
 FULL_S, QUICK_S = 2.5, 1.5
 ROUNDS = 3
 _ORDINARY = tuple(workload.name for workload in (*ORDINARY, *WITH_TLS))
 
-#: Java compiles its code while it runs. Small requests call every function most often, and so warm it up fastest.
+#: Workloads that warm up the JIT compiler. Small requests do that fastest, because they make the most calls.
 _WARM_UPS = (
     Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")),
     Application("single requests", "", ("-callers=1", f"-seconds={2 * FULL_S}")),
     Application("batches", ""),
     Application("zstd", "", ("-codec=zstd",)),
 )
-#: A cluster is warm when compiling takes less than this share of its processor time.
+#: A cluster is warm when JIT compilation takes less than this fraction of its CPU time.
 _COMPILING_MAX = 0.1
-#: No pass of warming up begins after so many times the length of a run.
+#: The time limit for warming up, as a multiple of the run duration.
 _WARM_UP_RUNS_MAX = 72
 
 
-class Arena:
-    """The clusters that are compared, of which only one has the processor at a time."""
+class ClusterSet:
+    """The clusters being compared. Only one runs at a time; the others are suspended."""
 
     def __init__(self, openers: Mapping[str, Opener], stack: ExitStack) -> None:
         self._clusters: dict[str, Cluster] = {}
@@ -71,35 +71,35 @@ class Arena:
             began = time.monotonic()
             self._clusters[name] = stack.enter_context(opener())
             clusters.wait_in_sync(self._clusters[name])
-            say(f"{name}: three nodes are up after {time.monotonic() - began:.1f} s")
+            progress(f"{name}: three nodes are up after {time.monotonic() - began:.1f} s")
             clusters.pause(self._clusters[name])
 
-    def turn_to(self, name: str) -> Cluster:
-        """The cluster, awake and in sync, while the others stand still."""
+    def switch_to(self, name: str) -> Cluster:
+        """Suspend the other clusters, resume this one, and return it once its replicas are in sync."""
         cluster = self._clusters[name]
         if self.awake != name:
             if self.awake:
                 clusters.pause(self._clusters[self.awake])
             clusters.resume(cluster)
             self.awake = name
-            # Nodes that slept take each other for dead at first.
+            # Resumed nodes briefly consider each other dead.
             time.sleep(1)
         clusters.wait_in_sync(cluster)
         return cluster
 
     def warm_up(self, seconds: float) -> None:
-        """Let each cluster do every kind of work once, and again for as long as it compiles much."""
+        """Run every warm-up workload on each cluster, and repeat while JIT compilation still uses much CPU."""
         for name in self._clusters:
-            cluster = self.turn_to(name)
+            cluster = self.switch_to(name)
             deadline = time.monotonic() + _WARM_UP_RUNS_MAX * seconds
             compiling = 1.0
             while compiling > _COMPILING_MAX and time.monotonic() < deadline:
                 compiling = mean(workload.run(cluster, seconds)[COMPILING] for workload in _WARM_UPS)
-                say(f"{name}: warming up, compiling took {compiling:.0%} of the nodes' processor time")
+                progress(f"{name}: warming up, compiling took {compiling:.0%} of the nodes' processor time")
 
 
 class Session:
-    """One call of this program: what is measured, and what was found so far."""
+    """One invocation of this program: its options and the results so far."""
 
     def __init__(self, names: Sequence[str], rounds: int, seconds: float) -> None:
         self._names = names
@@ -118,29 +118,29 @@ class Session:
         if not workloads:
             return
         with ExitStack() as stack:
-            arena = Arena({name: openers[name] for name in self._names}, stack)
-            arena.warm_up(self._seconds)
+            cluster_set = ClusterSet({name: openers[name] for name in self._names}, stack)
+            cluster_set.warm_up(self._seconds)
             for workload in workloads:
-                self._measure(workload.name, partial(self._run, workload, arena), arena.awake)
+                self._measure(workload.name, partial(self._run, workload, cluster_set), cluster_set.awake)
 
-    def _run(self, workload: Workload, arena: Arena, name: str) -> Figures:
-        return workload.run(arena.turn_to(name), self._seconds)
+    def _run(self, workload: Workload, cluster_set: ClusterSet, name: str) -> Figures:
+        return workload.run(cluster_set.switch_to(name), self._seconds)
 
     def _measure(self, workload: str, run: Callable[[str], Figures], awake: str = "") -> None:
-        """All rounds on all clusters. A run that fails is told of, and the others go on."""
+        """Run all rounds on all clusters. A failed run is reported, and the others continue."""
         for name in turns(self._names, self._rounds, awake):
             title = f"{workload:18} {name:14}"
             try:
-                figures = least_disturbed(partial(_watched, title, partial(run, name)))
+                figures = least_disturbed(partial(_run_and_report, title, partial(run, name)))
             except Exception as error:
                 self.found.failures.append(f"{workload}, {name}: {error}")
-                say(f"{title} FAILED: {error}")
+                progress(f"{title} FAILED: {error}")
             else:
                 self.found.add(workload, name, figures)
 
 
-def _watched(title: str, run: Callable[[], Figures]) -> Figures:
-    """Run and tell of it. The figures include how much the machine's host disturbed it."""
+def _run_and_report(title: str, run: Callable[[], Figures]) -> Figures:
+    """Run a workload and print its figures, which include the CPU time stolen by the hypervisor."""
     before = usage.machine_ticks()
     figures = run()
     after = usage.machine_ticks()
@@ -148,17 +148,17 @@ def _watched(title: str, run: Callable[[], Figures]) -> Figures:
     remark = f" (disturbed: the host took {stolen:.0%} of the processor time)" if stolen > STOLEN_MAX else ""
     if figures.get(COMPILING, 0) > _COMPILING_MAX:
         remark += f" (compiling took {figures[COMPILING]:.0%} of the nodes' processor time)"
-    say(f"{title} {results.glance(figures)}{remark}")
+    progress(f"{title} {results.glance(figures)}{remark}")
     return {**figures, STOLEN: stolen}
 
 
-def say(text: str) -> None:
-    """Progress, beside the results."""
+def progress(text: str) -> None:
+    """Print a progress message."""
     print(f"{time.strftime('%H:%M:%S')}  {text}", file=sys.stderr, flush=True)
 
 
-def made(rounds: int, seconds: float) -> str:
-    """How, on what, by what and when."""
+def describe_run(rounds: int, seconds: float) -> str:
+    """Describe the run: its parameters, machine, versions and date."""
     how = f"{rounds} round{'s' * (rounds > 1)} of about {seconds:g} s"
     processor = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     cores = f"{os.cpu_count()} cores ({processor[1].strip() if processor else platform.machine()})"
@@ -170,7 +170,7 @@ def made(rounds: int, seconds: float) -> str:
 
 
 def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
-    """The options, with `picked`: the names of the workloads to run."""
+    """Parse the options. `picked` holds the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
     parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS})")
@@ -191,8 +191,8 @@ def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     return options
 
 
-def earlier() -> Results:
-    """What an earlier call saved. Ends the program when there is nothing."""
+def load_earlier() -> Results:
+    """Load the results of an earlier invocation. Exit if there are none."""
     try:
         return results.load(RESULTS)
     except (OSError, ValueError) as error:
@@ -206,10 +206,10 @@ def main() -> None:
         print("\n".join(f"{name:18} {about}" for name, about in workloads.items()))
         return
     if options.page:
-        for page in pages.update(earlier(), _ORDINARY, tools.ROOT):
+        for page in pages.update(load_earlier(), _ORDINARY, tools.ROOT):
             print(f"wrote {page}")
         return
-    before = earlier() if options.add else Results((OURS, THEIRS))
+    before = load_earlier() if options.add else Results((OURS, THEIRS))
     chosen = [name for name in OPENERS if options.only is None or name.lower().endswith(options.only)]
 
     signal.signal(signal.SIGTERM, end)
@@ -221,14 +221,14 @@ def main() -> None:
     began = time.monotonic()
     rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds or ROUNDS, FULL_S)
     session = Session(chosen, rounds, seconds)
-    session.found.made = made(rounds, seconds)
+    session.found.made = describe_run(rounds, seconds)
     session.found.about = workloads
     try:
         session.run(options.picked)
     except (RuntimeError, subprocess.SubprocessError) as error:
         session.found.failures.append(f"the clusters, both: {error}")
     finally:
-        # Also of a run that was interrupted.
+        # Report even if the run was interrupted.
         report(before.replaced_by(session.found))
         print(f"{(time.monotonic() - began) / 60:.1f} minutes")
     sys.exit(bool(session.found.failures))
@@ -241,7 +241,7 @@ def end(number: int, frame: object) -> None:
 
 
 def report(found: Results) -> None:
-    """Print what was found, and leave it in files."""
+    """Print the results and save them to files."""
     results.save(found, RESULTS)
     for name, picture in (("better", plots.better(found)), ("latencies", plots.latencies(found))):
         (FOLDER / f"{name}.svg").write_text(picture)

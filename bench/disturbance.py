@@ -1,21 +1,21 @@
-"""Runs during which a virtual machine's host gave its processors to others, and what is done about them."""
+"""Repeats benchmark runs during which the hypervisor stole too much CPU time."""
 
 from collections.abc import Callable
 from operator import itemgetter
 
 from results import Figures
 
-#: The figure that says which share of the processor time that a run wanted was taken by the host.
+#: The name of the figure for the fraction of CPU time that was stolen during a run.
 STOLEN = "stolen_share"
-#: Beyond it, requests that wait for each other become much slower.
+#: Above this fraction, requests that depend on each other become much slower.
 STOLEN_MAX = 0.05
 TRIES_MAX = 3
 
 
 def least_disturbed(run: Callable[[], Figures]) -> Figures:
-    """The first run that was not disturbed, or else the least disturbed one, with the number of `tries`.
+    """Return the first undisturbed run, or else the least disturbed one, with the number of `tries`.
 
-    What a run measured plays no part.
+    The choice does not depend on the measured results.
     """
     tries = [run()]
     while tries[-1][STOLEN] > STOLEN_MAX and len(tries) < TRIES_MAX:

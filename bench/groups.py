@@ -1,10 +1,10 @@
-"""How large groups may be: members of one group, many groups, many committed offsets, and their coordinator killed.
+"""Measures group scalability: members per group, number of groups, committed offsets, and coordinator failover.
 
     python bench/groups.py
     python bench/groups.py --members 2000 --groups 5000
 
-Starts three nodes of this checkout. Every member has a connection of its own and heartbeats like a client. After the
-kill of the group's coordinator all offsets are read back and compared: a difference is an error, all else a figure.
+Starts three nodes of this checkout. Every member has its own connection and sends heartbeats like a client. After the
+coordinator is killed, all offsets are read back, and any difference is an error.
 """
 
 import argparse
@@ -44,7 +44,7 @@ from cluster.wire.schema import Request
 PORT: Final = 21292
 GROUP: Final = "large"
 TOPIC: Final = "read"
-#: Commits and reads of offsets that are under way at a time.
+#: The number of offset commits or fetches in flight.
 PARALLEL: Final = 50
 PATIENCE_S: Final = 60.0
 _SETTINGS: Final = ConnectionSettings(
@@ -53,7 +53,7 @@ _SETTINGS: Final = ConnectionSettings(
 
 
 class Nodes:
-    """A cluster of three, and connections to it."""
+    """A three-node cluster and the connections to it."""
 
     def __init__(self, cluster: LocalCluster) -> None:
         self._folder = cluster.folder
@@ -62,7 +62,7 @@ class Nodes:
         self._connections: dict[Endpoint, Connection] = {}
 
     async def coordinator(self, group_id: str) -> tuple[int, Endpoint]:
-        """Broker id and address, once there is one."""
+        """Wait for the group's coordinator, and return its broker id and address."""
         while True:
             for port in tuple(self._ports.values()):
                 try:
@@ -76,7 +76,7 @@ class Nodes:
             await asyncio.sleep(0.02)
 
     async def shared(self, endpoint: Endpoint) -> Connection:
-        """A connection for anybody."""
+        """Return a shared connection to `endpoint`."""
         known = self._connections.get(endpoint)
         if known is None or not known.is_open:
             known = self._connections[endpoint] = await self.connect(endpoint)
@@ -86,7 +86,9 @@ class Nodes:
         return await Connection.open(endpoint, _SETTINGS, SystemClock())
 
     async def ask(self, group_id: str, request: Request[Any], retriable: Iterable[ErrorCode]) -> Any:
-        """The answer of the group's coordinator, when it has one that is final; asks again for PATIENCE_S."""
+        """Send a request to the group's coordinator and return the response. Retry retriable errors until the
+        timeout.
+        """
         codes = frozenset(retriable)
         async with asyncio.timeout(PATIENCE_S):
             while True:
@@ -114,8 +116,8 @@ class Nodes:
             connection.abort()
 
 
-#: What a coordinator answers that is not there, does not serve yet, or not any more.
-_MOVING = (
+#: Errors from a coordinator that is unavailable, still loading, or no longer responsible.
+_COORDINATOR_ERRORS = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_COORDINATOR,
@@ -134,7 +136,7 @@ def _code(answer: Any) -> ErrorCode:
 
 
 class Member:
-    """A member of GROUP, with a connection of its own."""
+    """A member of GROUP with its own connection."""
 
     def __init__(self, nodes: Nodes, number: int) -> None:
         self._nodes = nodes
@@ -168,7 +170,7 @@ class Member:
             if answer.error_code == ErrorCode.NONE:
                 self.generation = answer.generation_id
                 return answer
-            if answer.error_code not in (ErrorCode.MEMBER_ID_REQUIRED, *_MOVING):
+            if answer.error_code not in (ErrorCode.MEMBER_ID_REQUIRED, *_COORDINATOR_ERRORS):
                 raise RuntimeError(f"member {self._number} cannot join: {ErrorCode(answer.error_code).name}")
 
     async def settle(self) -> None:
@@ -200,12 +202,12 @@ class Member:
         )
         return ErrorCode(answer.error_code)
 
-    async def survive(self) -> ErrorCode:
-        """The first answer to a heartbeat from a coordinator that serves."""
+    async def heartbeat_after_failover(self) -> ErrorCode:
+        """Return the result of the first heartbeat that reaches a working coordinator."""
         async with asyncio.timeout(PATIENCE_S):
             while True:
                 try:
-                    if (code := await self.heartbeat()) not in _MOVING:
+                    if (code := await self.heartbeat()) not in _COORDINATOR_ERRORS:
                         return code
                 except ClientError:
                     pass
@@ -239,7 +241,7 @@ async def commit_all(nodes: Nodes, groups: int, partitions: int) -> None:
             ],
         )
         async with gate:
-            answer = await nodes.ask(request.group_id, request, _MOVING)
+            answer = await nodes.ask(request.group_id, request, _COORDINATOR_ERRORS)
         if (code := _code(answer)) is not ErrorCode.NONE:
             raise RuntimeError(f"a commit failed: {code.name}")
 
@@ -247,14 +249,14 @@ async def commit_all(nodes: Nodes, groups: int, partitions: int) -> None:
 
 
 async def read_all(nodes: Nodes, groups: int, partitions: int) -> None:
-    """Raises RuntimeError when an offset is not what was committed."""
+    """Read all offsets back. Raises RuntimeError if one differs from the committed value."""
     gate = asyncio.Semaphore(PARALLEL)
 
     async def read(group: int) -> None:
         group_id = f"group-{group}"
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)])
         async with gate:
-            answer = await nodes.ask(group_id, request, _MOVING)
+            answer = await nodes.ask(group_id, request, _COORDINATOR_ERRORS)
         found = {
             item.partition_index: item.committed_offset
             for topic in answer.groups[0].topics
@@ -269,7 +271,7 @@ async def read_all(nodes: Nodes, groups: int, partitions: int) -> None:
 
 @asynccontextmanager
 async def heartbeating(members: Sequence[Member]) -> AsyncIterator[None]:
-    """Every member heartbeats each three seconds, at its own time."""
+    """Send a heartbeat for every member every three seconds, staggered."""
 
     async def beat(member: Member, delay_s: float) -> None:
         await asyncio.sleep(delay_s)
@@ -302,7 +304,7 @@ async def measure(nodes: Nodes, member_count: int, groups: int, partitions: int)
     node_id, _ = await nodes.coordinator(GROUP)
     nodes.kill(node_id)
     began = time.monotonic()
-    codes = await asyncio.gather(*(member.survive() for member in members))
+    codes = await asyncio.gather(*(member.heartbeat_after_failover() for member in members))
     kept = sum(code is ErrorCode.NONE for code in codes)
     print(
         f"coordinator killed: {kept} of {member_count} members are still members, "

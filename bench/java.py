@@ -1,4 +1,4 @@
-"""Apache Kafka's own client, by the class behind kafka-producer-perf-test."""
+"""Runs Apache Kafka's Java producer through the class behind kafka-producer-perf-test."""
 
 import re
 import subprocess
@@ -14,7 +14,7 @@ _BATCHED = ("acks=all", "linger.ms=5", "batch.size=1000000", "buffer.memory=1000
 
 
 def produce(bootstrap: str, topic: str, records: Records) -> float:
-    """Seconds until the last of `records` is acknowledged by all."""
+    """Return the seconds until all `records` are acknowledged with acks=all."""
     text = _run(
         "ProducerPerformance", "--bootstrap-server", bootstrap, "--topic", topic, "--num-records", str(records.count),
         "--record-size", str(records.size), "--throughput", "-1", "--command-property", *_BATCHED,

@@ -1,8 +1,8 @@
-"""Load on a cluster: records produced and read as fast as one client can, timed.
+"""Produces and consumes records as fast as one librdkafka client can, and measures the time.
 
-Two drivers of librdkafka: its own `rdkafka_performance`, a C program that leaves most of the machine to the cluster,
-where the environment variable RDKAFKA_PERFORMANCE names one; else confluent-kafka, whose Python costs more than many a
-broker. Never judges: a record that fails is an error.
+If the environment variable RDKAFKA_PERFORMANCE is set, it names librdkafka's `rdkafka_performance`, a C program that
+leaves most of the CPU to the cluster. Otherwise confluent-kafka is used, whose Python overhead can exceed the broker's
+CPU use. A failed record is an error.
 """
 
 import os
@@ -21,23 +21,23 @@ from confluent_kafka.cimpl import NewTopic
 _TIMEOUT_S = 120
 _PRODUCED = re.compile(r"(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms")
 _CONSUMED = re.compile(r"(\d+) messages \(\d+ bytes\) consumed in (\d+)ms")
-#: A reader takes what it is given as fast as it can be sent.
+#: Large fetches and queues, so that the consumer is not the bottleneck.
 READER = {"fetch.message.max.bytes": "10000000", "queued.max.messages.kbytes": "200000", "check.crcs": "false"}
 
-#: Room for what is produced faster than it is sent. `rdkafka_performance` gives up after three tries; clients do not.
-_PATIENT = {
+#: A large send queue and more retries: `rdkafka_performance` gives up after three tries, unlike real clients.
+_QUEUE_AND_RETRIES = {
     "queue.buffering.max.messages": 1_000_000,
     "queue.buffering.max.kbytes": 1_000_000,
     "message.send.max.retries": 2_147_483_647,
 }
 
-#: Names as librdkafka has them; `acks` is `all` unless it says otherwise.
+#: librdkafka config. `acks` defaults to `all`.
 Settings = Mapping[str, object]
 
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """How many, and how large each is in bytes."""
+    """A number of records and the size of each in bytes."""
 
     count: int
     size: int
@@ -48,13 +48,13 @@ class Records:
 
 
 def program() -> str | None:
-    """The `rdkafka_performance` to use; None is for confluent-kafka."""
+    """Return the path of `rdkafka_performance`, or None to use confluent-kafka."""
     return os.environ.get("RDKAFKA_PERFORMANCE")
 
 
 @contextmanager
 def topic(bootstrap: str, partitions: int, security: Settings | None = None) -> Iterator[str]:
-    """A new topic with three replicas, two of which must have a record before it is acknowledged."""
+    """Create a topic with three replicas and min.insync.replicas=2."""
     name = f"bench-{uuid.uuid4().hex[:8]}"
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **(security or {})})
     new = NewTopic(name, num_partitions=partitions, replication_factor=3, config={"min.insync.replicas": "2"})
@@ -68,14 +68,14 @@ def topic(bootstrap: str, partitions: int, security: Settings | None = None) -> 
 def produce(
     bootstrap: str, name: str, partitions: int, records: Records, settings: Settings, partition: int | None = None
 ) -> float:
-    """Seconds until the last of `records` is acknowledged. Raises RuntimeError when one fails.
+    """Return the seconds until all `records` are acknowledged. Raises RuntimeError if one fails.
 
-    They go to all partitions, or to `partition` alone, which takes `rdkafka_performance`.
+    Records go to all partitions, or only to `partition`, which requires `rdkafka_performance`.
     """
-    settings = {**_PATIENT, **settings}
+    settings = {**_QUEUE_AND_RETRIES, **settings}
     if program() is None:
         return _produce(bootstrap, name, partitions, records, settings)
-    # The program has a way of its own to be told of this one.
+    # `rdkafka_performance` takes acks as a separate option.
     acks = str(settings.pop("acks", "all")).replace("all", "-1")
     where = [] if partition is None else ["-p", str(partition)]
     what = ("-a", acks, "-s", str(records.size), "-c", str(records.count))
@@ -87,25 +87,27 @@ def produce(
 
 
 def acknowledge_one(bootstrap: str) -> None:
-    """Return when one record of a new topic is acknowledged by all."""
+    """Create a topic and wait until one record is acknowledged with acks=all."""
     with topic(bootstrap, 1) as name:
         _produce(bootstrap, name, 1, Records(1, 100), {})
 
 
 def read(bootstrap: str, name: str, records: Records) -> float:
-    """Seconds to read the first `records` of partition 0."""
+    """Return the seconds needed to read the first `records` of partition 0."""
     if program() is None:
         return _read(bootstrap, name, records)
     return read_s(_run(bootstrap, READER, *reading(name, records)), records)
 
 
 def reading(name: str, records: Records) -> tuple[str, ...]:
-    """What the program is told to read the first `records` of partition 0."""
+    """Return the `rdkafka_performance` arguments for reading the first `records` of partition 0."""
     return ("-C", "-t", name, "-p", "0", "-o", "beginning", "-c", str(records.count))
 
 
 def read_s(text: str, records: Records) -> float:
-    """Seconds from the first to the last record, as the program says. Raises RuntimeError when some are missing."""
+    """Parse the seconds from the first to the last record from the output. Raises RuntimeError if records are
+    missing.
+    """
     count, milliseconds = _last(_CONSUMED, text)
     if count < records.count:
         raise RuntimeError(f"{count} records of {records.count} were read: {text[-1000:]}")
@@ -113,7 +115,7 @@ def read_s(text: str, records: Records) -> float:
 
 
 def command(bootstrap: str, settings: Settings, *arguments: str) -> list[str]:
-    """A call of `program`, which must be there."""
+    """Return a command line for `rdkafka_performance`, which must be available."""
     path = program()
     assert path is not None
     options = [word for key, value in settings.items() for word in ("-X", f"{key}={value}")]
@@ -121,14 +123,14 @@ def command(bootstrap: str, settings: Settings, *arguments: str) -> list[str]:
 
 
 def _run(bootstrap: str, settings: Settings, *arguments: str) -> str:
-    """What the program prints. It is killed when it takes too long."""
+    """Run `rdkafka_performance` with a timeout and return its output."""
     words = command(bootstrap, settings, *arguments)
     finished = subprocess.run(words, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False)
     return finished.stdout + finished.stderr
 
 
 def _last(pattern: re.Pattern[str], text: str) -> tuple[int, ...]:
-    """The numbers of the last line that fits: earlier ones tell of progress."""
+    """Return the numbers in the last matching line. Earlier lines only report progress."""
     lines = pattern.findall(text)
     if not lines:
         raise RuntimeError(f"{program()} says: {text[-1000:]}")

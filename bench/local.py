@@ -1,6 +1,6 @@
-"""Nodes on this machine, for as long as a benchmark needs them.
+"""Runs local clusters for benchmarks.
 
-They are those of this checkout, or of the `blumfeld` command that the environment variable BENCH_COMMAND names.
+The nodes come from this checkout, or from the `blumfeld` command in the environment variable BENCH_COMMAND.
 """
 
 import json
@@ -15,14 +15,14 @@ from pathlib import Path
 
 _COMMAND = os.environ.get("BENCH_COMMAND")
 BLUMFELD = (_COMMAND,) if _COMMAND else (sys.executable, "-P", "-m", "node.main")
-#: A cluster gives up starting long before.
+#: Much longer than a cluster's own startup timeout.
 _TIMEOUT_S = 120
 
 
 @dataclass(frozen=True, slots=True)
 class LocalNode:
     node_id: int
-    #: Also its process group.
+    #: Also the id of the node's process group.
     pid: int
     port: int
 
@@ -36,10 +36,12 @@ class LocalCluster:
 
 @contextmanager
 def local_cluster(port: int, *options: str) -> Iterator[LocalCluster]:
-    """A cluster whose first node listens on `port`; `options` are of `blumfeld up`. Tells of errors that nodes had."""
+    """Run `blumfeld up` with `options` and the first node on `port`. On exit, print any errors that the nodes
+    logged.
+    """
     with tempfile.TemporaryDirectory() as folder:
         up = [*BLUMFELD, "up", "--dir", folder, "--port", str(port), "--detach", *options]
-        # The end of the output tells at once that it is done. Without any, Python would look only every 50 ms.
+        # With a pipe, EOF signals the exit at once. Without one, Python polls only every 50 ms.
         subprocess.run(up, check=True, stdout=subprocess.PIPE, timeout=_TIMEOUT_S)
         try:
             content = json.loads((Path(folder) / "cluster.json").read_text())

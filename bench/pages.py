@@ -1,4 +1,4 @@
-"""Results as Markdown, and their places in docs/performance.md and README.md."""
+"""Renders the results as Markdown into docs/performance.md and README.md."""
 
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
@@ -11,7 +11,7 @@ END = "<!-- to here -->"
 
 
 def update(results: Results, ordinary: Collection[str], root: Path) -> list[Path]:
-    """Replace what stands between the marks of both pages; returns them. The workloads of `ordinary` come first."""
+    """Replace the text between the markers in both pages and return their paths. `ordinary` workloads come first."""
     contents = {root / "docs" / "performance.md": full(results, ordinary), root / "README.md": short(results, ordinary)}
     for page, content in contents.items():
         before, _, rest = page.read_text().partition(BEGIN)
@@ -23,7 +23,7 @@ def update(results: Results, ordinary: Collection[str], root: Path) -> list[Path
 
 
 def full(results: Results, ordinary: Collection[str]) -> str:
-    """Where it was measured, a table of the ordinary workloads, and one for each section of the others."""
+    """Return the setup, a table of the ordinary workloads, and one table for each section of the others."""
     tables = {"What applications do": _ordinary_rows(results, ordinary)}
     for section in SECTIONS:
         tables[section] = [row for row in rows(results, section) if row.workload not in ordinary]
@@ -32,7 +32,7 @@ def full(results: Results, ordinary: Collection[str]) -> str:
 
 
 def short(results: Results, ordinary: Collection[str]) -> str:
-    """The ordinary workloads that both clusters ran, without spreads."""
+    """Return a table of the ordinary workloads that both clusters ran, without ranges."""
     lines = [
         (results.about[row.workload], number(median(row.ours)), f"{row.ratio:.1f} x", f"{row.cost_ratio:.2f} x")
         for row in _ordinary_rows(results, ordinary)
@@ -47,7 +47,7 @@ def _ordinary_rows(results: Results, ordinary: Collection[str]) -> list[Row]:
 
 def _details(results: Results, found: Sequence[Row]) -> str:
     units = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
-    # What no row has needs no column.
+    # Omit empty columns.
     used = [place for place in range(len(heads(results))) if any(row.cells()[place] for row in found)]
     lines = []
     before = ""

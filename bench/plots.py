@@ -1,7 +1,4 @@
-"""Pictures of the results, written as SVG by hand: how many times better each figure is, and how latencies spread.
-
-Pure: results in, text out.
-"""
+"""Renders the results as SVG charts: the ratio of each figure, and the latency distributions. No I/O."""
 
 import math
 import re
@@ -14,12 +11,12 @@ from results import SECTIONS, Results, Row, rows
 
 _COLOURS = ("#1f6feb", "#d1742f")
 _GREY = "#8b949e"
-#: Where a latency's name begins, and its quantile in percent.
+#: Matches the name of a latency figure and captures its percentile.
 _QUANTILE = re.compile(r"acknowledged_p([\d.]+)_ms")
 
 
 def better(results: Results) -> str:
-    """A bar for each figure: to the right as many times as Blumfeld is better."""
+    """Draw one bar per figure. A bar to the right shows by what factor Blumfeld is better."""
     found = [(section, row) for section in SECTIONS for row in rows(results, section) if row.ratio]
     left, width, line = 430, 420, 20
     times = [_times(section, row.ratio) for section, row in found if row.ratio]
@@ -45,7 +42,7 @@ def better(results: Results) -> str:
 
 
 def latencies(results: Results) -> str:
-    """For each rate the time until records were acknowledged, from the median to the slowest of 10,000."""
+    """Draw the acknowledgement latency at each rate, from the median to p99.99."""
     panels = [(workload, _curves(results, workload)) for workload in results.rounds]
     panels = [(workload, curves) for workload, curves in panels if any(curves.values())]
     values = [value for _, curves in panels for curve in curves.values() for _, value in curve]
@@ -62,7 +59,7 @@ def latencies(results: Results) -> str:
         left = gap + place * (side + gap)
 
         def x(percent: float, left: int = left) -> float:
-            """Each further nine takes as much room as the one before."""
+            """Use a logarithmic axis on which p90, p99 and p99.9 are equally far apart."""
             return left + side * (-math.log10(1 - percent / 100) - 0.3) / 3.7
 
         parts.append(_text(left, 18, f"{workload}: ms until acknowledged"))
@@ -80,7 +77,7 @@ def latencies(results: Results) -> str:
 
 
 def _times(section: str, ratio: float) -> float:
-    """How many times better a ratio is: only of throughput more is better."""
+    """Convert a ratio to an improvement factor. Higher is better only for throughput."""
     return ratio if section == "Throughput" else 1 / ratio
 
 
@@ -89,7 +86,7 @@ def _name(results: Results, section: str, row: Row) -> str:
 
 
 def _curves(results: Results, workload: str) -> Mapping[str, Sequence[tuple[float, float]]]:
-    """Cluster -> (percent, median of the rounds in ms), from the 50th on."""
+    """Return cluster -> [(percentile, median of the rounds in ms)], from p50 upwards."""
     return {cluster: sorted(_points(results, workload, cluster)) for cluster in results.clusters}
 
 

@@ -1,7 +1,7 @@
-"""Where the processor's time goes in the ordinary workloads; see bench/README.md.
+"""CPU profiles of the ordinary workloads; see bench/README.md.
 
 make profile                  all of them, about three minutes
-make profile PICK=app-50      those whose names begin like this
+make profile PICK=app-50      those with this name prefix
 """
 
 import argparse
@@ -25,12 +25,12 @@ _TIMEOUT_S = 120
 #: Profile the whole machine, on the clock of `time.monotonic`. Python has no frame pointers, so stacks are copied.
 _RECORD = ("perf", "record", "-qa", "-e", "cpu-clock", "-F", "999", "-k", "monotonic", "--call-graph", "dwarf,12000")
 _PRINT = ("perf", "script", "--no-inline", "-F", "comm,ip,sym")
-#: Until perf takes samples.
+#: The time that perf needs before it takes samples.
 _PERF_START_S = 1.0
 
 
 def profile(workload: Application, cluster: Cluster) -> list[samples.Sample]:
-    """One run, on a topic of its own."""
+    """Profile one run on a new topic."""
     with workload.prepared(cluster, _RUN_S) as work:
         return _sample(work)
 

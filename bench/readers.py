@@ -1,6 +1,6 @@
-"""Several readers at a time, each an `rdkafka_performance` of its own.
+"""Runs several consumers concurrently, each in its own `rdkafka_performance` process.
 
-Every reader has a time limit, and none outlives its caller.
+Every consumer has a time limit, and none outlives the caller.
 """
 
 import os
@@ -20,15 +20,15 @@ _REBALANCED = re.compile(r"Group rebalanced .*: (\d+) (?:new )?partition\(s\) (a
 
 
 class Readers:
-    """Running readers. What they say goes to files, which never fill up."""
+    """Running consumers. Their output goes to files, because a full pipe would block them."""
 
     def __init__(self, processes: Sequence[subprocess.Popen[bytes]], outputs: Sequence[IO[bytes]]) -> None:
         self._processes = processes
         self._outputs = outputs
         self._deadline = time.monotonic() + _TIMEOUT_S
 
-    def wait_for_shares(self, partitions: int) -> None:
-        """Return when each member of the group has as many of the partitions as the others."""
+    def wait_for_assignment(self, partitions: int) -> None:
+        """Wait until the partitions are assigned evenly to the members of the group."""
         share = (str(partitions // len(self._processes)), "assigned")
         while not all(_REBALANCED.findall(text)[-1:] == [share] for text in self._texts()):
             if time.monotonic() > self._deadline:
@@ -36,24 +36,24 @@ class Readers:
             time.sleep(0.05)
 
     def finish(self, records: Records) -> float:
-        """Seconds that the slowest one took for `records`, from its first to its last."""
+        """Return the seconds that the slowest consumer took from its first to its last record."""
         for process in self._processes:
             process.wait(max(0.1, self._deadline - time.monotonic()))
         return max(load.read_s(text, records) for text in self._texts())
 
     def _texts(self) -> Iterator[str]:
         for output in self._outputs:
-            # The readers share its position, which must stay where it is.
+            # Use pread, because the consumer shares this file's position.
             yield os.pread(output.fileno(), 1 << 20, 0).decode(errors="replace")
 
 
 @contextmanager
 def readers(bootstrap: str, count: int, *arguments: str, settings: Settings = load.READER) -> Iterator[Readers]:
-    """`count` readers that are told the same."""
+    """Start `count` consumers with the same arguments."""
     with ExitStack() as stack:
         processes, outputs = [], []
         for _ in range(count):
-            # Each end of the pipe would have to be emptied; a file takes everything, and may be read meanwhile.
+            # A pipe would have to be drained. A file never blocks, and can be read while it is written.
             output = stack.enter_context(tempfile.TemporaryFile())
             words = load.command(bootstrap, settings, *arguments)
             process = subprocess.Popen(words, stdout=output, stderr=output)

@@ -1,4 +1,4 @@
-"""What was measured: medians, spreads and ratios, as a table for a terminal, and as JSON for programs."""
+"""Benchmark results: medians, ranges and ratios, as a terminal table and as JSON."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
-#: Figure -> what it counts, as tables have it, by their headings. JSON has all figures.
+#: Table heading -> figure name -> label. The JSON output also has the figures that are not listed here.
 SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Throughput": {"records_s": "records/s", "mb_s": "MB/s", "transactions_s": "transactions/s"},
     "Latency": {
@@ -40,21 +40,21 @@ class Results:
     clusters: tuple[str, str]
     #: workload -> cluster -> the figures of each round.
     rounds: dict[str, dict[str, list[Figures]]] = field(default_factory=dict)
-    #: workload -> what it does, in words; in the order of the tables.
+    #: workload -> its description, in table order.
     about: dict[str, str] = field(default_factory=dict)
     failures: list[str] = field(default_factory=list)
-    #: On what it was measured, and when.
+    #: The machine and date of the measurement.
     made: str = ""
 
     def add(self, workload: str, cluster: str, figures: Figures) -> None:
         self.rounds.setdefault(workload, {}).setdefault(cluster, []).append(dict(figures))
 
     def values(self, workload: str, cluster: str, figure: str) -> list[float]:
-        """One of each round that has it."""
+        """Return the figure's value from each round that has it."""
         return [each[figure] for each in self.rounds[workload].get(cluster, []) if figure in each]
 
     def replaced_by(self, newer: "Results") -> "Results":
-        """These, and of each workload that `newer` has only its figures."""
+        """Return these results, with the workloads in `newer` replacing the old ones."""
         rounds, about = {**self.rounds, **newer.rounds}, {**self.about, **newer.about}
         failures = [each for each in self.failures if each.partition(",")[0] not in newer.rounds]
         return Results(self.clusters, rounds, about, failures + newer.failures, newer.made)
@@ -62,18 +62,18 @@ class Results:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A figure of both clusters; values are those of the rounds, and may be none."""
+    """One figure for both clusters, with one value per round. A cluster may have no values."""
 
     workload: str
     figure: str
     ours: Sequence[float]
     theirs: Sequence[float]
-    #: Microseconds of processor time that the nodes take for a record, beside a rate.
+    #: For throughput figures, the nodes' CPU time per record in microseconds.
     costs: tuple[Sequence[float], Sequence[float]]
 
     @property
     def ratio(self) -> float | None:
-        """Ours by theirs."""
+        """Return our median divided by theirs."""
         return _ratio(self.ours, self.theirs)
 
     @property
@@ -81,7 +81,7 @@ class Row:
         return _ratio(*self.costs)
 
     def cells(self) -> tuple[str, ...]:
-        """One for each of `heads`."""
+        """Return one cell for each column in `heads`."""
         ratio, cost_ratio = ("" if each is None else number(each) for each in (self.ratio, self.cost_ratio))
         costs = " / ".join(number(median(each)) if each else "-" for each in self.costs) if any(self.costs) else ""
         return spread(self.ours), spread(self.theirs), ratio, costs, cost_ratio
@@ -106,7 +106,7 @@ def heads(results: Results) -> tuple[str, ...]:
 
 
 def table(results: Results) -> str:
-    """For a terminal."""
+    """Format the results for a terminal."""
     lines: list[tuple[str, ...]] = [("", "", *heads(results))]
     before = ""
     for section, units in SECTIONS.items():
@@ -124,7 +124,7 @@ def table(results: Results) -> str:
 
 
 def spread(values: Sequence[float]) -> str:
-    """The median, and behind it the lowest and the highest if there are several."""
+    """Format the median, followed by the minimum and maximum if there are several values."""
     if not values:
         return "-"
     middle = number(median(values))
@@ -132,7 +132,7 @@ def spread(values: Sequence[float]) -> str:
 
 
 def number(value: float) -> str:
-    """Three digits that count; more only before the point."""
+    """Format with three significant digits, but keep all digits before the decimal point."""
     if value >= 100:
         return f"{value:,.0f}"
     return f"{value:.1f}" if value >= 10 else f"{value:.2f}" if value >= 0.1 else f"{value:.3f}"
@@ -145,7 +145,7 @@ def save(results: Results, path: Path) -> None:
 
 
 def load(path: Path) -> Results:
-    """What `save` wrote. Raises ValueError when it is something else."""
+    """Load a file written by `save`. Raises ValueError for any other content."""
     try:
         content = json.loads(path.read_text())
         return Results(**{**content, "clusters": tuple(content["clusters"])})
@@ -154,6 +154,6 @@ def load(path: Path) -> Results:
 
 
 def glance(figures: Figures) -> str:
-    """One run in a line."""
+    """Summarize one run in one line."""
     units = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
     return ", ".join(f"{number(figures[figure])} {unit}" for figure, unit in units.items() if figure in figures)

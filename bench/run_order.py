@@ -1,10 +1,10 @@
-"""In which order clusters are measured."""
+"""The order in which clusters are measured."""
 
 from collections.abc import Iterator, Sequence
 
 
 def turns(names: Sequence[str], rounds: int, awake: str = "") -> Iterator[str]:
-    """Each cluster once a round, and as seldom as possible another one than before; `awake` begins."""
+    """Yield each cluster once per round, starting with `awake` and switching clusters as rarely as possible."""
     order = sorted(names, key=lambda name: name != awake)
     for _ in range(rounds):
         yield from order

@@ -1,4 +1,4 @@
-"""What `perf script` prints, summed up: who had the processor, and what the brokers did with it."""
+"""Summarizes the output of `perf script`: CPU time by process, and by function within the brokers."""
 
 import re
 from collections import Counter
@@ -11,7 +11,7 @@ _PARTS_SHOWN = 6
 _SYSTEM_CALL = re.compile(r"(?:__x64_sys|__arm64_sys|ksys)_(\w+?)(?:64)?")
 #: mypyc joins the names of module, class and function with three underscores.
 _COMPILED = re.compile(r"CPyDef_(\w+)")
-#: The kernel's function that hands out memory, and clears it.
+#: The kernel function that allocates and zeroes pages.
 _NEW_PAGES = "get_page_from_freelist"
 
 
@@ -22,14 +22,16 @@ class Sample(NamedTuple):
 
 
 def parse(text: str) -> list[Sample]:
-    """From the fields comm, ip and sym. Samples of an idle processor are left out."""
+    """Parse output with the fields comm, ip and sym. Idle samples are dropped."""
     blocks = [block.strip().splitlines() for block in text.split("\n\n") if block.strip()]
     found = [Sample(thread.strip(), tuple(frame.split()[1] for frame in frames)) for thread, *frames in blocks]
     return [sample for sample in found if sample.thread != "swapper"]
 
 
 def part_of(stack: Sequence[str]) -> str:
-    """The innermost system call or compiled function. It is charged with the libraries and plain Python below it."""
+    """Return the innermost system call or compiled function. Libraries and interpreted code that it calls count towards
+    it.
+    """
     for name in stack:
         if call := _SYSTEM_CALL.fullmatch(name):
             return f"new pages for `{call[1]}`" if _NEW_PAGES in stack else f"`{call[1]}`"
@@ -39,7 +41,9 @@ def part_of(stack: Sequence[str]) -> str:
 
 
 def table_row(about: str, samples: Sequence[Sample]) -> str:
-    """Client and brokers in percent of all samples, parts in percent of the brokers'."""
+    """Format the client and brokers as percentages of all samples, and functions as percentages of the brokers'
+    samples.
+    """
     client = sum(sample.thread == "application" for sample in samples)
     parts = Counter(part_of(sample.stack) for sample in samples if sample.thread.startswith("broker-"))
     largest = ", ".join(f"{part} {_percent(count, parts.total())}" for part, count in parts.most_common(_PARTS_SHOWN))

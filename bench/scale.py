@@ -1,10 +1,10 @@
-"""How much a cluster, a node and a controller carry. What the figures mean is in docs/limits.md.
+"""Measures the limits of a cluster, a node and a controller. docs/limits.md explains the figures.
 
     python bench/scale.py                         everything, in half an hour
-    python bench/scale.py partitions segments     some of it; --help names the parts
+    python bench/scale.py partitions segments     selected parts; --help lists them
 
-Each part starts what it needs on this machine, prints a line for each figure, ends in time (`--limit`), and leaves
-nothing behind. Linux: memory and files are read from /proc.
+Each part starts the processes it needs, prints one line per figure, stops within `--limit`, and cleans up. Linux only:
+memory and open files are read from /proc.
 """
 
 import argparse
@@ -74,8 +74,8 @@ from node.runtime.roles import GC_THRESHOLDS
 T = TypeVar("T")
 
 PORT = 27092
-#: Partitions that one request creates.
-AT_ONCE = 2000
+#: The number of partitions created per request.
+PARTITIONS_PER_REQUEST = 2000
 
 
 def tell(what: str, figure: str) -> None:
@@ -116,13 +116,13 @@ def is_in_sync(topic: TopicMetadata) -> bool:
     return all(len(partition.isr) == 3 for partition in topic.partitions.values())
 
 
-async def until(admin: Admin, is_so: Callable[[TopicMetadata], bool], timeout_s: float = 300) -> None:
-    """Return when `is_so` says so of every topic. One is asked about until it is so: to list them all takes long."""
+async def until(admin: Admin, predicate: Callable[[TopicMetadata], bool], timeout_s: float = 300) -> None:
+    """Wait until `predicate` holds for every topic. Poll one topic at a time, because listing all of them is slow."""
     deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline:
         try:
             one = (await admin.describe_topics(["t00000"]))["t00000"]
-            if isinstance(one, TopicMetadata) and is_so(one) and all(map(is_so, await admin.list_topics())):
+            if isinstance(one, TopicMetadata) and predicate(one) and all(map(predicate, await admin.list_topics())):
                 return
         except KafkaError:
             continue
@@ -131,7 +131,7 @@ async def until(admin: Admin, is_so: Callable[[TopicMetadata], bool], timeout_s:
 
 
 async def until_serving(port: int) -> None:
-    """Return when a broker answers on this port, which it does as soon as it belongs to the cluster."""
+    """Wait until a broker responds on this port, which it does once it has joined the cluster."""
     while True:
         try:
             async with Admin({"bootstrap.servers": f"127.0.0.1:{port}"}) as admin:
@@ -142,7 +142,7 @@ async def until_serving(port: int) -> None:
 
 
 async def create(admin: Admin, names: list[str], partitions: int) -> None:
-    in_one = max(1, AT_ONCE // partitions)
+    in_one = max(1, PARTITIONS_PER_REQUEST // partitions)
     for start in range(0, len(names), in_one):
         topics = [NewTopic(name=name, partitions=partitions) for name in names[start : start + in_one]]
         for result in (await admin.create_topics(topics, timeout_ms=120_000)).values():
@@ -151,7 +151,7 @@ async def create(admin: Admin, names: list[str], partitions: int) -> None:
 
 
 def request_to_write(topic: str, partitions: Iterable[int]) -> bytes:
-    """A produce request with one record for each of `partitions`, to be acknowledged by all."""
+    """Build an acks=all produce request with one record for each of `partitions`."""
     record = bytes(build_batch([NewRecord(None, b"x" * 100, int(time.time() * 1000))]))
     data = [PartitionProduceData(index=number, records=record) for number in partitions]
     request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[TopicProduceData(name=topic, partition_data=data)])
@@ -159,7 +159,7 @@ def request_to_write(topic: str, partitions: Iterable[int]) -> bytes:
 
 
 async def write_one_to_each(port: int, names: list[str], partitions: int) -> None:
-    """A record to each partition that the broker at `port` leads."""
+    """Write one record to each partition that the broker at `port` leads."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     for name in names:
         writer.write(request_to_write(name, range(partitions)))
@@ -220,7 +220,7 @@ async def measure_partitions(cluster: nodes.LocalCluster, topics: int, partition
 
 
 class Client(asyncio.Protocol):
-    """One connection that sends the same request again as soon as the last one is answered, once it is told to."""
+    """A connection that, once started, resends the same request as soon as the response arrives."""
 
     def __init__(self, request: bytes) -> None:
         self._request = request
@@ -298,7 +298,7 @@ async def measure_connections(cluster: nodes.LocalCluster, count: int, busy: int
     tell_usage(cluster, "without them")
 
 
-# Topics that come and go.
+# Topic creation and deletion.
 
 
 async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: int) -> None:
@@ -341,7 +341,9 @@ async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: in
 
 
 def measure_segments(folder: str, count: int, segment_mb: int) -> None:
-    """Batches are mostly a hole in a sparse file, and the same but for their offsets: the checksum leaves those out."""
+    """Measure a huge log in sparse files. The batches differ only in their offsets, which the checksum does not
+    cover.
+    """
     batch_size = 16 * 2**20
     template = build_batch([NewRecord(None, bytes(batch_size), int(time.time() * 1000))])
     header = parse_header(template)
@@ -376,7 +378,7 @@ def _open(root: str) -> LogDir:
 
 
 def _fill_sparsely(log: PartitionLog, template: bytearray, batches: int) -> None:
-    """What appending `template` again and again would do, without the zeros in it."""
+    """Write the equivalent of appending `template` repeatedly, with holes in place of its zeros."""
     segment = log._segments.active
     file = segment.hold()
     for _ in range(batches):
@@ -387,7 +389,7 @@ def _fill_sparsely(log: PartitionLog, template: bytearray, batches: int) -> None
         log._track_batch(template, 0, header, log.log_end_offset, 0)
 
 
-# A large cluster, as its controller and its brokers see it.
+# The metadata of a large cluster, in the controller and in the brokers.
 
 
 class Controller:
@@ -439,7 +441,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
         epochs[broker_id] = controller.register(broker_id)
         controller.run(UnfenceBroker(broker_id=broker_id, broker_epoch=epochs[broker_id]))
     names = [f"t{number:06}" for number in range(topics)]
-    in_one = max(1, AT_ONCE // partitions)
+    in_one = max(1, PARTITIONS_PER_REQUEST // partitions)
     with timed(f"create {topics} topics of {partitions} partitions on {brokers} brokers"):
         for start in range(0, topics, in_one):
             some = names[start : start + in_one]
@@ -531,7 +533,7 @@ async def measure_cluster(part: str, cluster: nodes.LocalCluster, options: argpa
 
 def main() -> None:
     options = options_from_arguments()
-    # So that whoever ends this early ends its nodes, too.
+    # Exit cleanly on SIGTERM, so that the nodes are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended early"))
     gc.set_threshold(*GC_THRESHOLDS)  # as in a node
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)

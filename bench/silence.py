@@ -1,4 +1,4 @@
-"""How long writers wait after a leader was killed: a trickle of records, and the longest time without an answer."""
+"""Measures the write outage after a leader is killed, as the longest gap between acknowledgements."""
 
 import threading
 import time
@@ -9,13 +9,13 @@ from types import TracebackType
 from confluent_kafka import KafkaError, Message, Producer
 
 _PAUSE_S = 0.002
-#: The writer is served again when what it sends is acknowledged within this time, for as long as _CALM_S.
+#: The outage is over when records have been acknowledged within this time for a period of _STABLE_S.
 _PROMPT_S = 0.5
-_CALM_S = 1.5
+_STABLE_S = 1.5
 
 
 class Trickle:
-    """Writes one small record every other millisecond with acks=all, in a thread, until it is left."""
+    """A context manager whose thread writes one small record every 2 ms with acks=all."""
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self._topic = topic
@@ -34,12 +34,12 @@ class Trickle:
         self._ended.set()
         self._thread.join()
 
-    def silence_after(self, strike: Callable[[], None], patience_s: float) -> float:
-        """Seconds of the longest time without an acknowledgement since `strike` was called."""
+    def silence_after(self, fault: Callable[[], None], patience_s: float) -> float:
+        """Call `fault`, and return the longest time in seconds without an acknowledgement after it."""
         struck = time.monotonic()
-        strike()
+        fault()
         self._late_at = time.monotonic()
-        while time.monotonic() < self._late_at + _CALM_S:
+        while time.monotonic() < self._late_at + _STABLE_S:
             if time.monotonic() > struck + patience_s:
                 raise RuntimeError(f"writes did not go on within {patience_s:.0f} s")
             time.sleep(0.05)

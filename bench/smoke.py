@@ -1,11 +1,11 @@
-"""Speed at a glance: what one librdkafka client gets through a cluster of three nodes, and what that costs them.
+"""A quick benchmark: the throughput of one librdkafka client on a three-node cluster, and the nodes' resource use.
 
-    python bench/smoke.py                                   starts a cluster of three nodes, measures, stops it
-    python bench/smoke.py --bootstrap 127.0.0.1:9092,...    measures a cluster that runs already, such as Apache Kafka
-        --pids 101,102,103                                  its processes (or their groups), to see what they use
+    python bench/smoke.py                                   start three nodes, measure, stop them
+    python bench/smoke.py --bootstrap 127.0.0.1:9092,...    measure a running cluster, such as Apache Kafka
+        --pids 101,102,103                                  its processes or process groups, for resource use
 
-Every topic has three replicas and min.insync.replicas=2; every record is sent with acks=all. The client shares the
-machine with the cluster. Each figure is the median of the runs, behind one that only warms up. README.md says more.
+Every topic has three replicas and min.insync.replicas=2, and every record is sent with acks=all. The client shares the
+machine with the cluster. Each figure is the median of the runs after one warm-up run. See README.md.
 """
 
 import argparse
@@ -27,7 +27,7 @@ ONE_BY_ONE: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight"
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """Records for a new topic; `reads` times reading them instead of writing them."""
+    """Records to write to a new topic. With `reads`, reading them is timed instead of writing."""
 
     name: str
     records: Records
@@ -46,7 +46,7 @@ WORKLOADS = (
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """Where it listens, and the process groups of its nodes as far as they are known."""
+    """A cluster's bootstrap servers and, if known, the process groups of its nodes."""
 
     bootstrap: str
     groups: tuple[int, ...]
@@ -63,7 +63,7 @@ class Figures:
 
 @contextmanager
 def own_cluster() -> Iterator[Cluster]:
-    """Three nodes of this checkout, for as long as they are needed."""
+    """Run three nodes of this checkout."""
     began = time.monotonic()
     with local_cluster(PORT) as local:
         load.acknowledge_one(local.bootstrap)

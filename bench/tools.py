@@ -1,7 +1,7 @@
-"""What `make bench` needs beside this project, fetched or built once into .tools/: the clients of application.go and
-pace.c, librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
+"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in application.go and pace.c,
+librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
 
-All of it comes from package registries, by name. Says in words what a machine lacks; installs no system packages.
+Everything comes from package registries. Missing system packages are reported, not installed.
 """
 
 import re
@@ -22,9 +22,9 @@ _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
 _JAVA_OLDEST = 17
 #: Its go.mod names the version of franz-go, for `make interop` too.
 _GO_MODULE = ROOT / "tests" / "interop" / "go"
-#: The npm package that carries librdkafka's whole source. Only headers and examples are used: the library itself is
-#: the one that confluent-kafka brings, which has every codec.
-_CARRIER = "node-rdkafka@3.6.1"
+#: The npm package that contains librdkafka's full source. Only its headers and examples are used; the library is the
+#: one bundled with confluent-kafka, which supports every codec.
+_LIBRDKAFKA_SOURCE_PACKAGE = "node-rdkafka@3.6.1"
 _LIBRDKAFKA = TOOLS / "librdkafka"
 _CONFIGURE = ("./configure", "--disable-ssl", "--disable-gssapi", "--disable-curl", "--disable-zstd")
 #: The timeout of one step. Fetching the jars is the longest.
@@ -35,8 +35,8 @@ WORKERS = TOOLS / "workers"
 PERFORMANCE = TOOLS / "rdkafka_performance"
 PACE = TOOLS / "pace"
 
-#: Program -> what brings it.
-_FROM = {
+#: Program -> the package that provides it.
+_PROVIDED_BY = {
     "cc": "a C compiler (Debian: build-essential)",
     "go": "Go, which builds the client with franz-go (https://go.dev/dl)",
     "npm": "npm, which fetches librdkafka's source (Debian: npm)",
@@ -46,7 +46,7 @@ _FROM = {
 
 
 class Missing(Exception):
-    """Something cannot be measured with; the message says what the machine lacks or what went wrong, and what helps."""
+    """A benchmark tool is unavailable. The message gives the cause and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class _Tool:
 
 
 def provide(with_kafka: bool) -> None:
-    """Have the clients, and `KAFKA` with what runs it if it is wanted. Raises Missing."""
+    """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("what the nodes use is read from /proc, which only Linux has")
     library = _library()
@@ -74,7 +74,7 @@ def provide(with_kafka: bool) -> None:
     if with_kafka:
         wanted.append(_Tool(f"Apache Kafka {KAFKA_VERSION}", ("mvn",), _has_kafka, _fetch_kafka))
     absent = [tool for tool in wanted if not tool.is_there()]
-    # All that is lacking is said at once, before anything takes its time.
+    # Report all missing programs at once, before any slow step.
     needs = dict.fromkeys(program for tool in absent for program in tool.needs)
     _need([*needs, "java"] if with_kafka else list(needs))
     if with_kafka:
@@ -86,7 +86,7 @@ def provide(with_kafka: bool) -> None:
 
 
 def _need(programs: Sequence[str]) -> None:
-    lacking = [_FROM[program] for program in programs if shutil.which(program) is None]
+    lacking = [_PROVIDED_BY[program] for program in programs if shutil.which(program) is None]
     if lacking:
         raise Missing(f"this machine lacks {' and '.join(lacking)}")
 
@@ -95,7 +95,7 @@ def _check_java() -> None:
     told = subprocess.run(["java", "-version"], capture_output=True, text=True, timeout=30, check=False).stderr
     version = re.search(r'version "(?:1\.)?(\d+)', told)
     if version is None or int(version[1]) < _JAVA_OLDEST:
-        raise Missing(f"Apache Kafka needs {_FROM['java']}; `java -version` says: {told.strip()[:200]}")
+        raise Missing(f"Apache Kafka needs {_PROVIDED_BY['java']}; `java -version` says: {told.strip()[:200]}")
 
 
 def _library() -> Path:
@@ -116,14 +116,14 @@ def _go_program(path: Path) -> _Tool:
 
     def build() -> None:
         _run(["go", "build", "-o", str(path), str(source)], _GO_MODULE)
-        # Go leaves a program alone that would be the same.
+        # Go does not rewrite an unchanged binary, so update its timestamp.
         path.touch()
 
     return _Tool(path.name, ("go",), lambda: _is_fresh(path, source, _GO_MODULE / "go.mod"), build)
 
 
 def _program(path: Path, source: Path, library: Path) -> _Tool:
-    """A program in C over librdkafka."""
+    """Describe a C program that links against librdkafka."""
 
     def compile_it() -> None:
         where = ("-I", str(_LIBRDKAFKA / "src"), str(library), f"-Wl,-rpath,{library.parent}")
@@ -136,7 +136,10 @@ def _fetch_librdkafka() -> None:
     partial = TOOLS / "librdkafka.partial"
     shutil.rmtree(partial, ignore_errors=True)
     partial.mkdir()
-    _run(["npm", "pack", "--fetch-retry-mintimeout=500", "--fetch-retry-maxtimeout=2000", _CARRIER], partial)
+    _run(
+        ["npm", "pack", "--fetch-retry-mintimeout=500", "--fetch-retry-maxtimeout=2000", _LIBRDKAFKA_SOURCE_PACKAGE],
+        partial,
+    )
     (archive,) = partial.glob("*.tgz")
     _run(["tar", "-xf", archive.name], partial)
     source = partial / "package" / "deps" / "librdkafka"

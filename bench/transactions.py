@@ -1,10 +1,10 @@
-"""How fast transactions are: 100 records over three partitions each, of one producer and of fifty at once.
+"""Measures transactions of 100 records over three partitions, with one producer and with fifty concurrent ones.
 
-    python bench/transactions.py                                   starts a cluster of three nodes, measures, stops it
-    python bench/transactions.py --bootstrap 127.0.0.1:9092,...    measures a cluster that runs already
+    python bench/transactions.py                                   start three nodes, measure, stop them
+    python bench/transactions.py --bootstrap 127.0.0.1:9092,...    measure a running cluster
 
-`make bench PICK=transactions` measures the same beside Apache Kafka. The topic has three replicas. A transaction counts
-from its begin to the answer of its commit.
+`make bench PICK=transactions` compares the same with Apache Kafka. The topic has three replicas. A transaction is timed
+from its begin to the response to its commit.
 """
 
 import argparse
@@ -29,7 +29,7 @@ _TIMEOUT_S = 60
 
 
 def measure(bootstrap: str, topic: str, producers: int, seconds: float) -> Figures:
-    """So many producers commit one transaction after the other. Raises KafkaException when one of them fails."""
+    """Let each producer commit transactions in a loop. Raises KafkaException if one fails."""
     with ThreadPoolExecutor(producers) as threads:
         ready = list(threads.map(lambda _: _ready_producer(bootstrap, topic), range(producers)))
         began_s = time.perf_counter()
@@ -43,7 +43,7 @@ def measure(bootstrap: str, topic: str, producers: int, seconds: float) -> Figur
 
 
 def _ready_producer(bootstrap: str, topic: str) -> Producer:
-    """One that has all the connections that it needs."""
+    """Return a producer that has already opened all the connections it needs."""
     producer = Producer(
         {"bootstrap.servers": bootstrap, "transactional.id": str(uuid.uuid4()), "linger.ms": 5, "log_level": 0}
     )
@@ -53,7 +53,7 @@ def _ready_producer(bootstrap: str, topic: str) -> Producer:
 
 
 def _commit_until(producer: Producer, topic: str, end_s: float) -> list[float]:
-    """Milliseconds that each transaction took."""
+    """Commit transactions until `end_s`, and return the duration of each in milliseconds."""
     took_ms = []
     while (began_s := time.perf_counter()) < end_s:
         _commit(producer, topic)

@@ -1,7 +1,4 @@
-"""What processes use: processor time and memory, as Linux tells of them in /proc. Elsewhere nothing is known.
-
-Owns finding the processes of a node and adding up. Never starts or stops one.
-"""
+"""Reads the CPU time and memory of a node's processes from /proc. Other systems than Linux report no usage."""
 
 import os
 import re
@@ -27,7 +24,7 @@ class Ticks(NamedTuple):
     """Processor time of a machine."""
 
     wanted: int
-    #: The part of it that the host of a virtual machine gave to others.
+    #: The CPU time that the hypervisor gave to other virtual machines.
     stolen: int
 
 
@@ -49,7 +46,7 @@ def cpu_s(pids: Iterable[int]) -> float:
 
 
 def compiling_s(pids: Iterable[int]) -> float:
-    """The part of `cpu_s` that the compiler threads of Java have used."""
+    """Return the part of `cpu_s` used by Java's JIT compiler threads."""
     total_s = 0.0
     for thread in (thread for pid in pids for thread in (_PROC / str(pid) / "task").glob("*")):
         stat = _stat(thread)
@@ -83,7 +80,7 @@ def _stat(folder: Path) -> Stat | None:
         text = (folder / "stat").read_text()
     except OSError:
         return None
-    # The name of the program stands in parentheses and may hold anything.
+    # The program name is in parentheses and may contain any character.
     head, _, tail = text.rpartition(")")
     fields = tail.split()
     return Stat(head.partition("(")[2], int(fields[2]), (int(fields[11]) + int(fields[12])) / _TICKS_PER_S)

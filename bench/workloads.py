@@ -1,7 +1,7 @@
-"""What is measured, by name. Each workload runs once on one cluster and returns its figures.
+"""The benchmark workloads, by name. Each runs once on one cluster and returns its figures.
 
-Clients are processes of their own, so what they cost is known beside what the nodes cost. The length of a run is a
-time, not a number of records: what takes one cluster three seconds may take the other two minutes.
+Clients run in separate processes, so their CPU time is measured separately from the nodes'. A run has a fixed duration
+rather than a fixed number of records, because one cluster may be 40 times as fast as the other.
 """
 
 import json
@@ -35,27 +35,26 @@ BATCHED: Settings = {"linger.ms": 5, "batch.size": 1_000_000}
 #: Requests of one record, many of them in flight.
 UNBATCHED: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1000}
 #: Low-latency settings: no linger, and the five requests in flight that idempotent producers allow.
-PROMPT: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
+LOW_LATENCY: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 
-#: The figure that says which share of the nodes' processor time went into Java's compiler.
+#: The name of the figure for the fraction of the nodes' CPU time spent in Java's JIT compiler.
 COMPILING = "compiling_share"
 
-#: Shorter runs say little: a client that has to try again once loses half a second.
-_TELLING_S = 1.0
-#: The limit for uncompressed values. With three copies of more, writers wait for the disk, which would then be what is
-#: measured.
+#: Shorter runs are too noisy: a single retry costs a client half a second.
+_MIN_RUN_S = 1.0
+#: The limit on uncompressed values per run. With three replicas of more data, the disk would be the bottleneck.
 _STORED_MB_MAX = 400
-#: What is written for each second of a run that reads, and how often it is read.
+#: For read workloads: the MB written per second of run time, and how often they are read.
 _READ_MB_S = 100
 _READ_TIMES = 4
-#: How often a run may have too few records, each with up to 20 times as many as the one before.
+#: The number of attempts to find a large enough record count. Each uses up to 20 times as many as the last.
 _TRIALS = 8
-#: Followers may still copy what was acknowledged before.
+#: A pause that lets followers finish copying the previous run's records.
 _REST_S = 0.2
 
 
 class Workload(Protocol):
-    """What one cluster can show of itself. Figures are named by what they count, with their unit last."""
+    """A workload. The name of each figure that it returns ends with its unit."""
 
     @property
     def name(self) -> str: ...
@@ -77,15 +76,15 @@ class Application:
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with self.prepared(cluster, seconds) as work:
-            used = Used(cluster)
+            used = CpuUsage(cluster)
             done = work()
             cost = used.per(Records(done.records, done.bytes // done.records))
             return {"records_s": done.records / done.seconds, **cost}
 
     @contextmanager
     def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
-        """The part of a run that is measured."""
-        # Every codec stores less than half of these records.
+        """Set up a run and yield the function that is measured."""
+        # Every codec compresses these records to less than half their size.
         stored_mb = _STORED_MB_MAX if "-codec=none" in self.options else 2 * _STORED_MB_MAX
         limits = (f"-seconds={seconds}", f"-max-bytes={stored_mb * 10**6}")
         with (
@@ -97,7 +96,7 @@ class Application:
 
 @dataclass(frozen=True, slots=True)
 class ApplicationReading(Application):
-    """franz-go reads from the beginning what it has written before, out of the page cache."""
+    """franz-go reads its previously written records from the beginning, out of the page cache."""
 
     @contextmanager
     def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
@@ -110,16 +109,16 @@ class ApplicationReading(Application):
                 with application.connected(cluster, topic, f"-read={written.records}") as work:
                     return work()
 
-            # Reading is so much faster than writing that once would be too short to measure.
+            # Read several times, because a single pass is too short to measure.
             yield lambda: Done(*map(sum, zip(*(read() for _ in range(_READ_TIMES)), strict=True)))
 
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """librdkafka writes equal records without idempotence, as fast as it gets through.
+    """librdkafka writes identical records without idempotence, as fast as possible.
 
-    A run has a short part and a long one, each a process of its own, and only what the long one takes longer counts. So
-    connecting is no part of a rate.
+    A run consists of a short and a long process, and only the difference in their durations counts. This excludes the
+    time for connecting.
     """
 
     name: str
@@ -127,7 +126,7 @@ class Write:
     size: int
     partitions: int
     settings: Settings
-    #: Cluster -> as many records as kept it busy for a run.
+    #: Cluster -> the number of records that fills one run.
     counts: dict[str, int] = field(default_factory=dict)
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
@@ -137,30 +136,31 @@ class Write:
                 records = Records(count, self.size)
                 return load.produce(cluster.bootstrap, topic, self.partitions, records, self.settings)
 
-            count = min(self.counts.get(cluster.name, 1000), self._most)
+            count = min(self.counts.get(cluster.name, 1000), self._max_records)
             for _ in range(_TRIALS):
                 short_s = produce(count // 4)
-                used = Used(cluster)
+                used = CpuUsage(cluster)
                 took_s = produce(count) - short_s
                 cost = used.per(Records(count, self.size))
-                # Where there cannot be more records, less will do. A short part that had to try again tells nothing.
-                enough = took_s > (_TELLING_S if count < self._most else _TELLING_S / 4)
+                # Accept a shorter time if the record count is at its limit. Discard the result if the short process had
+                # to retry.
+                enough = took_s > (_MIN_RUN_S if count < self._max_records else _MIN_RUN_S / 4)
                 measured = Records(count - count // 4, self.size)
-                count = min(int(count * min(20, seconds / max(took_s, 0.001))) + 4, self._most)
+                count = min(int(count * min(20, seconds / max(took_s, 0.001))) + 4, self._max_records)
                 if enough:
                     self.counts[cluster.name] = count
                     return {**_rate(measured, took_s), **cost}
             raise RuntimeError(f"{_TRIALS} runs were over too soon to tell how fast they were")
 
     @property
-    def _most(self) -> int:
-        """Records of a run."""
+    def _max_records(self) -> int:
+        """The maximum number of records per run."""
         return int(_STORED_MB_MAX * 1e6 / self.size)
 
 
 @dataclass(frozen=True, slots=True)
 class CatchUp:
-    """One consumer reads a partition from its beginning, out of the page cache, again and again."""
+    """One consumer repeatedly reads a partition from the beginning, out of the page cache."""
 
     name: str
     about: str
@@ -170,7 +170,7 @@ class CatchUp:
         with new_topic(cluster, 1) as topic:
             load.produce(cluster.bootstrap, topic, 1, self.records, BATCHED)
             load.read(cluster.bootstrap, topic, self.records)
-            used, took_s, times = Used(cluster), 0.0, 0
+            used, took_s, times = CpuUsage(cluster), 0.0, 0
             while took_s < seconds / 2:
                 took_s += load.read(cluster.bootstrap, topic, self.records)
                 times += 1
@@ -179,11 +179,11 @@ class CatchUp:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Members of a group, each with its share of the partitions, read what producers write meanwhile."""
+    """A consumer group reads records while producers write them."""
 
     name: str
     about: str
-    #: In each partition.
+    #: The records per partition.
     records: Records
     members: int
     partitions: int
@@ -194,8 +194,8 @@ class Group:
             told = ("-G", topic, "-t", topic, "-c", str(each.count))
             settings = {**load.READER, "auto.offset.reset": "earliest"}
             with readers(cluster.bootstrap, self.members, *told, settings=settings) as members:
-                members.wait_for_shares(self.partitions)
-                used = Used(cluster)
+                members.wait_for_assignment(self.partitions)
+                used = CpuUsage(cluster)
                 with ThreadPoolExecutor(self.partitions) as producers:
                     write = partial(load.produce, cluster.bootstrap, topic, 1, self.records, BATCHED)
                     list(producers.map(write, range(self.partitions)))
@@ -205,7 +205,7 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class JavaClient:
-    """Apache Kafka's own client, by its own kafka-producer-perf-test."""
+    """Apache Kafka's Java producer, run by kafka-producer-perf-test."""
 
     name: str
     about: str
@@ -213,14 +213,14 @@ class JavaClient:
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, 6) as topic:
-            used = Used(cluster)
+            used = CpuUsage(cluster)
             took_s = java.produce(cluster.bootstrap, topic, self.records)
             return _throughput(self.records, took_s, used)
 
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """Records at a fixed rate, whatever the cluster does, while a consumer reads them."""
+    """Records are sent at a fixed rate, regardless of the cluster's speed, while a consumer reads them."""
 
     rate: int
     seconds: float
@@ -235,10 +235,10 @@ class Latency:
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, 6) as topic:
-            settings = [f"{key}={value}" for key, value in PROMPT.items()]
+            settings = [f"{key}={value}" for key, value in LOW_LATENCY.items()]
             counted_s = self.seconds * min(1, seconds / 3)
             place = [cluster.bootstrap, topic, str(self.rate), "100", "2", str(counted_s), "reads"]
-            used = Used(cluster)
+            used = CpuUsage(cluster)
             command = [str(tools.PACE), *place, *settings]
             finished = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
             if finished.returncode:
@@ -258,7 +258,7 @@ class Transactions:
     """Producers that commit one transaction after the other."""
 
     producers: int
-    #: Clusters that have done this before. Java compiles its code while it runs, so the first time does not count.
+    #: Clusters that have run this workload before. The first run only warms up the JIT compiler.
     _warm: set[str] = field(default_factory=set)
 
     @property
@@ -307,7 +307,7 @@ class ShareWorkers:
 
 @dataclass(frozen=True, slots=True)
 class Kill:
-    """kill -9 of the leader of a partition that is written to."""
+    """The leader of a partition is killed with SIGKILL during writes."""
 
     name: str = "kill"
     about: str = "kill -9 of the leader of a partition that is written to"
@@ -316,7 +316,7 @@ class Kill:
         with new_topic(cluster, 1) as topic:
             with Trickle(cluster.bootstrap, topic) as trickle:
                 time.sleep(1)
-                # Leaders may move for a while after nodes were started or woken.
+                # Leaders may move for a while after nodes are started or resumed.
                 leader = _leader(cluster, topic)
                 try:
                     silence_s = trickle.silence_after(lambda: clusters.kill(cluster, leader), 60)
@@ -328,7 +328,7 @@ class Kill:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """A cluster of its own, from nothing to its first record; what it weighs then, and after some load."""
+    """A new cluster: the time to its first record, and its memory use at that point and after some load."""
 
     name: str = "start"
     about: str = "a new cluster"
@@ -347,7 +347,7 @@ class Start:
             return {"first_record_s": first_record_s, "idle_mb": idle_mb, "loaded_mb": loaded_mb}
 
 
-#: What applications do. These come first, in the run and in every table.
+#: The typical application workloads. They come first in the run and in every table.
 ORDINARY = (
     Application("app-200b", "about 200 B, 6 partitions"),
     Application("app-zstd", "about 200 B, zstd", ("-codec=zstd",)),
@@ -358,9 +358,9 @@ ORDINARY = (
     Application("app-50-callers", "50 clients that each wait for their answer", ("-callers=50",)),
     ApplicationReading("app-read", "reading records of about 200 B"),
 )
-#: On clusters of their own.
+#: These run on separate clusters.
 WITH_TLS = (Application("app-tls", "about 200 B, TLS for clients and between nodes"),)
-#: In the order in which they run: a killed node comes back with cold code.
+#: In run order. The kill comes late, because a restarted JVM is cold.
 OTHERS: tuple[Workload, ...] = (
     Application("large-records", "about 64 KB, franz-go", ("-size=64000",)),
     Application("acks-1", "about 200 B, franz-go with acks=1, not idempotent", ("-leader-ack",)),
@@ -383,7 +383,7 @@ START = Start()
 
 @contextmanager
 def new_topic(cluster: Cluster, partitions: int) -> Iterator[str]:
-    """A new topic, all of whose replicas are in sync; in the end nothing is left of it."""
+    """Create a topic and wait until its replicas are in sync. On exit, delete it and discard its data."""
     with load.topic(cluster.bootstrap, partitions, clusters.security(cluster)) as topic:
         clusters.wait_in_sync(cluster, topic)
         yield topic
@@ -400,10 +400,10 @@ def _leader(cluster: Cluster, topic: str) -> int:
     return int(admin.list_topics(topic, timeout=10).topics[topic].partitions[0].leader)
 
 
-class Used:
-    """Processor time since it was made, of the nodes and of the clients that have ended.
+class CpuUsage:
+    """Measures the CPU time of the nodes and of exited clients since this object was created.
 
-    What Java takes to compile is not charged to the nodes, as it ends some day. Its share tells how warm they are.
+    JIT compilation is not charged to the nodes, because it is temporary. Its fraction shows how warm they are.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -413,7 +413,7 @@ class Used:
         self._clients_s = _clients_s()
 
     def per(self, records: Records) -> dict[str, float]:
-        """In seconds for a gigabyte of values, and in microseconds for a record."""
+        """Return the CPU time in seconds per gigabyte of values and in microseconds per record."""
         time.sleep(_REST_S)
         compiling_s = max(usage.compiling_s(self._pids) - self._compiling_s, 0)
         nodes_s = usage.cpu_s(self._pids) - self._nodes_s - compiling_s
@@ -427,12 +427,12 @@ class Used:
         }
 
 
-def _throughput(records: Records, took_s: float, used: Used) -> Figures:
+def _throughput(records: Records, took_s: float, used: CpuUsage) -> Figures:
     return {**_rate(records, took_s), **used.per(records)}
 
 
 def _rate(records: Records, took_s: float) -> dict[str, float]:
-    """Small records are counted, others weighed."""
+    """Return records per second for small records, and MB per second for large ones."""
     return {"records_s": records.count / took_s} if records.size <= 100 else {"mb_s": records.megabytes / took_s}
 
 

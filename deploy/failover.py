@@ -26,7 +26,7 @@ STALL_MAX_S = 10.0
 
 
 def longest_stall_s(load: Load, since: float) -> float:
-    """Return the longest time between two acknowledgements of one partition, of which the later came after `since`."""
+    """Return the longest gap between consecutive acknowledgements of one partition that ended after `since`."""
     return max(
         max((after - before for before, after in itertools.pairwise(times) if after >= since), default=float("inf"))
         for times in load.acknowledged_at.values()

@@ -1,11 +1,11 @@
 #!/usr/local/bin/python -IS
-"""blumfeld-health [--serving]: exit code 0 when the node of this container is ready, 1 and the reason when it is not.
+"""blumfeld-health [--serving]: exit with 0 if this container's node is ready, or print the reason and exit with 1.
 
-A broker serves when it answers and names itself among the live brokers; a controller without a broker, when it accepts
-connections. A broker is ready when its replicas are also in sync, which it writes into a file. `--serving` leaves that
-out. `blumfeld.node.container` puts the address and the name of that file into FILE.
+A broker is serving if it responds and lists itself as a live broker; a controller-only node, if it accepts connections.
+A broker is ready if its replicas are also in sync, which it reports in a readiness file. `--serving` skips that check.
+`blumfeld.node.container` writes the address and the readiness file's path into FILE.
 
-Imports next to nothing, not even blumfeld, as it runs every few seconds in every container.
+This script runs every few seconds in every container, so it imports very little, and not blumfeld.
 """
 
 import os
@@ -19,13 +19,16 @@ TIMEOUT_S = 3.0
 READY = "ready"
 #: A running broker rewrites its readiness file every second.
 READINESS_AGE_MAX_S = 10.0
-#: DescribeCluster, version 0, with its length before it (KIP-700).
+#: A size-prefixed DescribeCluster v0 request (KIP-700).
 REQUEST = bytes.fromhex("00000013 003c0000 00000001 0006") + b"health" + bytes.fromhex("00 00 00")
 ANSWER_BYTES_MAX = 1 << 20
 
 
 def is_in_service(host: str, port: int, node_id: str) -> bool:
-    """Without a `node_id`, whether anybody listens. Raises OSError and IndexError when no answer comes."""
+    """Return whether the broker lists itself or, without a `node_id`, whether the port is open.
+
+    Raises OSError or IndexError if no complete response arrives.
+    """
     with socket.create_connection((host, port), TIMEOUT_S) as connection:
         if not node_id:
             return True
@@ -35,44 +38,44 @@ def is_in_service(host: str, port: int, node_id: str) -> bool:
             return int(node_id) in brokers(stream.read(min(size, ANSWER_BYTES_MAX)))
 
 
-def brokers(answer: bytes) -> list[int]:
-    """Ids of the brokers in an answer to REQUEST. Raises IndexError when it ends too early."""
-    # Number of the request, tags, throttle time, error code.
-    place = 4 + 1 + 4 + 2
+def brokers(response: bytes) -> list[int]:
+    """Return the broker ids in a DescribeCluster response. Raises IndexError if it is truncated."""
+    # Skip the correlation id, tagged fields, throttle time and error code.
+    position = 4 + 1 + 4 + 2
 
     def length() -> int:
-        """The next length, which is sent as one more than it is, in groups of seven bits; -1 is none at all."""
-        nonlocal place
+        """Read a compact length: an unsigned varint of the length plus one. -1 means null."""
+        nonlocal position
         value = shift = 0
         while True:
-            byte = answer[place]
-            place += 1
+            byte = response[position]
+            position += 1
             value |= (byte & 127) << shift
             shift += 7
             if byte < 128:
                 return value - 1
 
     def skip_text() -> None:
-        nonlocal place
+        nonlocal position
         size = length()
-        place += max(0, size)
+        position += max(0, size)
 
     for _ in ("error message", "cluster id"):
         skip_text()
-    place += 4
+    position += 4
     found = []
     for _ in range(length()):
-        found.append(int.from_bytes(answer[place : place + 4], "big", signed=True))
+        found.append(int.from_bytes(response[position : position + 4], "big", signed=True))
         for _ in ("host", "rack"):
-            # Before the host comes the id, before the rack the port.
-            place += 4
+            # The broker id precedes the host, and the port precedes the rack.
+            position += 4
             skip_text()
         assert length() == -1, "this version has no tags"
     return found
 
 
 def why_not_ready(readiness_file: str) -> str | None:
-    """What the broker says of itself; None when it is ready. Raises OSError."""
+    """Return the reason in the broker's readiness file, or None if it is ready. Raises OSError."""
     with open(readiness_file) as file:
         age_s = time.time() - os.fstat(file.fileno()).st_mtime
         state = file.read().strip()
@@ -82,7 +85,7 @@ def why_not_ready(readiness_file: str) -> str | None:
 
 
 def main(arguments: Sequence[str] = ()) -> int:
-    """Returns the exit code; 2 when the arguments make no sense."""
+    """Return the exit code, which is 2 for invalid arguments."""
     if list(arguments) not in ([], ["--serving"]):
         print("usage: blumfeld-health [--serving]", file=sys.stderr)
         return 2
@@ -97,7 +100,7 @@ def main(arguments: Sequence[str] = ()) -> int:
         else:
             print(f"the broker at {host}:{port} is not in service")
     except (OSError, IndexError, ValueError) as error:
-        print(f"the node does not answer: {error}")
+        print(f"the node does not response: {error}")
     return 1
 
 

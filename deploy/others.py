@@ -1,10 +1,10 @@
-"""Runs compose files that were written for other images of Kafka, with only the name of the image changed.
+"""Runs compose files that were written for other Kafka images, with only the image name changed.
 
     python -m deploy.others COMPOSE...    such as: python -m deploy.others docker-compose
 
-One file each in the manner of Apache's, Confluent's and Bitnami's examples. COMPOSE is the command that runs them. Exit
-code 0 when clients inside and outside of the containers read what was written, health checks pass, and nodes stop when
-they are told to.
+There is one file each in the style of Apache's, Confluent's and Bitnami's examples. COMPOSE is the command that runs
+them. The exit code is 0 if clients inside and outside the containers can read the written records, the health checks
+pass, and the nodes stop on request.
 """
 
 import json
@@ -26,34 +26,34 @@ from tests.e2e.harness import wait_for
 
 IMAGE = "blumfeld"
 RECORDS = 100
-#: How long a cluster may take to be in service, on a busy machine.
+#: The timeout for a cluster to become ready on a busy machine.
 PATIENCE_S = 90.0
 
 
 @dataclass(frozen=True)
 class Example:
-    """A compose file, and what it promises."""
+    """A compose file and its expected behavior."""
 
     name: str
     services: Mapping[str, Any]
-    #: For clients of this machine.
+    #: The bootstrap servers for clients on the host.
     bootstrap: str
-    #: For clients in other containers.
+    #: The bootstrap servers for clients in other containers.
     inside: str
     volumes: Mapping[str, None] = field(default_factory=dict)
-    #: Topics that the file asks for, with their partitions.
+    #: The topics that the file creates, with their partition counts.
     topics: Mapping[str, int] = field(default_factory=dict)
-    #: How clients of this machine log in.
+    #: The SASL config for clients on the host.
     login: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def client(self) -> dict[str, Any]:
-        """Settings of those clients."""
+        """The complete config for clients on the host."""
         return {"bootstrap.servers": self.bootstrap, **self.login}
 
 
 def apache(port: int) -> Example:
-    """Three nodes, each controller and broker, with one listener for each other and one for this machine."""
+    """Three combined nodes, with one inter-broker listener and one for clients on the host."""
     numbers = (1, 2, 3)
 
     def environment(number: int) -> dict[str, Any]:
@@ -88,7 +88,7 @@ def apache(port: int) -> Example:
 
 
 def confluent(port: int) -> Example:
-    """One node that binds to its own name, with settings for Java and for other programs."""
+    """One node that binds to its own host name, with settings for the JVM and for other programs."""
     environment = {
         "KAFKA_NODE_ID": 1,
         "KAFKA_PROCESS_ROLES": "broker,controller",
@@ -118,10 +118,7 @@ def confluent(port: int) -> Example:
 
 
 def bitnami(port: int) -> Example:
-    """Three nodes that leave much to the image, on file systems that only their volumes let them write to.
-
-    Clients of this machine log in.
-    """
+    """Three nodes that rely on the image's defaults and have read-only root file systems. Host clients use SASL."""
     numbers = (0, 1, 2)
     services = {
         f"kafka-{number}": {
@@ -164,7 +161,7 @@ class Project:
     def __init__(self, example: Example, compose: Sequence[str], folder: Path) -> None:
         services = {name: {"image": IMAGE, **service} for name, service in example.services.items()}
         file = folder / "docker-compose.yml"
-        # All JSON is YAML.
+        # JSON is valid YAML.
         file.write_text(json.dumps({"version": "2.4", "services": services, "volumes": example.volumes}))
         self._compose = [*compose, "-p", f"blumfeld-{example.name}", "-f", str(file)]
 
@@ -186,7 +183,7 @@ def _run(*command: str) -> str:
 
 
 def check(example: Example, compose: Sequence[str]) -> str:
-    """Run the example; returns what was seen."""
+    """Run the example and return a summary of the result."""
     with tempfile.TemporaryDirectory() as folder:
         project = Project(example, compose, Path(folder))
         began = time.monotonic()

@@ -1,7 +1,7 @@
-"""Record what real clients send: `python -m tests.golden.capture > tests/golden/requests.txt`.
+"""Records the requests of real clients: `python -m tests.golden.capture > tests/golden/requests.txt`.
 
-A broker of one topic without a log answers just enough for producers to produce and consumers to fetch. The first frame
-of each API and client is printed as `client its-version API version hex`, without the size in front of it.
+A fake broker with one topic and no log responds just enough for producers to produce and consumers to fetch. The first
+frame of each API and client is printed as `client client-version API api-version hex`, without its size prefix.
 """
 
 import asyncio

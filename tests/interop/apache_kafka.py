@@ -1,4 +1,4 @@
-"""An Apache Kafka of one combined node, from the jars that install.sh fetched: what behaviour is compared with."""
+"""Runs a single combined Apache Kafka node from the jars of install.sh, as the reference for comparisons."""
 
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,10 +24,10 @@ def running_kafka(
     credentials: Sequence[str] = (),
     tokens: str = "",
 ) -> Iterator[Mapping[str, str]]:
-    """The address of each listener; stopped in the end. Skips the test where its jars or Java are missing.
+    """Run Kafka and yield the address of each listener. Skips the test if the jars or Java are missing.
 
-    `listeners` are name -> protocol; the one without protection is for the node itself, too. `credentials` are those of
-    SCRAM that it begins with, and `tokens` is where it may read the keys for OAUTHBEARER.
+    `listeners` maps names to protocols; the PLAINTEXT one is also the inter-broker listener. `credentials` are the
+    initial SCRAM credentials, and `tokens` is the allowed JWKS URL for OAUTHBEARER.
     """
     missing = missing_program("java") or missing_folder(KAFKA)
     if missing:

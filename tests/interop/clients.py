@@ -6,7 +6,7 @@ from tests.interop.kcat import Kcat
 from tests.interop.programs import FranzGo, Java, Kafkajs, Sarama
 from tests.interop.python_clients import Aiokafka, ConfluentKafka, KafkaPython
 
-#: The slow ones first, so that the others run beside them.
+#: The slow clients come first, so that the fast ones run in parallel with them.
 CLIENTS: dict[str, Client] = {
     client.name: client
     for client in (

@@ -1,10 +1,10 @@
-"""A consumer that sees what is committed."""
+"""A read_committed consumer."""
 
 from confluent_kafka import Consumer, TopicPartition
 
 
 def committed_consumer(bootstrap: str, topic: str, partitions: int) -> Consumer:
-    """Reads all partitions from their beginning."""
+    """Return a consumer that reads all partitions from the beginning."""
     consumer = Consumer(
         {
             "bootstrap.servers": bootstrap,

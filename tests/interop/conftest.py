@@ -1,6 +1,6 @@
-"""One cluster for all tests. Every client writes its topic once, then every client reads all topics once.
+"""Shared fixtures: one cluster, on which every client writes its topic once and then reads all topics once.
 
-BLUMFELD_INTEROP_BOOTSTRAP=host:port,... names another cluster to run against, such as one of Apache Kafka.
+Set BLUMFELD_INTEROP_BOOTSTRAP=host:port,... to test another cluster instead, such as Apache Kafka.
 """
 
 import os
@@ -13,12 +13,12 @@ from tests.e2e.harness import running_cluster
 from tests.interop.interface import TIMEOUT_S
 from tests.interop.runs import Read, Target, Written, read_all, write_all
 
-# It holds a story that tests share: what an assertion there compared is to be seen.
+# This helper module has assertions too; show their operands when they fail.
 pytest.register_assert_rewrite("tests.interop.members")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "long: takes minutes, and is left out where PICK='not long' says so")
+    config.addinivalue_line("markers", "long: takes minutes, and is excluded by PICK='not long'")
 
 
 @pytest.fixture(scope="session")
@@ -35,7 +35,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
 
 @pytest.fixture(scope="session")
 def written(target: Target) -> Iterator[Mapping[str, Written]]:
-    """By writer, for the clients that this machine has."""
+    """Writer name -> its records, for each installed client."""
     done = write_all(target.bootstrap)
     yield done
     topics = [written.topic for written in done.values()]
@@ -46,5 +46,5 @@ def written(target: Target) -> Iterator[Mapping[str, Written]]:
 
 @pytest.fixture(scope="session")
 def read(target: Target, written: Mapping[str, Written]) -> Mapping[str, Read]:
-    """By reader, for the clients that this machine has."""
+    """Reader name -> the records it read, for each installed client."""
     return read_all(target.bootstrap, written.values())

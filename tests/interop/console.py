@@ -1,6 +1,6 @@
-"""Kafka's console producer and console consumer, with nothing but their command lines.
+"""Kafka's console producer and console consumer as a test client.
 
-The producer cannot choose a partition, so its topic has one. Each call takes a while: so there is one for each
+The producer cannot choose a partition, so its topic has only one. Each call is slow, so there is only one call per
 codec, and the consumer reads one partition of each topic.
 """
 
@@ -14,14 +14,14 @@ from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
 from tests.interop.machine import JAVA, KAFKA
 from tests.interop.programs import missing_folder, missing_program, run_main
 
-#: Separators and marks that no record of the corpus holds, also not the binary one.
+#: Separators and markers that occur in no record of the corpus, including the binary one.
 _NULL = "<null>"
 _FIELD_END = "<field>"
 _HEADER_END = "<header>"
 _NAME_END = "<name>"
 _RECORD_END = "<record>"
 
-#: The one call with each codec. The one without acknowledgements comes last: nothing can overtake it.
+#: The acks of each codec's call. acks=0 comes last, so that no later write can overtake it.
 _ACKS = {"none": "all", "gzip": "all", "lz4": "all", "snappy": "1", "zstd": "0"}
 
 #: The partition that holds all codecs.
@@ -29,7 +29,7 @@ _PARTITION = 0
 
 
 def tool(name: str, *arguments: str) -> list[str]:
-    """The command line of one of Kafka's tools, by the name of its class."""
+    """Return the command line for one of Kafka's tools, given its class name."""
     return [*JAVA, name, *arguments]
 
 
@@ -144,7 +144,9 @@ def _parse(topic: str, output: bytes) -> Iterator[Fetched]:
 
 
 def _parse_headers(text: bytes) -> Headers:
-    """The consumer has no separator to be chosen between name and value; no name of the corpus holds a colon."""
+    """Parse headers. The consumer always separates name and value with a colon, which no name in the corpus
+    contains.
+    """
     if text == b"NO_HEADERS":
         return ()
     pairs = (pair.partition(b":") for pair in text.split(_HEADER_END.encode()))

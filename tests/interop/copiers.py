@@ -1,9 +1,9 @@
-"""Copiers: programs that read a topic and write it to another, in transactions with the offsets that they have read.
+"""Copiers: programs that copy one topic to another, committing their consumer offsets in the same transactions.
 
     PROGRAM BOOTSTRAP SOURCE TARGET GROUP TRANSACTIONAL_ID RECORDS
 
-copies at most so many records in a transaction, each to the partition that it came from. It prints "ready" when it has
-its transactional id, the number of records after each commit, and "fenced" before it ends because another has its id.
+A copier copies at most RECORDS records per transaction, each to the same partition number. It prints "ready" once its
+transactional id is initialized, the record count after each commit, and "fenced" before it exits after being fenced.
 """
 
 import subprocess
@@ -18,26 +18,26 @@ from tests.interop.machine import JAVA
 from tests.interop.programs import Java
 
 _PYTHON: Final = (sys.executable, "-m", "tests.interop.python_copiers")
-#: By client.
+#: Client name -> the command that starts its copier.
 COPIERS: Final[Mapping[str, Sequence[str]]] = {
     "java": (*JAVA, "Copier"),
     "confluent-kafka": (*_PYTHON, "confluent-kafka"),
     "aiokafka": (*_PYTHON, "aiokafka"),
     "blumfeld": (*_PYTHON, "blumfeld"),
 }
-#: Copiers that may share the work of a group. aiokafka does not tell the coordinator which member of the group commits
-#: offsets (KIP-447), so one that has lost its partitions meanwhile cannot be refused.
+#: Limits on concurrent copiers per group. aiokafka does not send its group membership with transactional offset commits
+#: (KIP-447), so the coordinator cannot fence a member that has lost its partitions.
 WORKERS: Final[Mapping[str, int]] = {"aiokafka": 1}
 
 
 def missing(client: str) -> str | None:
-    """Why the copier cannot be run here."""
+    """Return the reason why the copier cannot run here, or None."""
     return Java().missing() if client == "java" else None
 
 
 @dataclass
 class Copier:
-    """A process, and what it printed so far."""
+    """A copier process and its output so far."""
 
     process: subprocess.Popen[bytes]
     log: Path
@@ -48,7 +48,7 @@ class Copier:
 
     @property
     def committed(self) -> int:
-        """Records, as far as it told."""
+        """The number of records that the copier has reported as committed."""
         return sum(int(line) for line in self.lines if line.isdecimal())
 
     def kill(self) -> None:
@@ -58,7 +58,7 @@ class Copier:
 
 @dataclass
 class Copying:
-    """One topic copied to another by any number of copiers of one kind."""
+    """A job that copies one topic to another with any number of copiers of the same client."""
 
     client: str
     bootstrap: str
@@ -80,7 +80,7 @@ class Copying:
 
 @contextmanager
 def copying(client: str, bootstrap: str, source: str, target: str, batch: int, folder: Path) -> Iterator[Copying]:
-    """No copier outlives it."""
+    """Yield a copy job, and stop all its copiers on exit."""
     found = Copying(client, bootstrap, source, target, batch, folder, [])
     try:
         yield found

@@ -1,8 +1,8 @@
-"""What every writer writes: records that derive from (writer, acks, codec, number), so that any reader can be checked.
+"""The test records. They are derived from (writer, acks, codec, number), so that any reader can be checked.
 
-Each topic has the same partitions. Records with acks=all are in one partition and those with acks=1 in another, all
-codecs one behind the other. Each codec with acks=0 has a partition of its own: nobody waits for those writes, so the
-next producer could overtake them.
+Every topic has the same partitions. Records with acks=all go to one partition and records with acks=1 to another, one
+codec after the other. With acks=0 each codec has its own partition, because the next producer could overtake writes
+that are not acknowledged.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ Headers = tuple[tuple[str, bytes | None], ...]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """One record to be written, and with which settings of the producer."""
+    """A record to write, with the producer settings to use."""
 
     acks: str
     codec: str
@@ -49,12 +49,12 @@ def partition_of(acks: str, codec: str) -> int:
 
 
 def combinations(codecs: Sequence[str]) -> list[tuple[str, str]]:
-    """(acks, codec) in the order in which a writer works them off."""
+    """Return the (acks, codec) pairs in the order in which a writer uses them."""
     return [(acks, codec) for acks in ACKS for codec in codecs]
 
 
 def corpus(writer: str, acks: str, codec: str, partition: int, now_ms: int) -> list[Record]:
-    """All records of one (acks, codec); `now_ms` is the timestamp of the first, the others follow by milliseconds."""
+    """Return the records for one (acks, codec). Their timestamps start at `now_ms`, milliseconds apart."""
     return [
         Record(
             acks=acks,
@@ -86,6 +86,6 @@ def _contents(source: str) -> Iterator[tuple[bytes | None, bytes | None, Headers
 
 
 def _text(seed: bytes, size_bytes: int) -> bytes:
-    """Text that every codec makes smaller: each line of random digits is there twice."""
+    """Return text that every codec can compress: each line of random digits occurs twice."""
     lines = (hashlib.sha256(seed + number.to_bytes(4, "big")).hexdigest().encode() * 2 for number in range(1000))
     return b"".join(lines)[:size_bytes]

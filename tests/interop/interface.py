@@ -1,4 +1,4 @@
-"""What the tests ask of every client: make a topic, write records, read topics from end to end without a group."""
+"""The interface of a test client: create a topic, write records, and read whole topics without a group."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -9,7 +9,7 @@ from tests.e2e.logins import MECHANISMS, Login
 from tests.interop.corpus import CODECS, PARTITION_COUNT, Fetched, Record, partition_of
 
 REPLICATION_FACTOR = 3
-#: How long any one answer of a cluster may take.
+#: The timeout for one request.
 TIMEOUT_S = 30
 
 
@@ -17,33 +17,33 @@ class Client(ABC):
     """A writer and a reader. Each method opens its own connections and closes them; any failure is an exception."""
 
     name: str
-    #: What its producer can compress with.
+    #: The compression codecs that its producer supports.
     codecs: Sequence[str] = CODECS
     #: Partitions of the topic that it writes.
     partition_count = PARTITION_COUNT
     #: Whether its producer sends the timestamps that it is given.
     sets_timestamps = True
-    #: The ways in which it can log in.
+    #: The authentication mechanisms that it supports.
     mechanisms: Sequence[str] = MECHANISMS
-    #: How it does; None where nobody asks.
+    #: Its credentials, or None for a cluster without authentication.
     login: Login | None = None
 
     def logged_in(self, login: Login) -> Self:
-        """The same client, as somebody."""
+        """Return a copy of this client that uses `login`."""
         client = copy(self)
         client.login = login
         return client
 
     def missing(self) -> str | None:
-        """Why this client cannot run on this machine, None when it can."""
+        """Return the reason why this client cannot run on this machine, or None."""
         return None
 
     def partition_of(self, acks: str, codec: str) -> int:
-        """Where records with these settings go."""
+        """Return the partition for records with these settings."""
         return partition_of(acks, codec)
 
     def can_write(self, record: Record) -> bool:
-        """Whether the client has a way to send such a record."""
+        """Return whether the client can send such a record."""
         return True
 
     def can_read(self, partition: int) -> bool:
@@ -56,8 +56,8 @@ class Client(ABC):
 
     @abstractmethod
     def write(self, bootstrap: str, topic: str, records: Sequence[Record]) -> None:
-        """Write `records` in their order, with one producer for each run of equal (acks, codec)."""
+        """Write `records` in order, with one producer for each run of equal (acks, codec)."""
 
     @abstractmethod
     def read(self, bootstrap: str, topics: Sequence[str]) -> list[Fetched]:
-        """Everything in `topics` from the first offset to the end, each partition in its order."""
+        """Read all records of `topics`, each partition in offset order."""

@@ -1,7 +1,7 @@
-"""kcat, which is librdkafka of 2023, as a writer and a reader.
+"""kcat (with a librdkafka from 2023) as a test client.
 
-Its command line gives all records of one call the same headers, and has one way to say null for keys and another for
-values; so one (acks, codec) takes several calls. It sets no timestamps and makes no topics.
+One call gives all its records the same headers, and null keys and null values need different options, so one (acks,
+codec) takes several calls. kcat cannot set timestamps or create topics.
 """
 
 from collections.abc import Iterator, Sequence
@@ -16,14 +16,15 @@ from tests.interop.python_clients import ConfluentKafka
 _FIELD_END = b"\x1f"
 _RECORD_END = b"\x1e"
 
-#: Numbers first, as keys and values may hold any byte; headers last, as %h has no length.
+#: Numbers come first, because keys and values may contain any byte. Headers come last, because %h has no length.
 _FORMAT = r"%p %o %T %K %S\n%k%s%h\x1e"
 
 
 class Kcat(Client):
     name = "kcat"
     sets_timestamps = False
-    #: Before librdkafka 2.6.1 its SCRAM repeats a nonce, which Kafka refuses since 4.0. Debian's can fetch no tokens.
+    #: Before librdkafka 2.6.1, SCRAM repeats a nonce, which Kafka rejects since 4.0. Debian's build cannot fetch
+    #: tokens.
     mechanisms = ("PLAIN", CERTIFICATE)
 
     def missing(self) -> str | None:
@@ -33,7 +34,7 @@ class Kcat(Client):
         data = (record.key or b"") + (record.value or b"")
         if record.key == b"" or _FIELD_END in data or any(not _is_text(value) for _, value in record.headers):
             return False
-        # Records without acknowledgement must all be in one call: nothing keeps the next one from overtaking it.
+        # All acks=0 records must be in one call, because the next call could overtake them.
         return record.acks != "0" or _call_of(record) == ((), False, False)
 
     def create_topic(self, bootstrap: str, topic: str) -> None:
@@ -67,7 +68,7 @@ class Kcat(Client):
 
 
 def _call_of(record: Record) -> tuple[Headers, bool, bool]:
-    """What must be equal in the records of one call: headers, whether keys are null, whether values are null."""
+    """Return the properties that all records of one call share: headers, null keys and null values."""
     return record.headers, record.key is None, record.value is None
 
 
@@ -101,7 +102,7 @@ def _parse(topic: str, output: bytes) -> Iterator[Fetched]:
 
 
 def _parse_headers(text: bytes) -> Headers:
-    """name=value,name=value; no name or value of the corpus holds a comma, and a null value is the word NULL."""
+    """Parse name=value,name=value. No name or value in the corpus contains a comma, and NULL means a null value."""
     if not text:
         return ()
     pairs = (pair.partition(b"=") for pair in text.split(b","))

@@ -1,6 +1,6 @@
-"""One Java virtual machine in which many programs run, one after the other: most need less time than it takes to start.
+"""A long-running JVM that runs Java programs one at a time, because most take less time than JVM startup.
 
-It ends with the process of the tests, as its input does.
+The JVM exits when the test process closes its standard input.
 """
 
 import base64
@@ -15,7 +15,7 @@ from pathlib import Path
 TOOLS = Path(__file__).parents[2] / ".tools"
 KAFKA = TOOLS / "kafka-4.3.1"
 
-#: A Java program that lives for a second needs neither the second compiler nor a parallel collector.
+#: Short-lived Java programs need neither the optimizing compiler nor a parallel garbage collector.
 JAVA = (
     "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx400m",
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-Dorg.slf4j.simpleLogger.showThreadName=false",
@@ -25,7 +25,7 @@ JAVA = (
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """A program that ended."""
+    """The exit code and output of a program."""
 
     code: int
     output: bytes
@@ -42,8 +42,8 @@ class Machine:
         self._lock = threading.Lock()
 
     def run(self, name: str, *arguments: str, stdin: bytes, variables: Mapping[str, str]) -> Ended:
-        """Run the class `name`. One that takes minutes ends with the code 124."""
-        order = {
+        """Run the main method of class `name`. The exit code is 124 if it times out."""
+        request = {
             "name": name,
             "arguments": arguments,
             "input": base64.b64encode(stdin).decode(),
@@ -52,14 +52,14 @@ class Machine:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         with self._lock:
-            self._process.stdin.write(json.dumps(order).encode() + b"\n")
+            self._process.stdin.write(json.dumps(request).encode() + b"\n")
             self._process.stdin.flush()
             line = self._process.stdout.readline()
             if not line:
                 self._process = _start()
-                raise RuntimeError(f"{name} {' '.join(arguments)} has ended the virtual machine")
-        answer = json.loads(line)
-        return Ended(answer["code"], base64.b64decode(answer["output"]), base64.b64decode(answer["errors"]))
+                raise RuntimeError(f"{name} {' '.join(arguments)} made the JVM exit")
+        response = json.loads(line)
+        return Ended(response["code"], base64.b64decode(response["output"]), base64.b64decode(response["errors"]))
 
 
 @cache

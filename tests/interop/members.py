@@ -1,13 +1,16 @@
-"""Members of consumer groups, each a process of its own that can be closed or killed.
+"""Consumer group members, each in its own process that can be closed or killed.
 
     MEMBER BOOTSTRAP TOPIC GROUP [INSTANCE]
 
-A member joins with a session of 6 s, or with an INSTANCE of 30 s: on a busy machine it takes a while to come back. It
-commits by hand behind every record or few records, and leaves when its standard input ends. With
-GROUP_PROTOCOL=consumer in its environment it speaks the protocol of KIP-848, where its client can.
-Record values are numbers. It prints JSON lines: {event: assigned, partitions}, all that it has after every change;
-{event: record, partition, offset, value}; {event: committed, partition, offset}, when it was told so; {event: refused,
-error}.
+The session timeout is 6 s, or 30 s with an INSTANCE id, because a restart is slow on a busy machine. A member commits
+manually after every record or every few records, and leaves when its standard input closes. With
+GROUP_PROTOCOL=consumer in its environment it uses the KIP-848 protocol, if its client supports that. Record values are
+numbers. A member prints these JSON lines:
+
+- {event: assigned, partitions}: its full assignment, after every change
+- {event: record, partition, offset, value}
+- {event: committed, partition, offset}: after a commit is acknowledged
+- {event: refused, error}
 """
 
 import itertools
@@ -57,14 +60,14 @@ KINDS: dict[str, Kind] = {
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One line, and which member printed it."""
+    """One output line, and the member that printed it."""
 
     member: "Member"
     fields: dict[str, Any]
 
 
 class Group:
-    """The members of one group over time, and all that they said, in the order in which it was heard."""
+    """All past and present members of one group, and their events in the order received."""
 
     def __init__(self, kind: Kind, bootstrap: str, topic: str, name: str) -> None:
         self.name = name
@@ -72,7 +75,7 @@ class Group:
         self._kind = kind
         self._bootstrap = bootstrap
         self.members: list[Member] = []
-        #: All that was read, by whomever.
+        #: The values read by any member.
         self.values: set[int] = set()
         self._events: list[Event] = []
         self._lock = threading.Lock()
@@ -85,7 +88,7 @@ class Group:
             member.kill()
 
     def start(self, instance: str | None = None, kind: Kind | None = None) -> "Member":
-        """Of another kind than the group's where one is given."""
+        """Start a member, of the group's default client unless `kind` is given."""
         kind = kind or self._kind
         command = [*kind.command, self._bootstrap, self.topic, self.name, *([instance] if instance else [])]
         member = Member(self, command, kind.env)
@@ -104,7 +107,7 @@ class Group:
             return list(self._events)
 
     def redelivered_behind_a_commit(self) -> list[dict[str, Any]]:
-        """Records that a member got although a commit behind them had been acknowledged before it was assigned."""
+        """Return the records that a member read although they were committed before it was assigned their partition."""
         committed: dict[int, int] = {}
         floors: dict[Member, dict[int, int]] = {}
         wrong = []
@@ -114,7 +117,7 @@ class Group:
                 case "assigned":
                     known = floors.get(event.member, {})
                     owned = {partition: committed.get(partition, 0) for partition in fields["partitions"]}
-                    # What it keeps it does not read anew.
+                    # A retained partition is not read again, so it keeps its old floor.
                     floors[event.member] = {n: known.get(n, floor) for n, floor in owned.items()}
                 case "committed":
                     partition = fields["partition"]
@@ -155,7 +158,7 @@ class Member:
 
     @property
     def assignments(self) -> list[list[int]]:
-        """All that it had, over time."""
+        """Return all assignments that the member has had, in order."""
         return [
             event.fields["partitions"]
             for event in self._group.events
@@ -168,11 +171,11 @@ class Member:
         return self.assignments[-1] if self.assignments else []
 
     def has(self, count: int) -> None:
-        """Wait until it has so many partitions."""
+        """Wait until the member has `count` partitions."""
         wait_for(lambda: len(self.partitions) == count or None, f"{count} partitions for a member", 2 * TIMEOUT_S)
 
     def close(self) -> None:
-        """Let it leave its group and end."""
+        """Make the member leave its group and exit."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         self._process.wait(TIMEOUT_S)
@@ -186,7 +189,7 @@ class Member:
 
 
 def all_read(group: Group, numbers: set[int]) -> None:
-    """Wait until every number was read by somebody: on a busy machine for as long as any more of them is."""
+    """Wait until the group has read every number. The timeout restarts whenever it makes progress."""
     missing = numbers - group.values
     while missing:
         what = f"reader of any of {len(missing)} numbers, {min(missing)} the first"
@@ -199,7 +202,7 @@ def _fewer(missing: set[int], group: Group) -> set[int] | None:
 
 
 def share(*members: Member) -> None:
-    """Wait until the members have all partitions among them, nobody none and nobody the same."""
+    """Wait until every partition is assigned to exactly one of the members, and each member has at least one."""
 
     def shared() -> bool | None:
         owned = [member.partitions for member in members]
@@ -209,7 +212,7 @@ def share(*members: Member) -> None:
 
 
 def come_and_go(group: Group, source: Numbers) -> None:
-    """Members join, leave and die: each time the others have all partitions, and nothing is read behind a commit."""
+    """Let members join, leave and crash. Each time the others take over, and no committed record is read again."""
     first = group.start()
     first.has(PARTITIONS)
     all_read(group, source.write(40))

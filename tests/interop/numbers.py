@@ -1,4 +1,4 @@
-"""A topic that is filled with numbers, which members of groups read."""
+"""A topic of consecutive numbers for consumer groups to read."""
 
 import threading
 from collections.abc import Iterator
@@ -16,11 +16,11 @@ PARTITIONS = 4
 
 @dataclass(slots=True)
 class Numbers:
-    """A topic of its own."""
+    """A new topic and its producer."""
 
     bootstrap: str
     topic: str
-    #: How many were acknowledged: all numbers below.
+    #: The number of acknowledged records, whose values are 0 to written - 1.
     written: int = 0
     producer: confluent_kafka.Producer = field(init=False)
 
@@ -33,7 +33,7 @@ class Numbers:
         admin.create_topics([topic], operation_timeout=10)[self.topic].result(TIMEOUT_S)
 
     def write(self, count: int) -> set[int]:
-        """The next `count` numbers, round the partitions; returns all that were written so far."""
+        """Write the next `count` numbers round-robin to the partitions. Return all numbers written so far."""
         for number in range(self.written, self.written + count):
             self.producer.produce(self.topic, str(number).encode(), partition=number % PARTITIONS)
         assert self.producer.flush(TIMEOUT_S) == 0
@@ -42,7 +42,7 @@ class Numbers:
 
     @contextmanager
     def flowing(self) -> Iterator[None]:
-        """Write all the time meanwhile, more than a hundred numbers a second."""
+        """Keep writing during the block, at more than a hundred records per second."""
         stop = threading.Event()
         failures: list[BaseException] = []
 

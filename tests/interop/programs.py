@@ -1,11 +1,11 @@
-"""Clients of other languages, each behind a small program of ours that speaks JSON lines.
+"""Clients in other languages, each wrapped in a small program that reads and prints JSON lines.
 
     PROGRAM create BOOTSTRAP TOPIC PARTITIONS REPLICAS
     PROGRAM write BOOTSTRAP TOPIC       reads {acks, codec, partition, timestamp_ms, key, value, headers} from its input
     PROGRAM read BOOTSTRAP TOPIC...     prints {topic, partition, offset, timestamp_ms, key, value, headers}
 
-Keys and values are base64 or null; headers is an array of [name, value]. How the client logs in stands in the variable
-INTEROP_LOGIN: a `Login` as JSON; for Java, which has a setting for everything, the settings themselves.
+Keys and values are base64 or null; headers is an array of [name, value]. The environment variable INTEROP_LOGIN holds
+the credentials as JSON: a `Login`, or for Java the client config itself.
 """
 
 import base64
@@ -29,11 +29,11 @@ PROGRAM_TIMEOUT_S = 4 * TIMEOUT_S
 
 
 class ProgramFailed(Exception):
-    """A program ended with another exit code than 0; the text holds what it wrote."""
+    """A program exited with a non-zero code. The message contains its output."""
 
 
 def run_program(command: Sequence[str], stdin: bytes = b"", env: dict[str, str] | None = None) -> bytes:
-    """What `command` wrote to its standard output. Raises ProgramFailed."""
+    """Run `command` and return its standard output. Raises ProgramFailed."""
     done = subprocess.run(
         command, input=stdin, capture_output=True, timeout=PROGRAM_TIMEOUT_S, env=os.environ | (env or {}), check=False
     )
@@ -44,7 +44,7 @@ def run_program(command: Sequence[str], stdin: bytes = b"", env: dict[str, str] 
 
 
 def run_main(name: str, *arguments: str, stdin: bytes = b"", variables: Mapping[str, str] | None = None) -> bytes:
-    """The same of a class of Java, such as one of Kafka's tools, in a virtual machine that runs already."""
+    """Like `run_program`, but for a Java class, such as one of Kafka's tools, in the shared JVM."""
     ended = machine().run(name, *arguments, stdin=stdin, variables=variables or {})
     if ended.code:
         text = (ended.output[-2000:] + ended.errors[-2000:]).decode(errors="replace")
@@ -53,7 +53,7 @@ def run_main(name: str, *arguments: str, stdin: bytes = b"", variables: Mapping[
 
 
 def missing_program(name: str) -> str | None:
-    """Why a program of the path cannot be run, None when it can."""
+    """Return a reason if the program is not on the PATH, or else None."""
     return None if shutil.which(name) else f"{name} is not installed: run tests/interop/install.sh"
 
 
@@ -62,13 +62,13 @@ def missing_folder(path: Path) -> str | None:
 
 
 class ProgramClient(Client):
-    """A client of which `command` is the program."""
+    """A client that is driven by running `command`."""
 
     command: Sequence[str] = ()
 
     @property
     def env(self) -> dict[str, str]:
-        """Variables of the program."""
+        """Return the program's environment variables."""
         return {"INTEROP_LOGIN": json.dumps(asdict(self.login))} if self.login else {}
 
     def create_topic(self, bootstrap: str, topic: str) -> None:

@@ -52,7 +52,7 @@ class ConfluentKafka(Client):
                     headers=list(record.headers),
                     on_delivery=reports,
                 )
-            # A flush would tell only in the end that nobody was let in.
+            # Poll now, because a flush would report a failed login only after its timeout.
             producer.poll(TIMEOUT_S)
             unsent = producer.flush(TIMEOUT_S)
             assert not unsent, f"{unsent} records with acks={acks} and {codec} were not sent"
@@ -80,7 +80,7 @@ class ConfluentKafka(Client):
             consumer.close()
 
     def _settings(self, bootstrap: str) -> dict[str, Any]:
-        return {"bootstrap.servers": bootstrap, "error_cb": _end_refused, **logins.librdkafka(self.login)}
+        return {"bootstrap.servers": bootstrap, "error_cb": _raise_on_auth_error, **logins.librdkafka(self.login)}
 
     def _drain(self, consumer: confluent_kafka.Consumer) -> list[Fetched]:
         unfinished = len(consumer.assignment())
@@ -97,14 +97,14 @@ class ConfluentKafka(Client):
         return fetched
 
 
-def _end_refused(error: confluent_kafka.KafkaError) -> None:
-    """Else a login that failed would be tried again and again."""
+def _raise_on_auth_error(error: confluent_kafka.KafkaError) -> None:
+    """Raise on an authentication error, which librdkafka would otherwise retry forever."""
     if error.code() == confluent_kafka.KafkaError._AUTHENTICATION:
         raise confluent_kafka.KafkaException(error)
 
 
 class DeliveryReports:
-    """Collects the failures among them."""
+    """Collects failed delivery reports."""
 
     def __init__(self) -> None:
         self.failures: list[confluent_kafka.KafkaError] = []

@@ -58,7 +58,7 @@ def blumfeld_copier(bootstrap: str, source: str, target: str, group: str, transa
 
 
 def _copy_with_blumfeld(consumer: sync.Consumer, producer: sync.Producer, target: str, batch: int) -> None:
-    """One transaction."""
+    """Copy one batch of records in a transaction."""
     records = consumer.poll(100, max_records=batch)
     if not records:
         return
@@ -93,7 +93,7 @@ def confluent_copier(bootstrap: str, source: str, target: str, group: str, trans
 
 
 def _copy_with_confluent(consumer: Any, producer: Any, target: str, batch: int) -> None:
-    """One transaction. Raises KafkaException when the producer is of no use any more."""
+    """Copy one batch of records in a transaction. Raises KafkaException after a fatal producer error."""
     messages = [message for message in consumer.consume(batch, 0.1) if message.error() is None]
     if not messages:
         return
@@ -121,7 +121,7 @@ def _copy_with_confluent(consumer: Any, producer: Any, target: str, batch: int) 
 
 
 def _rewind_confluent(consumer: Any) -> None:
-    """Go on where the group has committed."""
+    """Seek back to the group's committed offsets."""
     for partition in consumer.committed(consumer.assignment(), _TIMEOUT_S):
         if partition.offset < 0:
             partition.offset = confluent_kafka.OFFSET_BEGINNING

@@ -24,8 +24,8 @@ def _session_timeout_ms(instance: str | None) -> int:
     return 6_000 if instance is None else 30_000
 
 
-class Teller:
-    """Prints what happens to a member, and keeps which partitions it has."""
+class EventPrinter:
+    """Prints a member's events and tracks its assignment."""
 
     def __init__(self) -> None:
         self._owned: set[int] = set()
@@ -51,7 +51,7 @@ class Teller:
         self._tell(event="record", partition=partition, offset=offset, value=int(value))
 
     def committed(self, offsets: dict[int, int]) -> None:
-        """By partition: where to go on."""
+        """Print the committed offset of each partition."""
         for partition, offset in sorted(offsets.items()):
             self._tell(event="committed", partition=partition, offset=offset)
 
@@ -65,7 +65,7 @@ class Teller:
 def confluent_member(
     bootstrap: str, topic: str, group: str, instance: str | None, strategy: str = "range,roundrobin"
 ) -> None:
-    teller = Teller()
+    printer = EventPrinter()
     config: dict[str, Any] = {
         "bootstrap.servers": bootstrap,
         "group.id": group,
@@ -83,19 +83,19 @@ def confluent_member(
     consumer = confluent_kafka.Consumer(config)
     consumer.subscribe(
         [topic],
-        on_assign=lambda _, partitions: teller.assigned(partitions),
-        on_revoke=lambda _, partitions: teller.revoked(partitions),
+        on_assign=lambda _, partitions: printer.assigned(partitions),
+        on_revoke=lambda _, partitions: printer.revoked(partitions),
     )
-    while not teller.closing.is_set():
+    while not printer.closing.is_set():
         messages = [message for message in consumer.consume(_RECORDS_MAX, _POLL_MS / 1000) if message.error() is None]
         for message in messages:
-            teller.record(message.partition() or 0, message.offset() or 0, message.value() or b"")
+            printer.record(message.partition() or 0, message.offset() or 0, message.value() or b"")
         if messages:
             try:
                 offsets = consumer.commit(asynchronous=False)
-                teller.committed({item.partition: item.offset for item in offsets or () if item.error is None})
+                printer.committed({item.partition: item.offset for item in offsets or () if item.error is None})
             except confluent_kafka.KafkaException as error:
-                teller.refused(error)
+                printer.refused(error)
     consumer.close()
 
 
@@ -104,14 +104,14 @@ def cooperative_confluent_member(bootstrap: str, topic: str, group: str, instanc
 
 
 def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | None) -> None:
-    teller = Teller()
+    printer = EventPrinter()
 
     class Listener(KafkaPythonListener):  # type: ignore[misc]
         def on_partitions_assigned(self, assigned: Any) -> None:
-            teller.assigned(assigned)
+            printer.assigned(assigned)
 
         def on_partitions_revoked(self, revoked: Any) -> None:
-            teller.revoked(revoked)
+            printer.revoked(revoked)
 
     consumer = kafka.KafkaConsumer(
         bootstrap_servers=bootstrap.split(","),
@@ -123,17 +123,17 @@ def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | 
         enable_auto_commit=False,
     )
     consumer.subscribe([topic], listener=Listener())
-    while not teller.closing.is_set():
+    while not printer.closing.is_set():
         batches = consumer.poll(_POLL_MS, max_records=_RECORDS_MAX)
         for records in batches.values():
             for record in records:
-                teller.record(record.partition, record.offset, record.value)
+                printer.record(record.partition, record.offset, record.value)
         if batches:
             try:
                 consumer.commit()
-                teller.committed({item.partition: records[-1].offset + 1 for item, records in batches.items()})
+                printer.committed({item.partition: records[-1].offset + 1 for item, records in batches.items()})
             except kafka.errors.KafkaError as error:
-                teller.refused(error)
+                printer.refused(error)
     consumer.close()
 
 
@@ -142,14 +142,14 @@ def aiokafka_member(bootstrap: str, topic: str, group: str, instance: str | None
 
 
 async def _aiokafka_member(bootstrap: str, topic: str, group: str, instance: str | None) -> None:
-    teller = Teller()
+    printer = EventPrinter()
 
     class Listener(AiokafkaListener):  # type: ignore[misc]
         async def on_partitions_assigned(self, assigned: Any) -> None:
-            teller.assigned(assigned)
+            printer.assigned(assigned)
 
         async def on_partitions_revoked(self, revoked: Any) -> None:
-            teller.revoked(revoked)
+            printer.revoked(revoked)
 
     consumer = aiokafka.AIOKafkaConsumer(
         bootstrap_servers=bootstrap.split(","),
@@ -162,18 +162,18 @@ async def _aiokafka_member(bootstrap: str, topic: str, group: str, instance: str
     )
     consumer.subscribe([topic], listener=Listener())
     await consumer.start()
-    while not teller.closing.is_set():
+    while not printer.closing.is_set():
         batches = await consumer.getmany(timeout_ms=_POLL_MS, max_records=_RECORDS_MAX)
         for records in batches.values():
             for record in records:
-                teller.record(record.partition, record.offset, record.value)
+                printer.record(record.partition, record.offset, record.value)
         if batches:
             try:
                 await consumer.commit()
-                teller.committed({item.partition: records[-1].offset + 1 for item, records in batches.items()})
+                printer.committed({item.partition: records[-1].offset + 1 for item, records in batches.items()})
             except aiokafka.errors.KafkaError as error:
-                teller.refused(error)
-    # A fetch whose broker died meanwhile passes its own cancellation on to whoever stops the consumer.
+                printer.refused(error)
+    # If a fetch's broker died, aiokafka leaks that fetch's cancellation to the caller of `stop`.
     with suppress(asyncio.CancelledError):
         await consumer.stop()
 

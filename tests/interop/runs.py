@@ -18,9 +18,9 @@ from tests.interop.clients import CLIENTS
 from tests.interop.corpus import Fetched, Record, combinations, corpus
 from tests.interop.interface import TIMEOUT_S, Client
 
-#: Clients that run at the same time.
+#: The number of clients that run concurrently.
 _WORKERS = 2
-#: How long a record that nobody acknowledges may be under way.
+#: The time allowed for acks=0 records to arrive.
 _ARRIVAL_S = 10.0
 
 
@@ -29,30 +29,30 @@ class Target:
     """The cluster under test."""
 
     bootstrap: str
-    #: The folder of a local cluster; None when the cluster is not ours.
+    #: The directory of a local cluster; None for an external cluster.
     folder: Path | None
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """What one client was asked to write."""
+    """The records that one client was asked to write."""
 
     topic: str
     records: Sequence[Record]
-    #: Why it could not, None when all was sent.
+    #: The reason why writing failed, or None.
     failure: str | None
 
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """What one client read from the topics of all writers."""
+    """The records that one client read from the topics of all writers."""
 
     fetched: Sequence[Fetched]
     failure: str | None
 
 
 def need(missing: str | None) -> None:
-    """Skip the test when something is missing; in CI, where nobody would notice, fail it."""
+    """Skip the test if a dependency is missing. In CI, fail instead, because a skip would go unnoticed."""
     if missing and os.environ.get("CI") == "true":
         pytest.fail(missing)
     if missing:
@@ -60,7 +60,7 @@ def need(missing: str | None) -> None:
 
 
 def write_all(bootstrap: str) -> Mapping[str, Written]:
-    """By writer. What nobody acknowledged has had time to arrive."""
+    """Run all writers and return their results by name, once their acks=0 records have had time to arrive."""
     writers = _present()
     with ThreadPoolExecutor(_WORKERS) as pool:
         done = list(pool.map(lambda client: _write(bootstrap, client), writers))
@@ -73,7 +73,7 @@ def write_all(bootstrap: str) -> Mapping[str, Written]:
 
 
 def read_all(bootstrap: str, written: Collection[Written]) -> Mapping[str, Read]:
-    """By reader."""
+    """Run all readers and return their results by name."""
     readers = _present()
     topics = [one.topic for one in written if one.failure is None]
     with ThreadPoolExecutor(_WORKERS) as pool:
@@ -82,12 +82,12 @@ def read_all(bootstrap: str, written: Collection[Written]) -> Mapping[str, Read]
 
 
 def sent_counts(written: Written) -> Counter[int]:
-    """Records by partition."""
+    """Return the number of records sent to each partition."""
     return Counter(record.partition for record in written.records)
 
 
 def arrived_counts(bootstrap: str, written: Written) -> Counter[int]:
-    """End offsets by partition, without those that are 0."""
+    """Return the end offset of each non-empty partition."""
     consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "unused"})
     try:
         ends = Counter[int]()
@@ -123,7 +123,7 @@ def _write(bootstrap: str, client: Client) -> Written:
 
 
 def _has_leaders(bootstrap: str, topic: str) -> bool:
-    """Asked without the name of the topic, which would make it."""
+    """Return whether all partitions have leaders. List all topics, because naming this one would auto-create it."""
     found = AdminClient({"bootstrap.servers": bootstrap}).list_topics(timeout=TIMEOUT_S).topics.get(topic)
     return found is not None and all(partition.leader > 0 for partition in found.partitions.values())
 

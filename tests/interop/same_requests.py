@@ -1,7 +1,7 @@
-"""The same requests to two clusters, told as stories; what each of them answers is kept to be compared.
+"""Sends the same requests to two clusters and records their responses for comparison.
 
-A story is a function that asks through a `Talk` and may go on with what it is told, such as the id of a member. What
-two clusters can never agree upon (ids that are drawn, times, ports, the words of an error) is left out of what is kept.
+A scenario is a function that sends requests through a `Recorder` and may use values from the responses, such as a
+member id. Values that always differ between clusters (random ids, times, ports, error messages) are not recorded.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -15,7 +15,7 @@ from tests.e2e.harness import wait_for
 from tests.e2e.raw import Raw
 
 #: Fields that differ between any two clusters.
-_OWN_TO_A_CLUSTER = frozenset(
+_CLUSTER_SPECIFIC = frozenset(
     (
         "throttle_time_ms",
         "error_message",
@@ -37,14 +37,16 @@ _OWN_TO_A_CLUSTER = frozenset(
         "given_up_count",
     )
 )
-#: Fields whose value is drawn: that there is one is compared.
-_DRAWN = frozenset(("member_id", "leader", "leader_id", "producer_id", "voter_directory_id", "replica_directory_id"))
+#: Fields with random values. Only their presence is compared.
+_RANDOM_FIELDS = frozenset(
+    ("member_id", "leader", "leader_id", "producer_id", "voter_directory_id", "replica_directory_id")
+)
 
 
 class Talk:
-    """One connection to one cluster, and every answer of it under the name of its question.
+    """A connection to one cluster that records each response under the name given to its request.
 
-    `source` is the address that it comes from.
+    `source` is the local address to connect from.
     """
 
     def __init__(self, bootstrap: str, source: str = "") -> None:
@@ -53,13 +55,13 @@ class Talk:
         self.answers: dict[str, Any] = {}
         self._story = ""
         served = self._raw.ask(ApiVersionsRequest(client_software_name="story", client_software_version="1"), 3)
-        #: What the cluster serves, by api key.
+        #: API key -> the versions that this cluster supports.
         self.served = {api.api_key: range(api.min_version, api.max_version + 1) for api in served.api_keys}
-        #: What every cluster of the comparison serves.
+        #: API key -> the versions that all compared clusters support.
         self.common = self.served
 
     def speak_like(self, other: "Talk") -> None:
-        """Ask only for what `other` serves too."""
+        """Use only the API versions that `other` also supports."""
         self.common = {
             key: range(max(ours.start, theirs.start), min(ours.stop, theirs.stop))
             for key, ours in self.served.items()
@@ -70,7 +72,7 @@ class Talk:
         self._story = story
 
     def ask(self, name: str, request: Request[Any], version: int | None = None) -> Any:
-        """The answer, in the highest version that all clusters serve unless another is wanted."""
+        """Send a request, and record and return the response. `version` defaults to the highest common version."""
         version = max(self.versions(request)) if version is None else version
         kept = f"{self._story}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
         assert kept not in self.answers, f"two questions are called {kept}"
@@ -79,7 +81,7 @@ class Talk:
         return answer
 
     def ask_all(self, name: str, request: Request[Any], versions: Iterable[int] = range(100)) -> Any:
-        """The same in every common version; returns the last answer."""
+        """Send a request in every common version, and return the last response."""
         answer = None
         for version in self.versions(request):
             if version in versions:
@@ -87,16 +89,16 @@ class Talk:
         return answer
 
     def quietly(self, request: Request[Any], version: int) -> Any:
-        """An answer that is not kept as it is."""
+        """Send a request and return the response without recording it."""
         return self._raw.ask(request, version)
 
     def keep(self, name: str, what: Any) -> None:
         self.answers[f"{self._story}: {name}"] = plain(what)
 
-    def until(self, request: Request[Any], holds: Callable[[Any], bool], version: int | None = None) -> None:
-        """Ask until the answer is one that `holds`; nothing is kept."""
+    def until(self, request: Request[Any], predicate: Callable[[Any], bool], version: int | None = None) -> None:
+        """Repeat a request until its response satisfies `predicate`, without recording it."""
         chosen = max(self.versions(request)) if version is None else version
-        wait_for(lambda: holds(self.quietly(request, chosen)) or None, type(request).__name__)
+        wait_for(lambda: predicate(self.quietly(request, chosen)) or None, type(request).__name__)
 
     def metadata(self, topic: str) -> Any:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
@@ -108,16 +110,16 @@ class Talk:
 
 
 def plain(value: Any, name: str = "") -> Any:
-    """What a message says in numbers, texts, lists and dicts, as far as two clusters can say the same."""
+    """Convert a message to numbers, strings, lists and dicts, without its cluster-specific values."""
     if isinstance(value, Struct):
         return {
             column.name: plain(getattr(value, column.name), column.name)
             for column in columns(type(value))
-            if column.name not in _OWN_TO_A_CLUSTER
+            if column.name not in _CLUSTER_SPECIFIC
         }
     if name == "topic_id":
         return "drawn" if value != ZERO_UUID else None
-    if name in _DRAWN:
+    if name in _RANDOM_FIELDS:
         return "drawn" if value not in ("", -1, None) else value
     if isinstance(value, list | tuple):
         return sorted((plain(item) for item in value), key=repr)
@@ -127,11 +129,11 @@ def plain(value: Any, name: str = "") -> Any:
 
 
 def differences(ours: Any, theirs: Any, path: str = "") -> Iterable[tuple[str, Any, Any]]:
-    """(path, ours, theirs) of every value that is not the same, with named lists compared by name."""
+    """Yield (path, ours, theirs) for every value that differs. Lists of named items are compared by name."""
     if isinstance(ours, dict) and isinstance(theirs, dict):
         codes = ours.get("error_code"), theirs.get("error_code")
         if codes[0] != codes[1]:
-            # What else is there or not follows from it.
+            # Any other differences follow from the different error codes.
             yield f"{path}/error_code", *codes
             return
         for key in sorted({*ours, *theirs}, key=str):
@@ -150,7 +152,7 @@ def differences(ours: Any, theirs: Any, path: str = "") -> Iterable[tuple[str, A
 
 
 def _by_name(items: list[Any]) -> dict[str, Any] | None:
-    """Items that have names, by those; None where they have none, or not each its own."""
+    """Index items by name. Return None unless each has a unique name."""
     named = {}
     for item in items:
         if not isinstance(item, dict):

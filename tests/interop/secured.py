@@ -1,4 +1,4 @@
-"""Clusters where nobody does anything without a name: of ours and of Apache Kafka, with the same settings and users."""
+"""Blumfeld and Apache Kafka clusters that require authentication, with the same settings and users."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.interop.apache_kafka import running_kafka
 from tests.unit.cluster.security.certificate_authority import Authority
 
-#: admin may do everything, the others what they are given.
+#: admin is a super user; the others need ACLs.
 USERS = ("admin", "alice", "bob")
 
 _LISTENERS = {"PLAINTEXT": "PLAINTEXT", "SECURE": "SASL_SSL", "MUTUAL": "SSL"}
@@ -23,7 +23,7 @@ _SECURITY = "org.apache.kafka.common.security"
 
 @dataclass(frozen=True)
 class Secured:
-    #: Bootstrap servers of the listeners for logins and for certificates.
+    #: The bootstrap servers of the SASL listener and of the mTLS listener.
     by_login: str
     by_certificate: str
     folder: Path
@@ -58,16 +58,16 @@ def secured_blumfeld(folder: Path, nodes: int = 3) -> Iterator[Secured]:
 
 @contextmanager
 def secured_kafka(folder: Path) -> Iterator[Secured]:
-    """Of one node. Skips the test where Apache Kafka or Java is missing."""
+    """Run a secured single-node Apache Kafka. Skips the test if Kafka or Java is missing."""
     with token_issuer() as issuer:
-        # Its controller speaks to its broker as nobody.
+        # Kafka's broker and controller connect to each other as ANONYMOUS.
         settings = _settings(folder, issuer) | {"super.users": "User:admin;User:ANONYMOUS"}
         with running_kafka(folder, settings, _LISTENERS, _scram_credentials(), issuer.keys) as places:
             yield Secured(places["SECURE"], places["MUTUAL"], folder, issuer)
 
 
 def _settings(folder: Path, issuer: TokenIssuer) -> dict[str, str]:
-    """What both understand."""
+    """Return the settings that both clusters share."""
     authority = Authority()
     (folder / "authority.pem").write_bytes(authority.pem)
     for name in ("broker", *USERS):

@@ -1,7 +1,7 @@
-"""A slow network between one client and a cluster: every byte of the client passes here, late and little by little.
+"""A proxy that adds latency and limits bandwidth between one client and a cluster.
 
-Clients go where brokers say that they are. So the answers that name brokers (Metadata, FindCoordinator) are rewritten
-on their way, and name the ports of this relay.
+Clients connect to the brokers' advertised addresses, so the proxy rewrites Metadata and FindCoordinator responses to
+name its own ports.
 """
 
 import asyncio
@@ -16,20 +16,20 @@ from cluster.wire.requests import decode_request_header
 
 _SIZE_BYTES = 4
 _FRAME_BYTES_MAX = 64 * 1024 * 1024
-#: How much passes at a time.
+#: The size of the chunks that are forwarded.
 _PIECE_BYTES = 4096
 
 
 class SlowNetwork:
-    """Passes on `bytes_per_s` on each connection and in each direction, every piece `delay_s` late."""
+    """Forwards `bytes_per_s` per connection and direction, and delays every chunk by `delay_s`."""
 
     def __init__(self, addresses: str, *, bytes_per_s: int, delay_s: float) -> None:
         self._ports = [int(address.rpartition(":")[2]) for address in addresses.split(",")]
         self._bytes_per_s = bytes_per_s
         self._delay_s = delay_s
-        #: Of the relay, by the port of the broker behind it.
+        #: Broker port -> proxy port.
         self._relayed: dict[int, int] = {}
-        #: Bytes that passed, both ways.
+        #: The bytes forwarded in both directions.
         self.passed = 0
 
     @property
@@ -63,11 +63,11 @@ class SlowNetwork:
 
     async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
         broker_reader, broker_writer = await asyncio.open_connection("127.0.0.1", port)
-        #: (API, version) by correlation id, of requests under way.
-        asked: dict[int, tuple[int, int]] = {}
+        #: Correlation id -> (API key, version) for the requests in flight.
+        in_flight: dict[int, tuple[int, int]] = {}
         ways = [
-            asyncio.ensure_future(self._pass_requests(reader, broker_writer, asked)),
-            asyncio.ensure_future(self._pass_responses(broker_reader, writer, asked)),
+            asyncio.ensure_future(self._pass_requests(reader, broker_writer, in_flight)),
+            asyncio.ensure_future(self._pass_responses(broker_reader, writer, in_flight)),
         ]
         try:
             await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
@@ -79,21 +79,21 @@ class SlowNetwork:
             writer.close()
 
     async def _pass_requests(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, asked: dict[int, tuple[int, int]]
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, in_flight: dict[int, tuple[int, int]]
     ) -> None:
         while True:
             frame = await _read_frame(reader)
             header = decode_request_header(frame)
             if header.api_key in (METADATA.key, FIND_COORDINATOR.key):
-                asked[header.correlation_id] = (header.api_key, header.api_version)
+                in_flight[header.correlation_id] = (header.api_key, header.api_version)
             await self._drip(len(frame).to_bytes(_SIZE_BYTES, "big") + frame, writer)
 
     async def _pass_responses(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, asked: dict[int, tuple[int, int]]
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, in_flight: dict[int, tuple[int, int]]
     ) -> None:
         while True:
             frame = await _read_frame(reader)
-            api_key, version = asked.pop(decode_correlation_id(frame), (None, 0))
+            api_key, version = in_flight.pop(decode_correlation_id(frame), (None, 0))
             if api_key == METADATA.key:
                 metadata = decode_response(MetadataResponse, version, frame)
                 for broker in metadata.brokers:
@@ -119,7 +119,7 @@ class SlowNetwork:
 
 
 async def _read_frame(reader: asyncio.StreamReader) -> bytes:
-    """Raises IncompleteReadError at the end."""
+    """Read one frame. Raises IncompleteReadError at the end of the stream."""
     size = int.from_bytes(await reader.readexactly(_SIZE_BYTES), "big")
     assert size <= _FRAME_BYTES_MAX, f"a frame of {size} bytes"
     return await reader.readexactly(size)
@@ -127,7 +127,7 @@ async def _read_frame(reader: asyncio.StreamReader) -> bytes:
 
 @contextmanager
 def slow_network(addresses: str, *, bytes_per_s: int, delay_s: float) -> Iterator[SlowNetwork]:
-    """In a thread of its own, until the end of the block."""
+    """Run the proxy in a thread during the block."""
     network = SlowNetwork(addresses, bytes_per_s=bytes_per_s, delay_s=delay_s)
     ready, loop, stop = threading.Event(), asyncio.new_event_loop(), asyncio.Event()
 

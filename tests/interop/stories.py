@@ -1,4 +1,4 @@
-"""What is asked of two clusters of one node each; see `same_requests`. Every answer is compared, valid or not."""
+"""Scenarios of valid and invalid requests for comparing two single-node clusters; see `same_requests`."""
 
 from collections.abc import Callable
 
@@ -92,7 +92,7 @@ TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
 UNKNOWN_ID = Uuid(bytes(range(16)))
 
-#: Values that a key of a topic may be given, whatever it is.
+#: Values that are tried for every topic config, regardless of its type.
 VALUES = ("", "0", "1", "-1", "-2", "+5", " 7 ", "1.5", "true", "compact", "gzip", "*", "9223372036854775807")
 TOPIC_KEYS = (
     "cleanup.policy", "compression.type", "compression.gzip.level", "compression.lz4.level", "compression.zstd.level",
@@ -369,7 +369,7 @@ def _delete_offsets(group_id: str, topic: str, *partitions: int):
 
 
 def _coordinator(talk: Talk, group_id: str) -> None:
-    """Until there is one."""
+    """Wait until the group has a coordinator."""
     talk.until(FindCoordinatorRequest(coordinator_keys=[group_id]), lambda found: found.coordinators[0].error_code == 0)
     talk.until(_fetch_offsets(group_id, None), lambda found: found.groups[0].error_code == 0, 8)
 
@@ -540,7 +540,8 @@ def consumer_groups(talk: Talk) -> None:
     }.items():  # fmt: skip
         talk.ask_all(f"refused: {label}", request)
     talk.ask("refused: no member", _beat("consumers", "", 0, **everything), 1)
-    # Kafka's coordinator hears of a new topic a moment later than clients do, and then begins with nothing to assign.
+    # Kafka's coordinator learns of a new topic slightly later than clients do, and would start with an empty
+    # assignment.
     talk.until(
         _beat("scouts", "scout", 0, **everything),
         lambda answer: answer.assignment is not None and answer.assignment.topic_partitions,

@@ -1,4 +1,4 @@
-"""Kafka's own command line tools do their work on topics, configs, records and brokers."""
+"""Kafka's command-line tools work on topics, configs, records and brokers."""
 
 import json
 import uuid
@@ -26,14 +26,14 @@ LOG_DIRS = "org.apache.kafka.tools.LogDirsCommand"
 
 
 class Tools:
-    """Runs tools against the cluster, on a topic of the test's own."""
+    """Runs tools against the cluster, on a topic created for the test."""
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self.bootstrap = bootstrap
         self.topic = topic
 
     def run(self, name: str, *arguments: str) -> str:
-        """What the tool printed. Raises ProgramFailed."""
+        """Run a tool and return its output. Raises ProgramFailed."""
         return run_main(name, "--bootstrap-server", self.bootstrap, *arguments).decode()
 
     def on_topic(self, name: str, *arguments: str) -> str:
@@ -42,7 +42,7 @@ class Tools:
 
 @pytest.fixture
 def tools(target: Target) -> Iterator[Tools]:
-    """With a topic of three partitions with three replicas each, which kafka-topics made."""
+    """Create a topic with kafka-topics: three partitions with three replicas each."""
     need(CLIENTS["console"].missing())
     tools = Tools(target.bootstrap, f"tools-{uuid.uuid4()}")
     made = tools.on_topic(
@@ -70,7 +70,7 @@ def test_topics_are_described_grown_and_deleted(tools: Tools) -> None:
     wait_for(lambda: tools.topic not in tools.run(TOPICS, "--list").splitlines() or None, "end of the topic")
 
 
-def test_requests_that_cannot_be_are_refused_in_kafkas_words(tools: Tools) -> None:
+def test_invalid_requests_are_rejected_with_kafkas_messages(tools: Tools) -> None:
     with pytest.raises(ProgramFailed, match=f"Topic '{tools.topic}' already exists"):
         tools.on_topic(TOPICS, "--create")
     with pytest.raises(ProgramFailed, match=r"currently has 3 partition\(s\); 2 would not be an increase"):
@@ -119,7 +119,7 @@ def test_deleted_records_move_the_start_of_the_log(tools: Tools, tmp_path: Path)
     assert tools.on_topic(OFFSETS, "--time", "earliest").splitlines() == starts
 
 
-def test_every_broker_tells_its_versions_and_its_replicas(tools: Tools) -> None:
+def test_every_broker_reports_its_api_versions_and_replicas(tools: Tools) -> None:
     versions = tools.run(API_VERSIONS)
     assert versions.count("isFenced: false") == 3
     for line in ("Produce(0): 0 to ", "Fetch(1): 4 to ", "Metadata(3): 0 to ", "ApiVersions(18): 0 to "):
@@ -142,7 +142,7 @@ def test_the_quorum_is_described(tools: Tools) -> None:
     assert sorted(line.split()[-1] for line in replicas) == ["Follower", "Follower", "Leader"]
 
 
-def test_replicas_are_moved_and_the_tool_sees_the_end_of_it(tools: Tools, tmp_path: Path) -> None:
+def test_a_reassignment_completes_and_the_tool_verifies_it(tools: Tools, tmp_path: Path) -> None:
     """KIP-455: one partition loses two replicas, one gets another preferred leader."""
     wanted = {0: [2], 1: [3, 2, 1]}
     moves = [{"topic": tools.topic, "partition": number, "replicas": replicas} for number, replicas in wanted.items()]

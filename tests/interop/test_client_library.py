@@ -1,4 +1,4 @@
-"""The Python client of this project against Apache Kafka and against Blumfeld: the same scenarios, the same outcome."""
+"""Runs our Python client through the same scenarios on Apache Kafka and on Blumfeld, expecting the same results."""
 
 import asyncio
 import threading
@@ -25,7 +25,7 @@ from tests.interop.programs import run_program
 PARTITIONS = 6
 WAIT_S = 60.0
 
-#: How a member takes part: its settings.
+#: The consumer config for each kind of group membership.
 KINDS: dict[str, dict[str, Setting]] = {
     "range": {"partition.assignment.strategy": "range"},
     "roundrobin": {"partition.assignment.strategy": "roundrobin"},
@@ -37,7 +37,7 @@ KINDS: dict[str, dict[str, Setting]] = {
 
 @pytest.fixture(scope="module", params=["apache-kafka", "blumfeld"])
 def bootstrap(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A cluster to work with."""
+    """The bootstrap servers of the cluster under test."""
     folder = tmp_path_factory.mktemp(request.param)
     if request.param == "apache-kafka":
         with running_kafka(folder) as servers:
@@ -49,8 +49,8 @@ def bootstrap(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
 
 
 @dataclass
-class Stage:
-    """A topic, a group, and what was read by whom."""
+class Scenario:
+    """A topic, a group, and the records that each member has read."""
 
     bootstrap: str
     admin: Admin
@@ -62,7 +62,7 @@ class Stage:
     read: list[tuple[str, int, int]] = field(default_factory=list)
 
     async def write(self, count: int = 120) -> None:
-        """Spread evenly over all partitions."""
+        """Write records evenly to all partitions."""
         for number in range(count):
             value = b"%d" % (self.written + number)
             await self.producer.send(self.topic, value, key=value, partition=number % PARTITIONS)
@@ -90,7 +90,7 @@ class Stage:
 
 
 @asynccontextmanager
-async def stage(bootstrap: str) -> AsyncIterator[Stage]:
+async def stage(bootstrap: str) -> AsyncIterator[Scenario]:
     name = uuid.uuid4().hex[:12]
     async with (
         Admin(bootstrap_servers=bootstrap) as admin,
@@ -100,12 +100,12 @@ async def stage(bootstrap: str) -> AsyncIterator[Stage]:
         await admin.create_topic(NewTopic(name=topic, partitions=PARTITIONS, replication_factor=1))
         await admin.wait_for_topic(topic)
         try:
-            yield Stage(bootstrap, admin, producer, topic, f"group-{name}")
+            yield Scenario(bootstrap, admin, producer, topic, f"group-{name}")
         finally:
             await admin.delete_topics([topic])
 
 
-def play(bootstrap: str, scenario: Callable[[Stage], Awaitable[None]]) -> None:
+def play(bootstrap: str, scenario: Callable[[Scenario], Awaitable[None]]) -> None:
     async def main() -> None:
         async with asyncio.timeout(2 * WAIT_S), stage(bootstrap) as on:
             await scenario(on)
@@ -123,9 +123,9 @@ async def until(condition: Callable[[], bool], what: str) -> None:
 
 
 class Member:
-    """A consumer of ours that reads until it is told to stop; leaves in good order."""
+    """One of our consumers. It reads until it is stopped and then leaves the group."""
 
-    def __init__(self, on: Stage, name: str, **settings: Setting) -> None:
+    def __init__(self, on: Scenario, name: str, **settings: Setting) -> None:
         self._on = on
         self.name = name
         self.consumer = Consumer(on.settings(client_id=name, **settings))
@@ -183,7 +183,7 @@ def shared(members: Sequence[Member]) -> bool:
 
 @pytest.mark.parametrize("kind", sorted(KINDS))
 def test_members_come_and_go_and_every_record_is_read_once(bootstrap: str, kind: str) -> None:
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         settings = KINDS[kind]
         await on.write()
         async with Member(on, "one", **settings) as one:
@@ -205,8 +205,8 @@ def test_members_come_and_go_and_every_record_is_read_once(bootstrap: str, kind:
     play(bootstrap, scenario)
 
 
-def test_a_cooperative_member_never_loses_what_it_keeps(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+def test_a_cooperative_member_keeps_its_remaining_partitions_during_a_rebalance(bootstrap: str) -> None:
+    async def scenario(on: Scenario) -> None:
         settings = KINDS["cooperative-sticky"]
         async with Member(on, "one", **settings) as one:
             await until(lambda: shared([one]), "assignment of one")
@@ -221,9 +221,9 @@ def test_a_cooperative_member_never_loses_what_it_keeps(bootstrap: str) -> None:
 
 
 class _Thread(threading.Thread):
-    """A member of another client: reads into the stage until it is stopped."""
+    """A member that uses a third-party client and reads until it is stopped."""
 
-    def __init__(self, on: Stage, read: Callable[[], list[tuple[int, int]]], close: Callable[[], None]) -> None:
+    def __init__(self, on: Scenario, read: Callable[[], list[tuple[int, int]]], close: Callable[[], None]) -> None:
         super().__init__(daemon=True)
         self._on, self._read, self._close = on, read, close
         self._stopping = threading.Event()
@@ -238,7 +238,7 @@ class _Thread(threading.Thread):
         await asyncio.to_thread(self.join, WAIT_S)
 
 
-def librdkafka(on: Stage, kind: str) -> _Thread:
+def librdkafka(on: Scenario, kind: str) -> _Thread:
     settings: dict[str, object] = {
         "bootstrap.servers": on.bootstrap,
         "group.id": on.group,
@@ -261,7 +261,7 @@ def librdkafka(on: Stage, kind: str) -> _Thread:
     return _Thread(on, read, consumer.close)
 
 
-def kafka_python(on: Stage, kind: str) -> _Thread:
+def kafka_python(on: Scenario, kind: str) -> _Thread:
     from kafka.coordinator.assignors.range import RangePartitionAssignor
     from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
     from kafka.coordinator.assignors.sticky.sticky_assignor import StickyPartitionAssignor
@@ -302,11 +302,11 @@ def kafka_python(on: Stage, kind: str) -> _Thread:
     ids=lambda value: value if isinstance(value, str) else value.__name__,
 )
 def test_other_clients_share_a_group_with_ours(
-    bootstrap: str, other: Callable[[Stage, str], _Thread], kind: str, first: str
+    bootstrap: str, other: Callable[[Scenario, str], _Thread], kind: str, first: str
 ) -> None:
-    """Whoever is first leads a classic group, and divides the partitions for both."""
+    """The first member to join a classic group is its leader, and assigns the partitions for both."""
 
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         await on.write()
         ours = Member(on, "ours", **KINDS[kind])
         theirs: _Thread | None = None
@@ -336,7 +336,7 @@ def test_other_clients_share_a_group_with_ours(
 
 
 def test_a_java_member_and_ours_share_a_group_and_its_offsets(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         await on.write()
         command = tool("org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", on.bootstrap)
         command += ["--topic", on.topic, "--group", on.group, "--timeout-ms", str(round(WAIT_S * 1000))]
@@ -363,8 +363,8 @@ _COOPERATIVE = "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"
 
 
 @pytest.mark.parametrize("kind", ["range", "consumer"])
-def test_a_group_goes_on_where_it_stopped(bootstrap: str, kind: str) -> None:
-    async def scenario(on: Stage) -> None:
+def test_a_group_resumes_at_its_committed_offsets(bootstrap: str, kind: str) -> None:
+    async def scenario(on: Scenario) -> None:
         await on.write(60)
         settings = on.settings(enable_auto_commit=False, **KINDS[kind])
         first, second = TopicPartition(on.topic, 0), TopicPartition(on.topic, 1)
@@ -396,8 +396,8 @@ def test_a_group_goes_on_where_it_stopped(bootstrap: str, kind: str) -> None:
     play(bootstrap, scenario)
 
 
-def test_iteration_commits_what_was_handed_out_and_nothing_else(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+def test_iteration_commits_only_the_records_that_were_returned(bootstrap: str) -> None:
+    async def scenario(on: Scenario) -> None:
         await on.write(60)
         async with Consumer(on.settings()) as consumer:
             consumer.subscribe([on.topic])
@@ -416,7 +416,7 @@ def test_iteration_commits_what_was_handed_out_and_nothing_else(bootstrap: str) 
 def test_a_static_member_returns_to_its_partitions_without_a_rebalance(bootstrap: str) -> None:
     """KIP-345."""
 
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         settings = KINDS["range"]
         async with Member(on, "stays", group_instance_id="a", **settings) as stays:
             async with Member(on, "restarts", group_instance_id="b", **settings) as restarts:
@@ -431,10 +431,10 @@ def test_a_static_member_returns_to_its_partitions_without_a_rebalance(bootstrap
 
 
 @pytest.mark.parametrize("kind", ["cooperative-sticky", "consumer"])
-def test_topics_that_match_a_pattern_are_found_when_they_come(bootstrap: str, kind: str) -> None:
+def test_a_pattern_subscription_picks_up_new_topics(bootstrap: str, kind: str) -> None:
     import re
 
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         later = f"{on.topic}-later"
         async with Consumer(on.settings(**KINDS[kind])) as consumer:
             consumer.subscribe(re.compile(re.escape(on.topic) + ".*"))
@@ -448,8 +448,8 @@ def test_topics_that_match_a_pattern_are_found_when_they_come(bootstrap: str, ki
     play(bootstrap, scenario)
 
 
-def test_positions_are_moved_at_will(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+def test_a_consumer_can_seek(bootstrap: str) -> None:
+    async def scenario(on: Scenario) -> None:
         partition = TopicPartition(on.topic, 0)
         for number in range(10):
             await on.producer.send(on.topic, b"%d" % number, partition=0, timestamp_ms=1_000_000 + number)
@@ -478,7 +478,7 @@ def test_positions_are_moved_at_will(bootstrap: str) -> None:
 
 
 def test_groups_are_administered(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         await on.write(60)
         first = TopicPartition(on.topic, 0)
         async with Member(on, "one", **KINDS["range"]) as one:
@@ -506,7 +506,7 @@ def test_groups_are_administered(bootstrap: str) -> None:
     play(bootstrap, scenario)
 
 
-def test_programs_without_an_event_loop_do_the_same(bootstrap: str) -> None:
+def test_the_sync_api_works_without_an_event_loop(bootstrap: str) -> None:
     topic, group = f"library-{uuid.uuid4()}", f"group-{uuid.uuid4()}"
     with sync.Admin(bootstrap_servers=bootstrap) as admin:
         admin.create_topic(NewTopic(name=topic, partitions=2, replication_factor=1))
@@ -531,7 +531,7 @@ def test_programs_without_an_event_loop_do_the_same(bootstrap: str) -> None:
 def test_ten_thousand_keys_go_where_librdkafka_puts_them(bootstrap: str) -> None:
     """Its partitioner murmur2_random is the one that is compatible with Java's."""
 
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         producer = confluent_kafka.Producer(
             {"bootstrap.servers": on.bootstrap, "partitioner": "murmur2_random", "linger.ms": 20}
         )
@@ -549,7 +549,7 @@ def test_ten_thousand_keys_go_where_librdkafka_puts_them(bootstrap: str) -> None
 
 
 def test_ten_thousand_keys_go_where_java_puts_them(bootstrap: str) -> None:
-    async def scenario(on: Stage) -> None:
+    async def scenario(on: Scenario) -> None:
         keys = [uuid.uuid4().hex[: 1 + number % 32] for number in range(10_000)]
         command = tool("org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", on.bootstrap)
         command += ["--topic", on.topic, "--reader-property", "parse.key=true", "--reader-property", "key.separator=:"]

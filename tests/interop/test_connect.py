@@ -1,5 +1,5 @@
-"""Kafka Connect: a file becomes a topic exactly once, and the topic a file, while workers and brokers are killed; and
-MirrorMaker, from Apache Kafka and back.
+"""Kafka Connect copies a file to a topic exactly once and back while workers and brokers are killed. MirrorMaker copies
+topics from Apache Kafka and back.
 """
 
 import json
@@ -32,7 +32,7 @@ SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Of our own: nodes of another one are not ours to kill."""
+    """A dedicated cluster, because these tests kill nodes."""
     need(Java().missing())
     with running_cluster(tmp_path_factory.mktemp("connect"), settings=SETTINGS) as found:
         yield found
@@ -45,7 +45,7 @@ def write_properties(path: Path, settings: dict[str, object]) -> Path:
 
 @contextmanager
 def program(folder: Path, name: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
-    """A Java program that runs until the end of the block, or until it is killed there."""
+    """Run a Java program until the block ends or kills it."""
     with (folder / f"{name}.log").open("ab") as log:
         process = subprocess.Popen([*JAVA, *arguments], stdout=log, stderr=log, cwd=folder)
     try:
@@ -56,7 +56,7 @@ def program(folder: Path, name: str, *arguments: str) -> Iterator[subprocess.Pop
 
 
 class Worker:
-    """A worker of a Connect cluster, started again after each death."""
+    """A Connect worker that can be killed and restarted."""
 
     def __init__(self, cluster: Cluster, folder: Path, number: int) -> None:
         self.port = free_ports(1)
@@ -108,7 +108,7 @@ class Worker:
 
 
 def worker_of(connector: str, workers: Iterable[Worker]) -> Worker | None:
-    """The one of `workers` that runs the connector's task."""
+    """Return the worker that runs the connector's task."""
     for worker in workers:
         for task in worker.ask(f"/connectors/{connector}/status")["tasks"]:
             if (task["state"], task["worker_id"]) == ("RUNNING", f"127.0.0.1:{worker.port}"):
@@ -117,7 +117,7 @@ def worker_of(connector: str, workers: Iterable[Worker]) -> Worker | None:
 
 
 def lines_of(bootstrap: str, topic: str) -> Iterator[str]:
-    """What is committed in a topic, and what comes; ends never."""
+    """Yield the committed values of a topic, forever."""
     consumer = committed_consumer(bootstrap, topic, 1)
     try:
         while True:
@@ -128,7 +128,7 @@ def lines_of(bootstrap: str, topic: str) -> Iterator[str]:
 
 
 def gather(lines: Iterator[str], found: list[str], count: int) -> None:
-    """Add lines to `found` until there are so many."""
+    """Append lines to `found` until it has `count` of them."""
     until_s = time.monotonic() + PATIENCE_S
     while len(found) < count:
         assert time.monotonic() < until_s, f"{len(found)} of {count} lines came"
@@ -138,7 +138,7 @@ def gather(lines: Iterator[str], found: list[str], count: int) -> None:
 
 
 @pytest.mark.long
-def test_a_file_becomes_a_topic_once_and_the_topic_a_file(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp_path: Path) -> None:
     source, target = tmp_path / "source.txt", tmp_path / "target.txt"
     wanted = [f"line {number}" for number in range(LINES)]
     parts = [wanted[start : start + LINES // 3] for start in range(0, LINES, LINES // 3)]
@@ -194,7 +194,7 @@ def test_topics_are_mirrored_from_apache_kafka_and_back(cluster: Cluster, tmp_pa
             for number in range(100):
                 producer.produce(topic, f"{topic} {number}", partition=0)
             assert producer.flush(20) == 0
-            # Only of the latest records is it known for certain which copy is whose.
+            # MirrorMaker translates offsets exactly only for the most recent records.
             _commit(bootstrap, topic, 100)
         settings = write_properties(
             tmp_path / "mirror.properties",

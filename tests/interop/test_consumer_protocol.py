@@ -1,7 +1,7 @@
-"""Consumer groups of KIP-848: clients that let the coordinator assign, beside and after those that assign themselves.
+"""KIP-848 consumer groups with third-party clients, including mixed groups and migration from the classic protocol.
 
-Members commit behind what they read. So nothing may be skipped, whatever happens to members and coordinators, and
-nothing that a member was told is committed may be read again by the next one.
+Members commit after they read. So no record may be skipped when members or coordinators fail, and no record may be read
+again after its commit was acknowledged.
 """
 
 import itertools
@@ -24,7 +24,7 @@ from tests.interop.numbers import PARTITIONS, Numbers
 from tests.interop.programs import run_main
 from tests.interop.runs import need
 
-#: Members need not wait long for each other, nor for the end of a dead one's session.
+#: Short timeouts, so that rebalances and session expiry are fast.
 SETTINGS = {
     "min.insync.replicas": "2",
     "group.initial.rebalance.delay.ms": "0",
@@ -33,7 +33,7 @@ SETTINGS = {
 }
 DUMP = "org.apache.kafka.tools.DumpLogSegments"
 CLIENTS = ("confluent-kafka", "java", "franz-go")
-#: Of clients whose members leave for a while when they are closed (member epoch -2).
+#: The clients whose static members leave temporarily (member epoch -2) when they are closed.
 STATIC = ("confluent-kafka", "java")
 
 
@@ -59,13 +59,13 @@ def group_of(client: str, source: Numbers) -> Group:
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_partitions_follow_those_who_join_leave_and_die(client: str, source: Numbers) -> None:
+def test_partitions_are_reassigned_when_members_join_leave_and_crash(client: str, source: Numbers) -> None:
     with group_of(client, source) as group:
         come_and_go(group, source)
 
 
 @pytest.mark.parametrize("client", STATIC)
-def test_a_static_member_that_is_restarted_finds_what_it_had(client: str, source: Numbers) -> None:
+def test_a_restarted_static_member_gets_its_partitions_back(client: str, source: Numbers) -> None:
     with group_of(client, source) as group:
         first, second = group.start("one"), group.start("two")
         share(first, second)
@@ -101,8 +101,8 @@ def test_nothing_is_lost_when_the_coordinator_is_killed(client: str, cluster: Cl
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_a_group_goes_over_to_the_new_protocol_and_back_while_it_runs(client: str, source: Numbers) -> None:
-    """KIP-848: members are restarted one by one, and read on all the time."""
+def test_a_running_group_migrates_to_the_new_protocol_and_back(client: str, source: Numbers) -> None:
+    """KIP-848: members are restarted one by one while the group keeps reading."""
     classic = KINDS[client]
     with group_of(client, source) as group:
         members = [group.start(kind=classic), group.start(kind=classic)]
@@ -123,7 +123,7 @@ def test_a_group_goes_over_to_the_new_protocol_and_back_while_it_runs(client: st
 
 
 def test_clients_share_a_group(source: Numbers) -> None:
-    """Whatever language they are written in, and whichever protocol they speak."""
+    """The members use different languages and different group protocols."""
     with group_of("confluent-kafka", source) as group:
         kinds = [KINDS[client] for client in CLIENTS if KINDS[client].missing is None]
         members = [group.start(kind=assigned_by_the_coordinator(kind)) for kind in kinds]
@@ -135,7 +135,7 @@ def test_clients_share_a_group(source: Numbers) -> None:
 
 
 def test_kafkas_own_tool_reads_what_the_coordinator_wrote(cluster: Cluster, source: Numbers) -> None:
-    """Its records are Kafka's, those of classic members included."""
+    """The coordinator's records have Kafka's format, including those for classic members."""
     need(PROGRAMS["console"].missing())
     with group_of("confluent-kafka", source) as group:
         members = [group.start(kind=KINDS["confluent-kafka"]), group.start()]
@@ -158,8 +158,8 @@ def test_kafkas_own_tool_reads_what_the_coordinator_wrote(cluster: Cluster, sour
     assert set(itertools.chain.from_iterable(owned)) == set(range(PARTITIONS))
 
 
-def test_a_subscription_by_pattern_follows_topics_as_they_come(cluster: Cluster) -> None:
-    """The coordinator looks for them, the member does not."""
+def test_a_pattern_subscription_picks_up_new_topics(cluster: Cluster) -> None:
+    """The coordinator evaluates the pattern, not the member."""
     prefix = f"pattern-{uuid.uuid4()}"
     sources = [Numbers(cluster.bootstrap, f"{prefix}-0")]
     consumer = confluent_kafka.Consumer(
@@ -191,8 +191,8 @@ def test_a_subscription_by_pattern_follows_topics_as_they_come(cluster: Cluster)
         consumer.close()
 
 
-def test_a_pattern_that_the_coordinator_cannot_read_is_the_members_error(cluster: Cluster) -> None:
-    """References to what was matched before are no part of RE2."""
+def test_an_invalid_pattern_is_reported_to_the_member(cluster: Cluster) -> None:
+    """RE2 does not support backreferences."""
     consumer = confluent_kafka.Consumer(
         {"bootstrap.servers": cluster.bootstrap, "group.id": f"g-{uuid.uuid4()}", "group.protocol": "consumer"}
     )

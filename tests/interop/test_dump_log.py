@@ -24,8 +24,8 @@ TOOL = "org.apache.kafka.tools.DumpLogSegments"
 NOW = 1_700_000_000_000
 PARTITION = TopicPartition("orders", 0)
 
-#: What the tool says when something is wrong; its exit code is 0 all the same.
-COMPLAINTS = ("ismatch", "xception", "out of order", "isvalid: false", "orrupt", "onsecutive", "Index file")
+#: Fragments of the tool's error messages. Its exit code is 0 even after an error.
+ERROR_FRAGMENTS = ("ismatch", "xception", "out of order", "isvalid: false", "orrupt", "onsecutive", "Index file")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -35,7 +35,7 @@ def _java() -> None:
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A stopped log of several segments, codecs, epochs and producers, with an aborted and an open transaction."""
+    """A closed log with several segments, codecs, epochs and producers, and an aborted and an open transaction."""
     root = tmp_path_factory.mktemp("logs")
     directory = open_log_dir(
         HostDisk(str(root)), cluster_id="cluster", node_id=1, new_directory_id=Uuid(bytes(range(16)))
@@ -74,7 +74,7 @@ def dump(files: Iterable[Path], *options: str) -> str:
     names = ",".join(map(str, sorted(files)))
     assert names
     text = run_main(TOOL, "--files", names, *options).decode(errors="replace")
-    for complaint in COMPLAINTS:
+    for complaint in ERROR_FRAGMENTS:
         assert complaint not in text, text[text.index(complaint) - 500 :][:1000]
     return text
 
@@ -108,7 +108,7 @@ def test_producer_snapshots_are_read_back(folder: Path) -> None:
     assert re.search(r"producerId: 100 producerEpoch: 0 coordinatorEpoch: 4", out)
 
 
-def test_what_clients_wrote_lies_as_kafka_would_have_stored_it(target: Target, written: Mapping[str, Written]) -> None:
+def test_client_batches_are_stored_in_kafkas_format(target: Target, written: Mapping[str, Written]) -> None:
     """On every node, each partition has each batch once, in the codec in which its writer sent it."""
     if target.folder is None:
         pytest.skip("the files of this cluster are not below a folder of ours")
@@ -142,7 +142,7 @@ def test_a_stopped_node_leaves_indexes_that_agree_with_its_logs(target: Target, 
 
 
 def by_partition(text: str) -> dict[str, str]:
-    """The part of the tool's output that is about each folder."""
+    """Split the tool's output by partition directory."""
     found: dict[str, str] = defaultdict(str)
     for part in text.split("Dumping ")[1:]:
         path, _, lines = part.partition("\n")

@@ -1,6 +1,4 @@
-"""Programs that read, write and commit in transactions, while brokers and the programs themselves are killed: what they
-wrote is what they read, once and in order.
-"""
+"""Transactional copiers produce each input record exactly once and in order, while they and the brokers are killed."""
 
 import signal
 import threading
@@ -22,13 +20,13 @@ RECORDS = 100_000
 BATCH = 750
 PARTITIONS = 4
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
-#: Many times what it takes without faults.
+#: Many times as long as a test takes without faults.
 PATIENCE_S = 120.0
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Of our own: nodes of another one are not ours to kill."""
+    """A dedicated cluster, because these tests kill nodes."""
     with running_cluster(tmp_path_factory.mktemp("exactly-once"), settings=SETTINGS) as found:
         yield found
 
@@ -46,7 +44,7 @@ def make_topics(cluster: Cluster, *names: str) -> None:
 
 
 def fill(cluster: Cluster, topic: str, count: int) -> dict[int, list[int]]:
-    """Numbers, by partition."""
+    """Write `count` numbers and return them by partition."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 20})
     for number in range(count):
         while True:
@@ -60,7 +58,7 @@ def fill(cluster: Cluster, topic: str, count: int) -> dict[int, list[int]]:
 
 
 class CommittedReader:
-    """Reads what is committed, beside everything else. `found` is by partition."""
+    """Reads committed records in the background into `found`, by partition."""
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self.found: dict[int, list[int]] = {partition: [] for partition in range(PARTITIONS)}
@@ -88,7 +86,9 @@ class CommittedReader:
         return sum(map(len, self.found.values()))
 
 
-def test_what_is_copied_is_there_once_whoever_is_killed(client: str, cluster: Cluster, tmp_path: Path) -> None:
+def test_each_record_is_copied_once_when_brokers_and_copiers_are_killed(
+    client: str, cluster: Cluster, tmp_path: Path
+) -> None:
     source, target = f"{client}-source", f"{client}-target"
     make_topics(cluster, source, target)
     wanted = fill(cluster, source, RECORDS)
@@ -115,7 +115,7 @@ def test_what_is_copied_is_there_once_whoever_is_killed(client: str, cluster: Cl
                 "more copies", PATIENCE_S,
             )  # fmt: skip
         wait_for(lambda: reader.count >= RECORDS or None, "all copies", PATIENCE_S)
-        # Nothing comes behind them.
+        # Wait a moment to check that no duplicates follow.
         time.sleep(1.0)
         assert reader.found == wanted
     with CommittedReader(cluster, target) as later:
@@ -124,7 +124,7 @@ def test_what_is_copied_is_there_once_whoever_is_killed(client: str, cluster: Cl
 
 
 @pytest.mark.long
-def test_a_copier_that_was_replaced_writes_nothing_any_more(client: str, cluster: Cluster, tmp_path: Path) -> None:
+def test_a_fenced_copier_writes_nothing_more(client: str, cluster: Cluster, tmp_path: Path) -> None:
     source, target = f"{client}-zombie-source", f"{client}-zombie-target"
     make_topics(cluster, source, target)
     count = RECORDS // 5

@@ -1,6 +1,4 @@
-"""The coordinator of a group is killed at every step of its life: no client skips a record, nor reads one again that
-was committed.
-"""
+"""The group coordinator is killed in each phase of a group. No client skips a record or rereads a committed one."""
 
 import itertools
 from collections.abc import Iterator
@@ -20,7 +18,7 @@ _names = itertools.count()
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Of our own: nodes of another one are not ours to kill."""
+    """A dedicated cluster, because these tests kill nodes."""
     with running_cluster(tmp_path_factory.mktemp("failing"), settings=SETTINGS) as found:
         yield found
 
@@ -33,7 +31,7 @@ def kind(request: pytest.FixtureRequest) -> Kind:
 
 
 def kill_coordinator(cluster: Cluster, group: Group) -> int:
-    """The node that coordinates the group, which is down now."""
+    """Kill the node that coordinates the group, and return its id."""
     host, _, port = cluster.bootstrap.split(",")[0].partition(":")
     _, coordinator_port = coordinator_of((host, int(port)), group.name)
     ports = [int(address.rpartition(":")[2]) for address in cluster.bootstrap.split(",")]
@@ -48,16 +46,14 @@ def recover(cluster: Cluster, node_id: int, numbers: Numbers) -> None:
     cluster.wait_full_isr("__consumer_offsets")
 
 
-def test_no_step_of_a_group_loses_or_repeats_records_when_its_coordinator_is_killed(
-    kind: Kind, cluster: Cluster
-) -> None:
+def test_killing_the_coordinator_in_any_phase_loses_and_repeats_no_records(kind: Kind, cluster: Cluster) -> None:
     topic = f"failing-{next(_names)}"
     numbers = Numbers(cluster.bootstrap, topic)
     with Group(kind, cluster.bootstrap, topic, f"group-of-{topic}") as group, numbers.flowing():
         first = group.start()
         first.has(PARTITIONS)
 
-        # While somebody joins.
+        # While a member joins.
         second = group.start()
         wait_for(lambda: len(first.assignments) > 1 or bool(second.partitions) or None, "a rebalance")
         killed = kill_coordinator(cluster, group)
@@ -66,7 +62,7 @@ def test_no_step_of_a_group_loses_or_repeats_records_when_its_coordinator_is_kil
         recover(cluster, killed, numbers)
         share(first, second)
 
-        # While all is quiet: members read and commit.
+        # While the group is stable and its members read and commit.
         killed = kill_coordinator(cluster, group)
         written = numbers.written
         wait_for(lambda: numbers.written > written + 200 or None, "more numbers")
@@ -74,7 +70,7 @@ def test_no_step_of_a_group_loses_or_repeats_records_when_its_coordinator_is_kil
         recover(cluster, killed, numbers)
         share(first, second)
 
-        # While somebody leaves.
+        # While a member leaves.
         with ThreadPoolExecutor(1) as pool:
             closing = pool.submit(second.close)
             killed = kill_coordinator(cluster, group)

@@ -1,7 +1,7 @@
-"""Consumer groups of every client: who has what when members come, leave and die, and what is read again.
+"""Classic consumer groups with every client: assignments and redelivery when members join, leave and crash.
 
-Members commit behind what they read. So nothing may be skipped, whatever happens, and nothing that a member was told is
-committed may be read again by the next one.
+Members commit after they read. So no record may be skipped, and no record may be read again after its commit was
+acknowledged.
 """
 
 import itertools
@@ -37,11 +37,11 @@ def group(kind: Kind, source: Numbers) -> Iterator[Group]:
         yield found
 
 
-def test_partitions_follow_those_who_join_leave_and_die(group: Group, source: Numbers) -> None:
+def test_partitions_are_reassigned_when_members_join_leave_and_crash(group: Group, source: Numbers) -> None:
     come_and_go(group, source)
 
 
-def test_a_group_goes_on_where_it_stopped(group: Group, source: Numbers) -> None:
+def test_a_group_resumes_at_its_committed_offsets(group: Group, source: Numbers) -> None:
     numbers = source.write(40)
     first = group.start()
     all_read(group, numbers)
@@ -56,8 +56,8 @@ def test_a_group_goes_on_where_it_stopped(group: Group, source: Numbers) -> None
     assert len(again) == 40
 
 
-def test_a_static_member_comes_back_to_what_it_had(kind: Kind, group: Group, source: Numbers) -> None:
-    """KIP-345: the others do not notice."""
+def test_a_restarted_static_member_gets_its_partitions_back(kind: Kind, group: Group, source: Numbers) -> None:
+    """KIP-345: the other members see no rebalance."""
     if not kind.static:
         pytest.skip("the client has no static members")
     first, second = group.start("one"), group.start("two")
@@ -81,7 +81,7 @@ def tool_group(source: Numbers) -> Iterator[Group]:
 
 
 def consumer_groups(source: Numbers, *arguments: str) -> list[list[str]]:
-    """The words of each line that kafka-consumer-groups prints."""
+    """Run kafka-consumer-groups and return the words of each output line."""
     name = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
     output = run_main(name, "--bootstrap-server", source.bootstrap, *arguments)
     return [line.split() for line in output.decode().splitlines() if line.strip()]
@@ -115,7 +115,7 @@ def test_kafkas_own_tool_shows_members_and_lag_and_moves_offsets(tool_group: Gro
 
 
 def lags(lines: list[list[str]]) -> list[int]:
-    """Of each partition, by its number."""
+    """Return the lag of each partition, in partition order."""
     header = next(line for line in lines if "LAG" in line)
     rows = [line for line in lines if line[0] not in ("GROUP", "Consumer") and len(line) >= len(header) - 3]
     by_partition = {int(row[header.index("PARTITION")]): int(row[header.index("LAG")]) for row in rows}
@@ -123,6 +123,6 @@ def lags(lines: list[list[str]]) -> list[int]:
 
 
 def records_after(group: Group, position: int) -> set[tuple[int, int]]:
-    """(partition, offset) of what was read after the event at `position`."""
+    """Return (partition, offset) of the records read after the event at `position`."""
     fields = [event.fields for event in group.events[position:] if event.fields["event"] == "record"]
     return {(record["partition"], record["offset"]) for record in fields}

@@ -1,8 +1,8 @@
-"""Consumers that make it hard for their group, against three nodes: one whose callback takes longer than it may, one
-behind a slow network, fifty that join one by one. Each group finishes, and says in words what happened to it.
+"""Difficult consumers on a three-node cluster: one with a slow callback, one on a slow network, and fifty that join one
+by one. Each group reads all records, and its history explains the rebalances.
 
-Readers commit behind what they read. So nothing may be skipped, and nothing may be read again that was committed before
-its reader got the partition.
+Readers commit after they read. So no record may be skipped, and a reader may not get a record that was committed before
+it was assigned the partition.
 """
 
 import uuid
@@ -34,8 +34,8 @@ PARTITIONS = 4
 STORM = 50
 WAIT_S = 60.0
 _BATCH = 20
-#: Of a heavy callback's consumer: it may not be away from its group for longer. Classic sessions must be shorter.
-_PATIENCE_MS = {"classic": 6500, "consumer": 2000}
+#: max.poll.interval.ms for the consumer with the slow callback. A classic session timeout must be shorter.
+_MAX_POLL_INTERVAL_MS = {"classic": 6500, "consumer": 2000}
 _SESSION_MS = 6000
 _LONG_SESSION_MS = 45_000
 
@@ -53,31 +53,31 @@ def admin(cluster: Cluster) -> Iterator[sync.Admin]:
 
 
 class Reader:
-    """One consumer, which takes a turn when it is told to: its callback is busy for as long as it is not."""
+    """A consumer that polls only when the test calls `turn`. Not calling it simulates a slow callback."""
 
-    def __init__(self, party: "Party", name: str, bootstrap: str, settings: dict[str, Any]) -> None:
+    def __init__(self, group_under_test: "ReaderGroup", name: str, bootstrap: str, settings: dict[str, Any]) -> None:
         self.name = name
         self.owned: set[int] = set()
-        #: What was committed of its partitions when it got them.
+        #: The committed offset of each partition at the time it was assigned.
         self._floors: dict[int, int] = {}
-        self._party = party
+        self._party = group_under_test
         classic = {"session.timeout.ms": _SESSION_MS, "heartbeat.interval.ms": 100}
         self._consumer = confluent_kafka.Consumer(
             {
                 "bootstrap.servers": bootstrap,
-                "group.id": party.group,
+                "group.id": group_under_test.group,
                 "client.id": name,
-                "group.protocol": party.protocol,
+                "group.protocol": group_under_test.protocol,
                 "auto.offset.reset": "earliest",
                 "enable.auto.commit": False,
                 "fetch.wait.max.ms": 100,
                 "log_level": 0,
-                **(classic if party.protocol == "classic" else {}),
+                **(classic if group_under_test.protocol == "classic" else {}),
             }
             | settings
         )
         self._consumer.subscribe(
-            [party.topic], on_assign=self._on_assigned, on_revoke=self._on_gone, on_lost=self._on_gone
+            [group_under_test.topic], on_assign=self._on_assigned, on_revoke=self._on_gone, on_lost=self._on_gone
         )
 
     def _on_assigned(self, _: confluent_kafka.Consumer, partitions: list[confluent_kafka.TopicPartition]) -> None:
@@ -89,7 +89,7 @@ class Reader:
         self.owned.difference_update(each.partition for each in partitions)
 
     def turn(self, *, commit: bool = True) -> int:
-        """Read what is there, and commit it. How many records it was."""
+        """Poll once, commit, and return the number of records read."""
         found = [each for each in self._consumer.consume(_BATCH, 0.001) if each.error() is None]
         for message in found:
             partition, offset = message.partition(), message.offset()
@@ -101,7 +101,7 @@ class Reader:
         return len(found)
 
     def commit(self) -> None:
-        """A commit that is refused, as the group has gone on, leaves its records to others."""
+        """Commit. If the commit is rejected after a rebalance, other members will read the records again."""
         try:
             done = self._consumer.commit(asynchronous=False)
         except confluent_kafka.KafkaException:
@@ -120,8 +120,8 @@ class Reader:
         self._consumer.close()
 
 
-class Party:
-    """The readers of one group, and all that they read and committed."""
+class ReaderGroup:
+    """The readers of one group, and the records that they read and committed."""
 
     def __init__(self, cluster: Cluster, protocol: str, admin: sync.Admin, partitions: int) -> None:
         self.protocol = protocol
@@ -129,7 +129,7 @@ class Party:
         self.group = f"readers-of-{self.topic}"
         self.readers: list[Reader] = []
         self.committed: dict[int, int] = {}
-        #: (partition, offset) -> by whom it was read.
+        #: (partition, offset) -> the names of the readers that read it.
         self.read: dict[tuple[int, int], list[str]] = {}
         self._cluster = cluster
         self._admin = admin
@@ -141,7 +141,7 @@ class Party:
         cluster.create_topic(self.topic, partitions=partitions)
 
     def write(self, count: int, *, size: int = 10) -> None:
-        """So many records more in every partition."""
+        """Write `count` more records to every partition."""
         for partition in range(self._partitions):
             for _ in range(count):
                 self._producer.produce(self.topic, bytes(size), partition=partition)
@@ -161,7 +161,7 @@ class Party:
         self.committed[partition] = max(self.committed.get(partition, 0), offset)
 
     def until(self, probe: Callable[[], bool], what: str, *, busy: Reader | None = None) -> None:
-        """Let everybody take turns until it is so; a busy one takes none."""
+        """Poll all readers except `busy` in turn until `probe` returns true."""
 
         def step() -> bool | None:
             for reader in self.readers:
@@ -169,25 +169,25 @@ class Party:
                     reader.turn()
             return probe() or None
 
-        wait_for(step, f"{what}; the group says: {self.told()}", WAIT_S)
+        wait_for(step, f"{what}; the group says: {self.history_lines()}", WAIT_S)
 
     def all_read(self) -> None:
-        """Nothing was skipped."""
+        """Check that every record is read."""
         expected = self._written * self._partitions
         self.until(lambda: len(self.read) == expected, f"{expected} records, all of them read")
 
     def shared(self, *readers: Reader) -> bool:
-        """Whether these have all partitions among them, nobody none and nobody the same."""
+        """Return whether every partition is assigned to exactly one of these readers, and each has at least one."""
         owned = sorted(partition for reader in readers for partition in reader.owned)
         return all(reader.owned for reader in readers) and owned == list(range(self._partitions))
 
     def is_shared_with(self, reader: Reader, other: sync.Consumer) -> bool:
-        """Like `shared`, with a consumer that is nobody's of this party."""
+        """Like `shared`, for a reader and a consumer that this object does not manage."""
         others = {each.partition for each in other.assignment}
         return bool(reader.owned and others) and reader.owned ^ others == set(range(self._partitions))
 
     def described(self) -> GroupDescription | None:
-        """None before the group is there."""
+        """Describe the group, or return None if it does not exist yet."""
         found = self._admin.describe_groups([self.group])[self.group]
         return None if isinstance(found, KafkaError) else found
 
@@ -199,13 +199,13 @@ class Party:
         found = self.described()
         return found is not None and found.state == "Stable"
 
-    def told(self) -> list[str]:
-        """What happened, in words."""
+    def history_lines(self) -> list[str]:
+        """Return the group's rebalance history as text."""
         found = self.described()
         return [] if found is None else [each.text for each in found.history]
 
     def describe(self) -> str:
-        """What the command line prints."""
+        """Return the command line's description of the group."""
         return blumfeld("group", "describe", self.group, "--bootstrap-server", self._cluster.bootstrap).stdout
 
     def close(self) -> None:
@@ -214,54 +214,52 @@ class Party:
 
 
 @contextmanager
-def party_of(cluster: Cluster, protocol: str, admin: sync.Admin, partitions: int = PARTITIONS) -> Iterator[Party]:
-    party = Party(cluster, protocol, admin, partitions)
+def party_of(cluster: Cluster, protocol: str, admin: sync.Admin, partitions: int = PARTITIONS) -> Iterator[ReaderGroup]:
+    group_under_test = ReaderGroup(cluster, protocol, admin, partitions)
     try:
-        yield party
+        yield group_under_test
     finally:
-        party.close()
+        group_under_test.close()
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_heavy_callback_costs_the_member_its_partitions_until_it_comes_back(
+def test_a_member_with_a_slow_callback_loses_its_partitions_until_it_polls_again(
     protocol: str, cluster: Cluster, admin: sync.Admin
 ) -> None:
-    """max.poll.interval.ms (KIP-62): the client leaves, others read on from the last commit, nothing is lost."""
-    with party_of(cluster, protocol, admin) as party:
-        heavy = party.join("heavy", settings={"max.poll.interval.ms": _PATIENCE_MS[protocol]})
-        light = party.join("light")
-        party.until(lambda: party.shared(heavy, light), "partitions shared by two")
-        party.write(10)
-        party.all_read()
+    """max.poll.interval.ms (KIP-62): the client leaves, and others continue from its last commit without loss."""
+    with party_of(cluster, protocol, admin) as group_under_test:
+        heavy = group_under_test.join("heavy", settings={"max.poll.interval.ms": _MAX_POLL_INTERVAL_MS[protocol]})
+        light = group_under_test.join("light")
+        group_under_test.until(lambda: group_under_test.shared(heavy, light), "partitions shared by two")
+        group_under_test.write(10)
+        group_under_test.all_read()
         was = heavy.member_id
-        party.write(10)
-        # It reads something, and is busy with it before it commits.
+        group_under_test.write(10)
+        # The member reads a record and then stalls before it commits.
         wait_for(lambda: heavy.turn(commit=False) or None, "a record for the heavy one")
-        party.until(lambda: len(light.owned) == PARTITIONS, "the partitions of the heavy one", busy=heavy)
-        party.until(lambda: len(party.read) == 20 * PARTITIONS, "its records", busy=heavy)
-        # What it worked on so long is another's by now: its commit comes too late, and it starts anew.
+        group_under_test.until(lambda: len(light.owned) == PARTITIONS, "the partitions of the heavy one", busy=heavy)
+        group_under_test.until(lambda: len(group_under_test.read) == 20 * PARTITIONS, "its records", busy=heavy)
+        # Its partition now belongs to another member, so its commit is rejected and it rejoins.
         heavy.commit()
-        party.until(lambda: party.shared(heavy, light), "partitions shared by two again")
-        party.write(10)
-        party.all_read()
-        told = party.describe()
-        # By the consumer protocol this client leaves when it polls next: the coordinator is quicker.
+        group_under_test.until(lambda: group_under_test.shared(heavy, light), "partitions shared by two again")
+        group_under_test.write(10)
+        group_under_test.all_read()
+        told = group_under_test.describe()
+        # With the consumer protocol, this client leaves only on its next poll, so the coordinator removes it first.
         went = "left" if protocol == "classic" else "did not heartbeat within its session timeout"
         assert f"member {was} {went}\n" in told, told
         assert told.endswith("joined\n"), told
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_our_own_client_says_that_its_callback_took_too_long(
-    protocol: str, cluster: Cluster, admin: sync.Admin
-) -> None:
-    """KIP-800 has a place for reasons in the classic protocol alone."""
+def test_our_client_reports_that_its_callback_took_too_long(protocol: str, cluster: Cluster, admin: sync.Admin) -> None:
+    """Only the classic protocol has a field for the reason (KIP-800)."""
     with (
-        party_of(cluster, protocol, admin) as party,
+        party_of(cluster, protocol, admin) as group_under_test,
         sync.Consumer(
             {
                 "bootstrap.servers": cluster.bootstrap,
-                "group.id": party.group,
+                "group.id": group_under_test.group,
                 "group.protocol": protocol,
                 "auto.offset.reset": "earliest",
                 "enable.auto.commit": False,
@@ -270,70 +268,72 @@ def test_our_own_client_says_that_its_callback_took_too_long(
             }
         ) as heavy,
     ):
-        heavy.subscribe([party.topic])
-        light = party.join("light")
+        heavy.subscribe([group_under_test.topic])
+        light = group_under_test.join("light")
 
         def shared() -> bool:
             heavy.poll(10)
-            return party.is_shared_with(light, heavy)
+            return group_under_test.is_shared_with(light, heavy)
 
-        party.until(shared, "partitions shared by two")
-        party.write(5)
+        group_under_test.until(shared, "partitions shared by two")
+        group_under_test.write(5)
         first = wait_for(lambda: heavy.poll(100) or None, "records")
         heavy.commit()
         for record in first:
-            party.on_committed(record.partition, record.offset + 1)
-        party.until(lambda: len(light.owned) == PARTITIONS, "the partitions of the heavy one")
-        party.until(lambda: len(party.read) == 5 * PARTITIONS - len(first), "what it had not committed")
+            group_under_test.on_committed(record.partition, record.offset + 1)
+        group_under_test.until(lambda: len(light.owned) == PARTITIONS, "the partitions of the heavy one")
+        group_under_test.until(
+            lambda: len(group_under_test.read) == 5 * PARTITIONS - len(first), "what it had not committed"
+        )
         went = " left: max.poll.interval.ms passed without a poll\n" if protocol == "classic" else " left\n"
-        assert went in party.describe()
-        party.until(shared, "partitions shared by two again")
-        assert " joined" in party.told()[-1]
+        assert went in group_under_test.describe()
+        group_under_test.until(shared, "partitions shared by two again")
+        assert " joined" in group_under_test.history_lines()[-1]
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_member_behind_a_slow_network_keeps_its_place_and_reads_everything(
+def test_a_member_on_a_slow_network_stays_in_the_group_and_reads_everything(
     protocol: str, cluster: Cluster, admin: sync.Admin
 ) -> None:
-    """Heartbeats go on while records come little by little: nobody is given up, nothing is read twice."""
+    """Heartbeats continue while records trickle in, so no member expires and no record is read twice."""
     with (
         slow_network(cluster.bootstrap, bytes_per_s=100_000, delay_s=0.02) as network,
-        party_of(cluster, protocol, admin) as party,
+        party_of(cluster, protocol, admin) as group_under_test,
     ):
-        slow = party.join("slow", network.bootstrap)
-        party.until(lambda: len(slow.owned) == PARTITIONS, "all partitions for the slow one")
-        fast = party.join("fast")
-        party.until(lambda: party.shared(slow, fast), "partitions shared by two")
+        slow = group_under_test.join("slow", network.bootstrap)
+        group_under_test.until(lambda: len(slow.owned) == PARTITIONS, "all partitions for the slow one")
+        fast = group_under_test.join("fast")
+        group_under_test.until(lambda: group_under_test.shared(slow, fast), "partitions shared by two")
         before = network.passed
-        party.write(50, size=1000)
-        party.all_read()
+        group_under_test.write(50, size=1000)
+        group_under_test.all_read()
         assert network.passed - before > 50 * 1000 * len(slow.owned), "its records did not come this way"
-        assert {len(readers) for readers in party.read.values()} == {1}
-        assert party.is_stable()
-        told = party.told()
+        assert {len(readers) for readers in group_under_test.read.values()} == {1}
+        assert group_under_test.is_stable()
+        told = group_under_test.history_lines()
         assert all("joined" in text for text in told), told
-        assert "every member has its partitions" in party.describe()
+        assert "every member has its partitions" in group_under_test.describe()
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_storm_of_fifty_members_that_join_one_by_one_ends_and_is_told_in_words(
+def test_fifty_members_joining_one_by_one_converge_and_the_history_explains_it(
     protocol: str, cluster: Cluster, admin: sync.Admin
 ) -> None:
-    """A rebalance for each of them, and records flow all the time."""
-    with party_of(cluster, protocol, admin, STORM) as party:
-        # They are all in this process, which may stand still for longer than the sessions of the others here.
-        group = ConfigResource(ResourceType.GROUP, party.group)
+    """Each join causes a rebalance, while records keep arriving."""
+    with party_of(cluster, protocol, admin, STORM) as group_under_test:
+        # All members run in this process, which may stall for longer than the usual session timeout of these tests.
+        group = ConfigResource(ResourceType.GROUP, group_under_test.group)
         admin.alter_configs(group, [ConfigChange("consumer.session.timeout.ms", str(_LONG_SESSION_MS))])
         long_session = {"session.timeout.ms": _LONG_SESSION_MS} if protocol == "classic" else {}
         for number in range(STORM):
-            party.join(f"m{number}", settings=long_session)
-            party.write(1)
-            party.until(partial(party.has_members, number + 1), f"member {number}")
-        party.until(lambda: party.shared(*party.readers), "a partition for everybody")
-        party.until(party.is_stable, "a stable group")
-        party.write(1)
-        party.all_read()
-        told = party.describe()
+            group_under_test.join(f"m{number}", settings=long_session)
+            group_under_test.write(1)
+            group_under_test.until(partial(group_under_test.has_members, number + 1), f"member {number}")
+        group_under_test.until(lambda: group_under_test.shared(*group_under_test.readers), "a partition for everybody")
+        group_under_test.until(group_under_test.is_stable, "a stable group")
+        group_under_test.write(1)
+        group_under_test.all_read()
+        told = group_under_test.describe()
         assert f"members {STORM}" in told
         assert "every member has its partitions" in told
         assert f"and {STORM - 4} others joined within" in told, told

@@ -1,4 +1,4 @@
-"""What people do with kcat on a command line."""
+"""Common uses of kcat."""
 
 import json
 import uuid
@@ -55,7 +55,7 @@ def test_offsets_are_found_by_time(bootstrap: str) -> None:
         assert kcat(bootstrap, "-Q", "-t", f"{topic}:0:{time}") == f"{topic} [0] offset {offset}\n"
 
 
-def test_a_topic_that_is_not_there_stays_unknown_to_readers(bootstrap: str) -> None:
+def test_consuming_a_missing_topic_does_not_create_it(bootstrap: str) -> None:
     topic = f"kcat-{uuid.uuid4()}"
     with pytest.raises(ProgramFailed, match="Unknown topic or partition"):
         kcat(bootstrap, "-C", "-q", "-e", "-t", topic, "-p", "0")

@@ -1,6 +1,6 @@
-"""Apache Kafka and this project are asked the same: some 1,400 requests, valid and not, of every API that both serve.
+"""Sends about 1,400 valid and invalid requests, covering every common API, to Apache Kafka and to Blumfeld.
 
-Every difference must be in the table below, with its reason; and what is in the table must still be one.
+Every difference between the responses must be listed below with its reason, and every listed one must still occur.
 """
 
 import re
@@ -14,7 +14,7 @@ from tests.interop.apache_kafka import running_kafka
 from tests.interop.same_requests import Talk, differences
 from tests.interop.stories import STORIES
 
-#: What the two clusters are both told.
+#: The settings of both clusters.
 SETTINGS = {
     **share_stories.SETTINGS,
     "offsets.topic.num.partitions": "5",
@@ -28,8 +28,8 @@ SETTINGS = {
     "group.consumer.assignment.interval.ms": "0",
 }
 
-#: (pattern of the story, the question and the place in its answer) -> why it is not the same.
-KNOWN = {
+#: A pattern for the scenario, request and response field -> the reason for the difference.
+KNOWN_DIFFERENCES = {
     r"/synonyms": "the values that would count if no higher one did are all told, also defaults and coarser units",
     r"configs: topic: an unknown operation .*error_code": "Kafka fails with an unknown error",
     r"configs: broker '1?': (num.partitions|default.replication.factor)='.'": "these can be altered here",
@@ -53,7 +53,7 @@ KNOWN = {
 
 @contextmanager
 def two_clusters(folder: Path) -> Iterator[tuple[Talk, Talk]]:
-    """Ours and Apache Kafka, of one node each."""
+    """Yield recorders for a single-node Blumfeld cluster and a single-node Apache Kafka cluster."""
     for name in ("ours", "kafka"):
         (folder / name).mkdir()
     with (
@@ -82,8 +82,8 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
     unexplained = [
         f"{where}: {one} here, {other} in Kafka"
         for where, one, other in found
-        if not any(re.search(pattern, where) for pattern in KNOWN)
+        if not any(re.search(pattern, where) for pattern in KNOWN_DIFFERENCES)
     ]
     assert not unexplained, "\n".join(unexplained[:90])
-    outdated = [pattern for pattern in KNOWN if not any(re.search(pattern, where) for where, _, _ in found)]
+    outdated = [pattern for pattern in KNOWN_DIFFERENCES if not any(re.search(pattern, where) for where, _, _ in found)]
     assert not outdated, "no longer differences"

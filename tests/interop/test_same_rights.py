@@ -1,6 +1,6 @@
-"""Apache Kafka and this project refuse the same users the same things.
+"""Apache Kafka and Blumfeld make the same authorization decisions.
 
-Nobody logs in: users are told apart by the addresses that they come from, of which a machine has many of its own.
+No client logs in: the ACLs distinguish users by their loopback source address.
 """
 
 import random
@@ -48,21 +48,21 @@ from tests.unit.broker.api.guards.requests import (
 from tests.unit.broker.api.guards.test_guards import codes
 
 ADMINISTRATOR = "127.0.0.1"
-#: Where each user comes from.
+#: The source address of each user.
 ADDRESSES = {NOTHING: "127.0.0.2", READ: "127.0.0.3", WRITE: "127.0.0.4", ALL: "127.0.0.5"}
 
 RULES = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    # Or nobody could make the first entries.
+    # Without this, the administrator could not create the first ACLs.
     "allow.everyone.if.no.acl.found": "true",
 }
 
-#: (pattern of the user, the question and the place in its answer) -> why it is not the same.
-KNOWN = {r"ApiVersions": "each serves what it serves"}
+#: A pattern for the user, request and response field -> the reason for the difference.
+KNOWN_DIFFERENCES = {r"ApiVersions": "the supported APIs differ"}
 
 
 class Clusters(NamedTuple):
-    """Of one node each, by their bootstrap servers."""
+    """The bootstrap servers of the two single-node clusters."""
 
     ours: str
     theirs: str
@@ -70,7 +70,7 @@ class Clusters(NamedTuple):
 
 @pytest.fixture(scope="module")
 def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
-    """Every user has its rights in both."""
+    """Two clusters with the same ACLs."""
     ours, theirs = tmp_path_factory.mktemp("ours"), tmp_path_factory.mktemp("kafka")
     with running_kafka(theirs, RULES) as kafka, running_cluster(ours, nodes=1, settings=SETTINGS | RULES) as cluster:
         found = Clusters(cluster.bootstrap, kafka["PLAINTEXT"])
@@ -80,7 +80,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
 
 
 def set_up(administrator: Talk) -> None:
-    """Return when the rights of all users hold, and topics, groups and transactions can be used."""
+    """Create the ACLs, and wait until they apply and topics, groups and transactions are usable."""
     entries = [entry(ADMINISTRATOR, *right) for right in RIGHTS[ALL]]
     entries += [entry(ADDRESSES[who], *right) for who, rights in RIGHTS.items() for right in rights]
     create(administrator, entries)
@@ -123,7 +123,7 @@ def create(administrator: Talk, entries: Iterable[Acl]) -> None:
 
 
 @pytest.mark.parametrize("who", RIGHTS)
-def test_every_api_refuses_the_same(clusters: Clusters, who: str) -> None:
+def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> None:
     ours, theirs = (Talk(bootstrap, ADDRESSES[who]) for bootstrap in clusters)
     for talk, bootstrap in zip((ours, theirs), clusters, strict=True):
         talk.begin(who)
@@ -133,7 +133,7 @@ def test_every_api_refuses_the_same(clusters: Clusters, who: str) -> None:
             expected = {question.refused[who]} if who in question.refused else set()
             assert REFUSALS.intersection(codes(answer)) == expected, (question, answer)
     if who == ALL:
-        # What else they answer is compared in test_same_answers.
+        # test_same_answers compares the other responses.
         return
     found = [
         (f"{question} {place}", one, other)
@@ -143,7 +143,7 @@ def test_every_api_refuses_the_same(clusters: Clusters, who: str) -> None:
     unexplained = [
         f"{where}: {one} here, {other} in Kafka"
         for where, one, other in found
-        if not any(re.search(pattern, where) for pattern in KNOWN)
+        if not any(re.search(pattern, where) for pattern in KNOWN_DIFFERENCES)
     ]
     assert not unexplained, "\n".join(unexplained)
 
@@ -156,8 +156,8 @@ OPERATIONS = [
 ]
 
 
-def test_the_same_entries_allow_the_same(clusters: Clusters) -> None:
-    """What Kafka's StandardAuthorizer makes of any entries, ours does."""
+def test_the_same_acls_allow_the_same_operations(clusters: Clusters) -> None:
+    """Our authorizer agrees with Kafka's StandardAuthorizer on arbitrary sets of ACLs."""
     administrator = Talk(clusters.theirs, ADMINISTRATOR)
     about_topics = {"resource_type_filter": AclResourceType.TOPIC, "pattern_type_filter": PatternType.ANY}
     any_entry = {**about_topics, "operation": AclOperation.ANY, "permission_type": Permission.ANY}

@@ -1,6 +1,7 @@
-"""Where nobody does anything without a name, each client logs in by every way that it has, and gets its part.
+"""Each client authenticates with every mechanism that it supports, and is limited by its ACLs.
 
-alice and bob have a topic each, and neither knows of the other's. Into the letterbox both may write; alice reads it.
+alice and bob each have a topic that the other cannot see. Both may write to the letterbox topic, which only alice
+reads.
 """
 
 import re
@@ -27,15 +28,15 @@ from tests.interop.runs import need
 from tests.interop.secured import Secured, secured_blumfeld
 
 LETTERBOX = "letterbox"
-#: The console tools have a test of their own.
+#: The console tools are tested separately.
 NAMES = [name for name in CLIENTS if name != "console"]
 
-#: What each client says of a wrong password. kafka-python never says why it finds no broker, of Kafka's either.
+#: Each client's message for a wrong password. kafka-python gives no reason, with Apache Kafka either.
 WRONG_PASSWORD = {
     name: "Authentication failed: Invalid username or password" for name in NAMES if name != "kafka-python"
 } | {"aiokafka": "Unable to bootstrap"}
 
-#: What each client says of records that it may not read.
+#: Each client's message for a topic that it may not read.
 NOT_READABLE = {
     "java": r"TopicAuthorizationException: Not authorized to access topics: \[letterbox\]",
     "kafkajs": r"Not authorized to access topics: \[Topic authorization failed\]",
@@ -86,7 +87,7 @@ def word(text: str) -> Record:
 
 
 @pytest.mark.parametrize(("name", "mechanism"), [(name, each) for name in NAMES for each in CLIENTS[name].mechanisms])
-def test_who_proves_itself_writes_and_reads(secured: Secured, name: str, mechanism: str) -> None:
+def test_an_authenticated_client_writes_and_reads(secured: Secured, name: str, mechanism: str) -> None:
     alice = secured.login("alice", mechanism)
     sent = word(f"{name} {mechanism}")
     client(name, alice).write(secured.servers(alice), "alice-words", [sent])
@@ -95,14 +96,14 @@ def test_who_proves_itself_writes_and_reads(secured: Secured, name: str, mechani
 
 
 @pytest.mark.parametrize("name", WRONG_PASSWORD)
-def test_a_wrong_password_is_told(secured: Secured, name: str) -> None:
+def test_a_wrong_password_is_reported(secured: Secured, name: str) -> None:
     wrong = replace(secured.login("alice", "PLAIN"), password="wrong")
     with pytest.raises(Exception, match=re.escape(WRONG_PASSWORD[name])):
         client(name, wrong).write(secured.servers(wrong), "alice-words", [word("never")])
 
 
 @pytest.mark.parametrize("name", NOT_READABLE)
-def test_who_may_only_write_is_told_so_when_it_reads(secured: Secured, name: str) -> None:
+def test_a_write_only_user_gets_an_authorization_error_on_read(secured: Secured, name: str) -> None:
     bob = secured.login("bob", "PLAIN")
     client(name, bob).write(secured.servers(bob), LETTERBOX, [word(f"of bob, by {name}")])
     with pytest.raises(Exception, match=NOT_READABLE[name]):

@@ -1,6 +1,6 @@
-"""Kafka's tools tell the same of a secured cluster of ours as of Apache Kafka, to people with and without rights.
+"""Kafka's tools print the same for a secured Blumfeld cluster as for Apache Kafka, for users with and without ACLs.
 
-Each step below is taken on both, and every word that is printed is compared.
+Each step below runs on both clusters, and the complete output is compared.
 """
 
 import re
@@ -33,7 +33,7 @@ REASSIGN = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"
 
 
 class Step(NamedTuple):
-    """Who does what with which tool; `stdin` is what a producer sends. The login of nobody is wrong."""
+    """One run of a tool by a user. `stdin` is a producer's input. The user "nobody" has invalid credentials."""
 
     who: str
     tool: str
@@ -44,7 +44,7 @@ class Step(NamedTuple):
 STEPS = [
     Step("admin", TOPICS, "--create --topic alice-words"),
     Step("admin", TOPICS, "--create --topic bob-words"),
-    # Without rights.
+    # Before any ACLs exist.
     Step("alice", TOPICS, "--list"),
     Step("alice", TOPICS, "--describe --topic alice-words"),
     Step("alice", TOPICS, "--create --topic alice-others"),
@@ -53,7 +53,7 @@ STEPS = [
     Step("alice", PRODUCER, "--topic alice-words", "one\n"),
     Step("alice", CONSUMER, "--topic alice-words --from-beginning --group alice-readers --timeout-ms 5000"),
     Step("nobody", TOPICS, "--list"),
-    # Rights.
+    # Creating ACLs.
     Step("admin", ACLS, "--add --allow-principal User:alice --producer --resource-pattern-type prefixed --topic al"),
     Step("admin", ACLS, "--add --allow-principal User:alice --consumer --topic alice-words --group alice-readers"),
     Step("admin", ACLS, "--add --allow-principal User:bob --operation All --topic bob-words --group * "),
@@ -69,7 +69,7 @@ STEPS = [
     Step("admin", ACLS, "--remove --force --allow-principal User:bob --operation ClusterAction --cluster"),
     Step("admin", ACLS, "--remove --force --topic nothing-there"),
     Step("admin", ACLS, "--list --cluster"),
-    # With them.
+    # With the ACLs.
     Step("alice", TOPICS, "--list"),
     Step("alice", TOPICS, "--describe"),
     Step("alice", TOPICS, "--describe --topic bob-words"),
@@ -154,20 +154,20 @@ STEPS = [
     Step("admin", CONFIGS, "--describe --user bob"),
 ]
 
-#: What is not the same in two clusters -> what stands for it.
+#: A pattern for output that differs between clusters -> its replacement.
 NOT_COMPARED = {
     r"127\.0\.0\.1:\d+": "ADDRESS",
     r"TopicId: \S+": "TopicId",
     r"adminclient-\d+": "adminclient",
     r"(SCRAM-SHA-512=iterations=\d+), (SCRAM-SHA-256=iterations=\d+)": r"\2, \1",
     r"--command-config \S+": "--command-config",
-    # It heads whichever list comes first.
+    # This heading precedes whichever list comes first.
     r"^(ACLs for principal .*)": r"\1\n",
-    # Where in a program of Java something happened.
+    # Java stack traces.
     r"^\s+at .*|^\s+\.\.\. \d+ more": "",
-    # To whom it refuses something, Kafka sometimes shows its insides.
+    # Kafka sometimes includes its internal request object in a denial.
     r"Request Request\(.*\) (is not authorized|needs \w+ permission)\.": "Cluster authorization failed.",
-    # We say what to do instead.
+    # Our message adds advice.
     r"Quota (\w+) must be greater than 0": r"\1 must be greater than 0",
     r"(must be greater than 0): to block a client, use an ACL": r"\1",
     r"Configuration (\w+) must be a whole number": r"\1 cannot be a fractional value.",
@@ -181,7 +181,7 @@ class Clusters(NamedTuple):
 
 @pytest.fixture(scope="module")
 def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
-    """Of one node each."""
+    """Two single-node clusters."""
     need(CLIENTS["console"].missing())
     with ExitStack() as stack:
         found = Clusters(
@@ -202,8 +202,8 @@ def take(step: Step, cluster: Secured) -> Ended:
     return machine().run(step.tool, *arguments, stdin=step.stdin.encode(), variables={})
 
 
-def told(ended: Ended) -> list[str]:
-    """The code, and each paragraph with its lines in one order, as Java keeps them in none."""
+def normalized(ended: Ended) -> list[str]:
+    """Return the exit code and the output, with each paragraph's lines sorted because Java's order varies."""
     text = (ended.output + ended.errors).decode()
     for pattern, name in NOT_COMPARED.items():
         text = re.sub(pattern, name, text, flags=re.MULTILINE)
@@ -212,7 +212,7 @@ def told(ended: Ended) -> list[str]:
 
 
 def test_every_step_prints_what_it_prints_on_apache_kafka(clusters: Clusters) -> None:
-    found = [(step, told(take(step, clusters.ours)), told(take(step, clusters.theirs))) for step in STEPS]
+    found = [(step, normalized(take(step, clusters.ours)), normalized(take(step, clusters.theirs))) for step in STEPS]
     different = [
         f"{step.who}: {step.tool} {step.arguments}\n  here     {ours}\n  in Kafka {theirs}"
         for step, ours, theirs in found

@@ -27,14 +27,14 @@ SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Of our own: nodes of another one are not ours to kill."""
+    """A dedicated cluster, because these tests kill nodes."""
     need(Java().missing())
     with running_cluster(tmp_path_factory.mktemp("streams"), settings=SETTINGS) as found:
         yield found
 
 
 class Workers:
-    """Processes of one application."""
+    """The worker processes of one application."""
 
     def __init__(self, cluster: Cluster, application: str, counts: str, folder: Path) -> None:
         self._command = (*JAVA, "Counting", cluster.bootstrap, application, counts)
@@ -43,7 +43,7 @@ class Workers:
         self.running: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
-        """One more, which knows nothing."""
+        """Start another worker, with no local state."""
         folder = self._folder / f"worker-{next(self._numbers)}"
         folder.mkdir()
         with (folder / "log").open("wb") as log:
@@ -66,14 +66,14 @@ def workers(cluster: Cluster, application: str, counts: str, folder: Path) -> It
 
 
 class Counts:
-    """What an application has written for good, by key."""
+    """The counts that an application has committed, by key."""
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self._consumer = committed_consumer(cluster.bootstrap, topic, PARTITIONS)
         self.found: dict[str, list[int]] = defaultdict(list)
 
     def wait_for(self, total: int) -> None:
-        """Until so many counts are there."""
+        """Wait until `total` counts are committed."""
 
         def read() -> bool | None:
             for message in self._consumer.consume(1000, 0.2):
@@ -85,7 +85,7 @@ class Counts:
 
 
 def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
-    """(topic, key, value) of each."""
+    """Produce records, given as (topic, key, value)."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
     for topic, key, value in records:
         producer.produce(topic, value, key)
@@ -94,7 +94,7 @@ def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
 
 
 def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], folder: Path, total: int) -> Counts:
-    """Feed the application in four parts; between them a worker and a broker die, and others come."""
+    """Feed the application in four parts. In between, kill a worker and a broker and start replacements."""
     topics = [f"{application}-{name}" for name in (*inputs, "counts")]
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for future in admin.create_topics([NewTopic(topic, PARTITIONS, 3) for topic in topics]).values():
@@ -116,7 +116,7 @@ def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], 
                 time.sleep(1.0)
                 cluster.start(part % 3 + 1)
         found.wait_for(total)
-        # Nothing comes behind them.
+        # Wait a moment to check that no duplicates follow.
         time.sleep(1.0)
         found.wait_for(total)
     return found

@@ -1,4 +1,4 @@
-"""Kafka's own tools find transactions that nobody will end, end them, and read the log of the coordinator."""
+"""Kafka's tools find and abort hanging transactions, and read the transaction coordinator's log."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,13 +16,13 @@ from tests.interop.runs import need
 TRANSACTIONS = "org.apache.kafka.tools.TransactionsCommand"
 DUMP = "org.apache.kafka.tools.DumpLogSegments"
 LOG = "__transaction_state"
-#: The tool takes only those for hanging that wrote nothing for longer than any transaction may take.
+#: The tool considers a transaction hanging only if it was idle for longer than the maximum transaction timeout.
 LONG_AGO_MS = 1_700_000_000_000
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    """Of our own, as its coordinator loses its memory."""
+    """A dedicated cluster, because the test erases the coordinator's state."""
     need(CLIENTS["console"].missing())
     with running_cluster(tmp_path, nodes=1) as found:
         yield found
@@ -52,7 +52,7 @@ def test_a_transaction_that_its_coordinator_has_forgotten_is_found_and_aborted(c
     assert '"transactionPartitions":[{"topic":"held","partitionIds":[0]}]' in dumped
 
     def run(*arguments: str) -> list[str]:
-        """The rows that the tool prints."""
+        """Run the tool and return its output rows."""
         return run_main(TRANSACTIONS, "--bootstrap-server", cluster.bootstrap, *arguments).decode().splitlines()[1:]
 
     assert run("find-hanging", "--topic", "held") == [], "its coordinator will end it"

@@ -1,4 +1,4 @@
-"""What is asked of two clusters about transactions: their level, and offsets that are committed in them.
+"""Scenarios for comparing two clusters on transactions: the feature level, markers and transactional offsets.
 
 See `same_requests`.
 """
@@ -45,19 +45,19 @@ from tests.interop.same_requests import Talk
 
 TOPIC = "bought"
 SOLD = "sold"
-#: The version of InitProducerId and EndTxn that belongs to the second protocol of transactions.
-SECOND = 5
+#: The version of InitProducerId and EndTxn for transaction protocol v2.
+TV2_VERSION = 5
 
 
 class _Producer:
-    """Somebody with a transactional id. A new transaction waits for the end of the one before."""
+    """A producer with a transactional id. A new transaction waits until the previous one has ended."""
 
     def __init__(self, talk: Talk, name: str) -> None:
         self.talk = talk
         self.name = name
         self.producer_id = self.epoch = -1
         request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
-        talk.until(request, self._learns, SECOND)
+        talk.until(request, self._learns, TV2_VERSION)
 
     def _learns(self, answer: InitProducerIdRequest) -> bool:
         if answer.error_code == 0:
@@ -65,7 +65,7 @@ class _Producer:
         return answer.error_code == 0
 
     def commit(self, group_id: str, *, partition: int = 0, offset: int = 5, topic: str = TOPIC, **more: object):
-        """`more` are fields of the request."""
+        """Commit an offset in the transaction. `more` sets other fields of the request."""
         metadata = more.pop("metadata", "m")
         row = TxnOffsetCommitRequestPartition(
             partition_index=partition, committed_offset=offset, committed_metadata=metadata
@@ -83,8 +83,8 @@ class _Producer:
         request = EndTxnRequest(
             transactional_id=self.name, producer_id=self.producer_id, producer_epoch=self.epoch, committed=committed
         )
-        self.talk.until(request, self._learns, SECOND)
-        # Before its markers are written, what comes next may be told to come again.
+        self.talk.until(request, self._learns, TV2_VERSION)
+        # Until the markers are written, the next request could get a retriable error.
         state = DescribeTransactionsRequest(transactional_ids=[self.name])
         self.talk.until(state, lambda told: told.transaction_states[0].transaction_state.startswith("Complete"), 0)
 
@@ -106,12 +106,12 @@ def offsets_in_transactions(talk: Talk) -> None:
         talk.until(request, lambda found: found.coordinators[0].error_code == 0)
     talk.until(_fetch("x"), lambda found: found.groups[0].error_code == 0, 9)
     producer = _Producer(talk, "buyer")
-    for version in range(SECOND):
+    for version in range(TV2_VERSION):
         talk.ask("not announced", producer.commit("simple"), version)
-    talk.ask("joins by itself", producer.commit("simple"), SECOND)
+    talk.ask("joins by itself", producer.commit("simple"), TV2_VERSION)
     talk.ask("read while open", _fetch("simple"), 9)
     talk.ask("described while open", DescribeGroupsRequest(groups=["simple"]))
-    for version in range(SECOND):
+    for version in range(TV2_VERSION):
         talk.ask("more of it", producer.commit("simple", partition=1), version)
     for label, request in {
         "a late epoch": producer.commit("simple", producer_epoch=producer.epoch - 1),
@@ -128,12 +128,12 @@ def offsets_in_transactions(talk: Talk) -> None:
         "a generation of a group without members": producer.commit("simple", generation_id=3, member_id="m"),
         "a member without a generation": producer.commit("simple", member_id="m"),
     }.items():
-        talk.ask(f"refused or not: {label}", request, SECOND)
+        talk.ask(f"refused or not: {label}", request, TV2_VERSION)
     producer.end(committed=True)
     talk.until(_fetch("simple"), _is_stable, 9)
     talk.ask("read when committed", _fetch("simple"), 9)
-    talk.ask("to be aborted", producer.commit("simple", offset=99), SECOND)
-    talk.ask("to be aborted, of a new group", producer.commit("shy", offset=99), SECOND)
+    talk.ask("to be aborted", producer.commit("simple", offset=99), TV2_VERSION)
+    talk.ask("to be aborted, of a new group", producer.commit("shy", offset=99), TV2_VERSION)
     producer.end(committed=False)
     talk.until(_fetch("simple"), _is_stable, 9)
     talk.until(_fetch("shy"), _is_stable, 9)
@@ -147,10 +147,10 @@ def offsets_in_transactions(talk: Talk) -> None:
 def _deletions(talk: Talk, producer: _Producer) -> None:
     rows = [OffsetDeleteRequestPartition(partition_index=number) for number in (0, 1)]
     request = OffsetDeleteRequest(group_id="simple", topics=[OffsetDeleteRequestTopic(name=TOPIC, partitions=rows)])
-    talk.ask("to be deleted", producer.commit("simple", offset=98), SECOND)
+    talk.ask("to be deleted", producer.commit("simple", offset=98), TV2_VERSION)
     talk.ask("offsets deleted while open", request)
     talk.ask("read when offsets are deleted", _fetch("simple"), 9)
-    talk.ask("to be deleted with its group", producer.commit("simple", offset=97), SECOND)
+    talk.ask("to be deleted with its group", producer.commit("simple", offset=97), TV2_VERSION)
     talk.ask("group deleted while open", DeleteGroupsRequest(groups_names=["simple"]))
     talk.ask("read when the group is deleted", _fetch("simple"), 9)
 
@@ -177,13 +177,13 @@ def _members(talk: Talk, producer: _Producer) -> None:
             "no member": {"generation_id": now},
             "an unknown instance": {"generation_id": now, "member_id": member_id, "group_instance_id": "i"},
         }.items():
-            talk.ask(f"{group_id}: {label}", producer.commit(group_id, **fields), SECOND)
+            talk.ask(f"{group_id}: {label}", producer.commit(group_id, **fields), TV2_VERSION)
         talk.ask(f"{group_id}: nobody, as older ones do", producer.commit(group_id), 2)
         talk.ask(f"{group_id}: read while open", _fetch(group_id), 9)
 
 
 def features(talk: Talk) -> None:
-    """Only such levels are asked for as hold in the end: producers of other stories go by them."""
+    """Request only feature levels that match the final state, because producers in other scenarios depend on it."""
     for label, updates in {
         "the level that holds": [("transaction.version", 2, 1)],
         "a level that does not exist": [("transaction.version", 3, 1)],
@@ -213,11 +213,11 @@ def features(talk: Talk) -> None:
         talk.ask(f"brought to {level}", UpdateFeaturesRequest(feature_updates=[row]), 1)
 
 
-class _Seller(_Producer):
+class _PartitionProducer(_Producer):
     """Writes records to the one partition of a topic."""
 
     def write(self, sequence: int, *, name: str | None = "", transactional: bool = True, **changes: int):
-        """`changes` are fields of the batch."""
+        """Produce one batch. `changes` overrides fields of the batch."""
         fields = {"producer_id": self.producer_id, "producer_epoch": self.epoch, **changes}
         records = build_batch(
             [NewRecord(None, b"x", TIMESTAMP)], base_sequence=sequence, transactional=transactional, **fields
@@ -231,7 +231,7 @@ class _Seller(_Producer):
         )
 
     def mark(self, *, epoch: int = 0, version: int = 2, topic: str = SOLD, **changes: int) -> WriteTxnMarkersRequest:
-        """An abort, as a coordinator sends it; `epoch` is counted from the present one."""
+        """Write an abort marker as a coordinator would. `epoch` is relative to the current producer epoch."""
         topics = [WritableTxnMarkerTopic(name=topic, partition_indexes=[0])]
         fields = {
             "producer_id": self.producer_id,
@@ -258,8 +258,8 @@ def _offset(found: object) -> int:
     return found.topics[0].partitions[0].offset
 
 
-def _look(talk: Talk, name: str) -> None:
-    """What consumers and tools see of the partition."""
+def _record_partition_state(talk: Talk, name: str) -> None:
+    """Record the partition's state as consumers and tools see it."""
     for isolation_level in (0, 1):
         talk.ask(f"{name}: latest at {isolation_level}", _latest(isolation_level), 7)
         wanted = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)
@@ -288,42 +288,42 @@ def _look(talk: Talk, name: str) -> None:
 def records_in_transactions(talk: Talk) -> None:
     talk.ask("made", CreateTopicsRequest(topics=[CreatableTopic(name=SOLD, num_partitions=1, replication_factor=1)]))
     talk.until(_latest(0), lambda found: found.topics[0].partitions[0].error_code == 0, 7)
-    request = FindCoordinatorRequest(key_type=1, coordinator_keys=["seller"])
+    request = FindCoordinatorRequest(key_type=1, coordinator_keys=["writer"])
     talk.until(request, lambda found: found.coordinators[0].error_code == 0)
-    seller = _Seller(talk, "seller")
+    writer = _PartitionProducer(talk, "writer")
     for version in (9, 10, 11):
-        talk.ask("not announced", seller.write(0), version)
+        talk.ask("not announced", writer.write(0), version)
     for label, request in {
-        "without a transactional id": seller.write(0, name=None),
-        "another producer id": seller.write(0, producer_id=10**9),
-        "an epoch to come": seller.write(0, producer_epoch=seller.epoch + 1),
-        "the second batch first": seller.write(1),
-        "the first one": seller.write(0),
-        "the first one again": seller.write(0),
-        "the next": seller.write(1),
-        "a gap": seller.write(5),
-        "outside of the transaction": seller.write(2, name=None, transactional=False),
+        "without a transactional id": writer.write(0, name=None),
+        "another producer id": writer.write(0, producer_id=10**9),
+        "an epoch to come": writer.write(0, producer_epoch=writer.epoch + 1),
+        "the second batch first": writer.write(1),
+        "the first one": writer.write(0),
+        "the first one again": writer.write(0),
+        "the next": writer.write(1),
+        "a gap": writer.write(5),
+        "outside of the transaction": writer.write(2, name=None, transactional=False),
     }.items():
         talk.ask(label, request, 12)
-    _look(talk, "open")
-    talk.ask("the marker before, once more", seller.mark(), 2)
+    _record_partition_state(talk, "open")
+    talk.ask("the marker before, once more", writer.mark(), 2)
     for topic in ("nobody", "no/name"):
-        talk.ask(f"marker for {topic}", seller.mark(topic=topic), 2)
+        talk.ask(f"marker for {topic}", writer.mark(topic=topic), 2)
         talk.ask(
             f"producers of {topic}",
             DescribeProducersRequest(topics=[DescribeProducersTopic(name=topic, partition_indexes=[0])]),
         )
-    seller.end_and_wait(committed=False)
-    _look(talk, "aborted")
-    talk.ask("late", seller.write(2, producer_epoch=seller.epoch - 1), 12)
+    writer.end_and_wait(committed=False)
+    _record_partition_state(talk, "aborted")
+    talk.ask("late", writer.write(2, producer_epoch=writer.epoch - 1), 12)
     for attempt in (1, 2):
-        talk.ask(f"its marker, repetition {attempt}", seller.mark(), 2)
-    talk.ask("marker of an older coordinator", seller.mark(coordinator_epoch=-1), 2)
-    talk.ask("marker of an older producer", seller.mark(epoch=-1), 2)
-    talk.ask("a hanging transaction", seller.write(0), 12)
-    talk.ask("late marker", seller.mark(), 2)
-    talk.ask("marker of a tool", seller.mark(version=0), 1)
-    _look(talk, "aborted by a tool")
-    talk.ask("after the tool", seller.write(1), 12)
-    seller.end_and_wait(committed=True)
-    _look(talk, "committed")
+        talk.ask(f"its marker, repetition {attempt}", writer.mark(), 2)
+    talk.ask("marker of an older coordinator", writer.mark(coordinator_epoch=-1), 2)
+    talk.ask("marker of an older producer", writer.mark(epoch=-1), 2)
+    talk.ask("a hanging transaction", writer.write(0), 12)
+    talk.ask("late marker", writer.mark(), 2)
+    talk.ask("marker of a tool", writer.mark(version=0), 1)
+    _record_partition_state(talk, "aborted by a tool")
+    talk.ask("after the tool", writer.write(1), 12)
+    writer.end_and_wait(committed=True)
+    _record_partition_state(talk, "committed")
