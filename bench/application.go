@@ -38,7 +38,7 @@ var (
 	read      = flag.Int64("read", 0, "read so many records from the beginning, instead of writing")
 )
 
-// Distinct values take so much memory that no batch has one twice, which would flatter the codecs.
+// The distinct values are large enough in total that no batch repeats one, which would inflate compression.
 const poolBytes = 32 << 20
 
 var (
@@ -57,7 +57,7 @@ func (t *tally) add(record *kgo.Record) {
 
 func main() {
 	flag.Parse()
-	// The client shares the processors with the nodes, and should spend little of them on its own garbage.
+	// The client shares the CPUs with the nodes, so keep its garbage collection cheap.
 	debug.SetGCPercent(400)
 	var done tally
 	work := prepare(&done)
@@ -71,7 +71,7 @@ func main() {
 	}))
 }
 
-// prepare does all that must not be measured, and returns the rest.
+// prepare does the setup and returns the function to measure.
 func prepare(done *tally) func() {
 	if *read > 0 {
 		return func() { readAll(done) }
@@ -80,7 +80,7 @@ func prepare(done *tally) func() {
 	clients := make([]*kgo.Client, max(*callers, 1))
 	for at := range clients {
 		clients[at] = connect(producerOptions()...)
-		// Enough keys to reach every leader: connections and the producer id are there before the clock starts.
+		// Use enough keys to reach every leader, so that connections and the producer id exist before timing starts.
 		first := make([]*kgo.Record, 30)
 		for number := range first {
 			first[number] = take(pool, number)

@@ -291,14 +291,14 @@ def _signal(cluster: Cluster, number: signal.Signals) -> None:
             print(f"a node of {cluster.name} is gone", file=sys.stderr)
 
 
-def wait_in_sync(cluster: Cluster, topic: str | None = None, patience_s: float = 60.0) -> None:
+def wait_in_sync(cluster: Cluster, topic: str | None = None, timeout_s: float = 60.0) -> None:
     """Wait until all nodes are up and all replicas (or those of `topic`) have stayed in sync for a while."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
-    deadline = time.monotonic() + patience_s
+    deadline = time.monotonic() + timeout_s
     calm = 0
     while calm < 3:
         if time.monotonic() > deadline:
-            raise RuntimeError(f"{cluster.name}: not all replicas were in sync within {patience_s:.0f} s")
+            raise RuntimeError(f"{cluster.name}: not all replicas were in sync within {timeout_s:.0f} s")
         calm = calm + 1 if _all_in_sync(admin, topic) else 0
         time.sleep(0.1)
 
@@ -316,12 +316,12 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
     )
 
 
-def discard(cluster: Cluster, topic: str, patience_s: float = 10.0) -> None:
+def discard(cluster: Cluster, topic: str, timeout_s: float = 10.0) -> None:
     """Discard a deleted topic's data. Nodes keep its files for a minute, during which they would be written to disk."""
-    deadline = time.monotonic() + patience_s
+    deadline = time.monotonic() + timeout_s
     while not all(folder.name.endswith("-delete") for folder in _folders_of(cluster.folder, topic)):
         if time.monotonic() > deadline:
-            raise RuntimeError(f"{cluster.name}: {topic} was not deleted within {patience_s:.0f} s")
+            raise RuntimeError(f"{cluster.name}: {topic} was not deleted within {timeout_s:.0f} s")
         time.sleep(0.05)
     for folder in _folders_of(cluster.folder, topic):
         for records in folder.glob("*.log"):

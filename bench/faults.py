@@ -86,7 +86,7 @@ def measure(cluster: Cluster, fault: Callable[[Cluster, int], None], node: int) 
         for run in runs.values():
             next(line for line in run.stderr or () if "acknowledged" in line and "acknowledged 0" not in line)
         fault(cluster, node)
-        clusters.wait_in_sync(cluster, patience_s=120)
+        clusters.wait_in_sync(cluster, timeout_s=120)
         for run in runs.values():
             run.send_signal(signal.SIGINT)
         outputs = {acks: run.communicate(timeout=180) for acks, run in runs.items()}

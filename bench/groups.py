@@ -46,7 +46,7 @@ GROUP: Final = "large"
 TOPIC: Final = "read"
 #: The number of offset commits or fetches in flight.
 PARALLEL: Final = 50
-PATIENCE_S: Final = 60.0
+WAIT_TIMEOUT_S: Final = 60.0
 _SETTINGS: Final = ConnectionSettings(
     client_id="bench", connect_timeout_ms=10_000, request_timeout_ms=120_000, frame_size_max=100 * 2**20
 )
@@ -90,7 +90,7 @@ class Nodes:
         timeout.
         """
         codes = frozenset(retriable)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while True:
                 try:
                     _, endpoint = await self.coordinator(group_id)
@@ -204,7 +204,7 @@ class Member:
 
     async def heartbeat_after_failover(self) -> ErrorCode:
         """Return the result of the first heartbeat that reaches a working coordinator."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while True:
                 try:
                     if (code := await self.heartbeat()) not in _COORDINATOR_ERRORS:

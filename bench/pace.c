@@ -1,10 +1,10 @@
-/* Sends records at a fixed rate and says how long each took: until it was acknowledged, and until a reader had it.
+/* Sends records at a fixed rate and measures the latency of each: to its acknowledgement, and to its consumption.
  *
  *     pace BOOTSTRAP TOPIC RATE SIZE WARM_UP_S SECONDS ends|reads [KEY=VALUE...]
  *
- * A record counts from the moment when it was due, also if the client was late with it: a cluster that stands still for a
- * second is charged with every record of that second. With `reads` a consumer follows the end of all partitions. Prints one
- * JSON object; its latencies are milliseconds at the quantiles that it names. KEY=VALUE are the producer's settings.
+ * Latency counts from a record's scheduled time even if the client sends it late, to avoid coordinated omission. With
+ * `reads`, a consumer follows the end of all partitions. Prints one JSON object with latency quantiles in milliseconds.
+ * KEY=VALUE are the producer's settings.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,7 +17,7 @@
 
 #include "rdkafka.h"
 
-#define PATIENCE_MS 30000
+#define TIMEOUT_MS 30000
 
 static const double QUANTILES[] = {0.01, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 0.9995, 0.9999, 1.0};
 
@@ -30,7 +30,7 @@ struct latencies {
 
 static struct latencies acknowledged, read_back;
 static int64_t failed;
-/* What was due earlier only warms up. */
+/* Records scheduled before this time are warm-up and are not measured. */
 static int64_t counts_from_ns;
 static atomic_int producing = 1, reading = 1, reader_is_there = 0;
 
@@ -92,21 +92,21 @@ static rd_kafka_t *make_client(rd_kafka_type_t type, const char *bootstrap, int 
     return client;
 }
 
-/* Reads from the end of every partition on, and tells by reader_is_there when it knows where that is. */
+/* Consumes every partition from its end. Sets reader_is_there once it has the end offsets. */
 static void *follow(void *arguments) {
     const char *bootstrap = ((const char **)arguments)[0], *topic = ((const char **)arguments)[1];
     char *settings[] = {"group.id=pace", "enable.auto.commit=false"};
     rd_kafka_t *client = make_client(RD_KAFKA_CONSUMER, bootstrap, 2, settings);
     rd_kafka_topic_t *handle = rd_kafka_topic_new(client, topic, NULL);
     const struct rd_kafka_metadata *metadata;
-    rd_kafka_resp_err_t error = rd_kafka_metadata(client, 0, handle, &metadata, PATIENCE_MS);
+    rd_kafka_resp_err_t error = rd_kafka_metadata(client, 0, handle, &metadata, TIMEOUT_MS);
     if (error)
         fail("metadata", rd_kafka_err2str(error));
     int partitions = metadata->topics[0].partition_cnt;
     rd_kafka_topic_partition_list_t *places = rd_kafka_topic_partition_list_new(partitions);
     for (int partition = 0; partition < partitions; partition++) {
         int64_t low, high;
-        error = rd_kafka_query_watermark_offsets(client, topic, partition, &low, &high, PATIENCE_MS);
+        error = rd_kafka_query_watermark_offsets(client, topic, partition, &low, &high, TIMEOUT_MS);
         if (error)
             fail("offsets", rd_kafka_err2str(error));
         rd_kafka_topic_partition_list_add(places, topic, partition)->offset = high;
@@ -186,7 +186,7 @@ int main(int count, char **words) {
     rd_kafka_t *client = make_client(RD_KAFKA_PRODUCER, bootstrap, count - 8, words + 8);
     rd_kafka_topic_t *handle = rd_kafka_topic_new(client, topic, NULL);
     const struct rd_kafka_metadata *metadata;
-    rd_kafka_resp_err_t error = rd_kafka_metadata(client, 0, handle, &metadata, PATIENCE_MS);
+    rd_kafka_resp_err_t error = rd_kafka_metadata(client, 0, handle, &metadata, TIMEOUT_MS);
     if (error)
         fail("metadata", rd_kafka_err2str(error));
     rd_kafka_metadata_destroy(metadata);
@@ -205,9 +205,9 @@ int main(int count, char **words) {
         }
     }
     double took_s = (now_ns() - began_ns) / 1e9;
-    rd_kafka_flush(client, PATIENCE_MS);
-    int64_t wanted = atomic_load(&acknowledged.count), patience_ns = now_ns() + 5000000000;
-    while (reads && atomic_load(&read_back.count) < wanted && now_ns() < patience_ns)
+    rd_kafka_flush(client, TIMEOUT_MS);
+    int64_t wanted = atomic_load(&acknowledged.count), deadline_ns = now_ns() + 5000000000;
+    while (reads && atomic_load(&read_back.count) < wanted && now_ns() < deadline_ns)
         sleep_until(now_ns() + 1000000);
     atomic_store(&producing, 0);
     atomic_store(&reading, 0);

@@ -20,7 +20,7 @@ class Trickle:
     def __init__(self, bootstrap: str, topic: str) -> None:
         self._topic = topic
         self._producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "linger.ms": 0, "log_level": 0})
-        self._answers: list[float] = []
+        self._ack_times: list[float] = []
         self._failed = 0
         self._late_at = 0.0
         self._ended = threading.Event()
@@ -34,36 +34,36 @@ class Trickle:
         self._ended.set()
         self._thread.join()
 
-    def silence_after(self, fault: Callable[[], None], patience_s: float) -> float:
+    def silence_after(self, fault: Callable[[], None], timeout_s: float) -> float:
         """Call `fault`, and return the longest time in seconds without an acknowledgement after it."""
-        struck = time.monotonic()
+        fault_at = time.monotonic()
         fault()
         self._late_at = time.monotonic()
         while time.monotonic() < self._late_at + _STABLE_S:
-            if time.monotonic() > struck + patience_s:
-                raise RuntimeError(f"writes did not go on within {patience_s:.0f} s")
+            if time.monotonic() > fault_at + timeout_s:
+                raise RuntimeError(f"writes did not resume within {timeout_s:.0f} s")
             time.sleep(0.05)
         if self._failed:
             raise RuntimeError(f"{self._failed} records failed")
-        answers = [struck, *(answer for answer in list(self._answers) if answer > struck)]
-        return max(later - earlier for earlier, later in pairwise(answers))
+        ack_times = [fault_at, *(acked_at for acked_at in list(self._ack_times) if acked_at > fault_at)]
+        return max(later - earlier for earlier, later in pairwise(ack_times))
 
     def _run(self) -> None:
         while not self._ended.wait(_PAUSE_S):
             sent = time.monotonic()
-            self._producer.produce(self._topic, b"x" * 100, on_delivery=self._heard_of(sent))
+            self._producer.produce(self._topic, b"x" * 100, on_delivery=self._delivery_callback(sent))
             self._producer.poll(0)
-            if self._answers and sent - self._answers[-1] > _PROMPT_S:
+            if self._ack_times and sent - self._ack_times[-1] > _PROMPT_S:
                 self._late_at = sent
         self._producer.flush(30)
 
-    def _heard_of(self, sent: float) -> Callable[[KafkaError | None, Message], None]:
+    def _delivery_callback(self, sent: float) -> Callable[[KafkaError | None, Message], None]:
         def on_delivery(error: KafkaError | None, message: Message) -> None:
             now = time.monotonic()
             if error is not None:
                 self._failed += 1
                 return
-            self._answers.append(now)
+            self._ack_times.append(now)
             if now - sent > _PROMPT_S:
                 self._late_at = now
 

@@ -14,7 +14,7 @@ import time
 from collections.abc import Sequence
 
 from tests.e2e.consoles import Console
-from tests.e2e.harness import Load, blumfeld, partitions_told_by, wait_for
+from tests.e2e.harness import Load, blumfeld, describe_partitions, wait_for
 
 TOPIC = "failover"
 PARTITIONS = 6
@@ -46,7 +46,7 @@ def run(bootstrap: str, compose_command: Sequence[str]) -> None:
         return result
 
     def partitions() -> list[tuple[int, list[int]]]:
-        return list(partitions_told_by(bootstrap, TOPIC).values())
+        return list(describe_partitions(bootstrap, TOPIC).values())
 
     blumfeld("topic", "create", TOPIC, "-p", str(PARTITIONS), "-r", "3", "-b", bootstrap, "--timeout=30s")
     console = Console(

@@ -27,7 +27,7 @@ from tests.e2e.harness import wait_for
 IMAGE = "blumfeld"
 RECORDS = 100
 #: The timeout for a cluster to become ready on a busy machine.
-PATIENCE_S = 90.0
+WAIT_TIMEOUT_S = 90.0
 
 
 @dataclass(frozen=True)
@@ -191,10 +191,12 @@ def check(example: Example, compose: Sequence[str]) -> str:
             project.compose("up", "-d")
             brokers = len(example.services)
             admin = AdminClient({**example.client, "log_level": 0})
-            wait_for(lambda: _brokers(admin) == brokers or None, f"{brokers} brokers", PATIENCE_S)
+            wait_for(lambda: _brokers(admin) == brokers or None, f"{brokers} brokers", WAIT_TIMEOUT_S)
             ready = time.monotonic() - began
             for topic, partitions in example.topics.items():
-                wait_for(lambda topic=topic, n=partitions: _partitions(admin, topic) == n or None, topic, PATIENCE_S)
+                wait_for(
+                    lambda topic=topic, n=partitions: _partitions(admin, topic) == n or None, topic, WAIT_TIMEOUT_S
+                )
             _write_and_read(example.client)
             told = project.compose("exec", "-T", next(iter(example.services)),
                                    "blumfeld", "topic", "list", "-b", example.inside)  # fmt: skip
@@ -202,7 +204,7 @@ def check(example: Example, compose: Sequence[str]) -> str:
             containers = [project.container(name) for name in example.services]
             for each in containers:
                 healthy = partial(_state, each, "{{.State.Health.Status}}")
-                wait_for(lambda healthy=healthy: healthy() == "healthy" or None, "healthy container", PATIENCE_S)
+                wait_for(lambda healthy=healthy: healthy() == "healthy" or None, "healthy container", WAIT_TIMEOUT_S)
             began = time.monotonic()
             _run("docker", "stop", "-t", "30", containers[-1])
             stopped = time.monotonic() - began
@@ -236,7 +238,7 @@ def _write_and_read(client: dict[str, Any]) -> None:
     consumer = Consumer({**client, "group.id": "others", "auto.offset.reset": "earliest"})
     consumer.subscribe(["others"])
     read: list[bytes | None] = []
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while len(read) < RECORDS and time.monotonic() < deadline:
         read += [message.value() for message in consumer.consume(RECORDS, 1.0) if message.error() is None]
     consumer.close()

@@ -11,10 +11,10 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.chaos.laboratory import Lab
+from tests.chaos.experiment import ROWS, TOPIC, experiment, table
+from tests.chaos.lab import Lab
 from tests.chaos.machine import NotAllowed
-from tests.chaos.schedules import carry_out, drawn
-from tests.chaos.story import ROWS, TOPIC, story, table
+from tests.chaos.schedules import generate_faults, run_schedule
 from tests.sim.schedule import format_schedule, parse_schedule
 
 FLUSH_BEFORE_ACK = {"flush.messages": "1"}
@@ -28,14 +28,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--duration", type=float, default=60.0, help="seconds with faults, for a seed")
     options = parser.parse_args(arguments)
     if options.schedule is None:
-        faults, name = drawn(options.seed, options.duration), f"seed {options.seed}"
+        faults, name = generate_faults(options.seed, options.duration), f"seed {options.seed}"
     else:
         faults, name = parse_schedule(options.schedule.read_text()), str(options.schedule)
     print(f"{name}:\n{format_schedule(faults)}", end="", flush=True)
     folder = Path(tempfile.mkdtemp(prefix="blumfeld-chaos-"))
     try:
-        with Lab(folder) as lab, story(lab, f"{name}, {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
-            carry_out(lab, faults, TOPIC)
+        with Lab(folder) as lab, experiment(lab, f"{name}, {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
+            run_schedule(lab, faults, TOPIC)
     except NotAllowed as reason:
         print(f"not on this machine: {reason}")
         return 0

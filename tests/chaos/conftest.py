@@ -4,8 +4,8 @@ from collections.abc import Generator
 
 import pytest
 
+from tests.chaos.experiment import ROWS, table
 from tests.chaos.machine import NotAllowed
-from tests.chaos.story import ROWS, table
 
 
 def pytest_configure(config: pytest.Config) -> None:

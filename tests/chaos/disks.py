@@ -79,7 +79,7 @@ class Disk:
         finally:
             os.close(descriptor)
 
-    def make_room(self) -> None:
+    def free_space(self) -> None:
         """Undo `fill`."""
         (self.folder / _BALLAST).unlink(missing_ok=True)
 

@@ -1,8 +1,7 @@
-/* Loaded into a node before its own libraries: a disk that refuses a sync, and a wall clock that jumps.
+/* An LD_PRELOAD library that makes a node's syncs fail or stall, and shifts its wall clock.
  *
- * Both are told through one small file that a test writes while the node runs; its path is in CHAOS_CONTROL. A sync
- * fails once for every unit of `sync_errors`, and only on files whose path contains `sync_path`; each takes
- * `sync_delay_ms` longer.
+ * A test controls it at runtime through the small file named by CHAOS_CONTROL. The next `sync_errors` syncs of files
+ * whose path contains `sync_path` fail. Every sync is delayed by `sync_delay_ms`.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

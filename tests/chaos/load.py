@@ -23,7 +23,7 @@ from tests.e2e.harness import read_all, wait_for
 #: The size of each producer's range of consecutive values.
 VALUES_PER_PRODUCER: Final = 1_000_000_000
 #: A client tries another broker after this long without a response.
-PATIENCE_MS: Final = 3000
+REQUEST_TIMEOUT_MS: Final = 3000
 _PAUSE_S: Final = 0.2
 _POLL_RECORDS_MAX: Final = 1000
 #: The delivery timeout, which is longer than any fault.
@@ -31,8 +31,8 @@ _DELIVERY_S: Final = 120
 _CLIENT: Final = {
     "reconnect.backoff.ms": 20,
     "reconnect.backoff.max.ms": 200,
-    "socket.timeout.ms": PATIENCE_MS,
-    "socket.connection.setup.timeout.ms": PATIENCE_MS,
+    "socket.timeout.ms": REQUEST_TIMEOUT_MS,
+    "socket.connection.setup.timeout.ms": REQUEST_TIMEOUT_MS,
     "topic.metadata.refresh.interval.ms": 1000,
     # Logging is off; relevant errors arrive in delivery reports.
     "log_level": 0,
@@ -74,7 +74,7 @@ class Load:
         #: The time of each acknowledgement.
         self.times: list[float] = []
         #: Consumer errors that no fault explains.
-        self.surprises: list[str] = []
+        self.unexpected_errors: list[str] = []
         #: Errors of records that were not delivered within the delivery timeout.
         self.given_up: list[str] = []
 
@@ -105,7 +105,7 @@ class Load:
 
         wait_for(acknowledged, "progress in every partition", timeout_s)
 
-    def longest_silence_s(self, since_s: float) -> float:
+    def longest_outage_s(self, since_s: float) -> float:
         """Return the longest gap between consecutive acknowledgements that ended after `since_s`."""
         times = [when for when in self.times if when >= since_s - 1.0]
         return max((b - a for a, b in itertools.pairwise(times) if b >= since_s), default=0.0)
@@ -125,7 +125,7 @@ class Load:
         wanted = {key: offset for key, offset, _ in reads}
         readers = [f"reader-{number}" for number in range(len(self._readers) - 1)]
         wait_for(
-            lambda: all(self.history.has_read(reader, wanted) for reader in readers) or self.surprises or None,
+            lambda: all(self.history.has_read(reader, wanted) for reader in readers) or self.unexpected_errors or None,
             "readers that caught up",
         )
         self._stop_reading.set()
@@ -150,7 +150,7 @@ class Load:
                 "linger.ms": 0,
                 "retry.backoff.ms": 20,
                 "retry.backoff.max.ms": 200,
-                "request.timeout.ms": PATIENCE_MS,
+                "request.timeout.ms": REQUEST_TIMEOUT_MS,
                 "delivery.timeout.ms": _DELIVERY_S * 1000,
                 "queue.buffering.max.messages": 50_000,
                 "log_level": 7,
@@ -212,7 +212,7 @@ class Load:
             assert value is not None
             return self._key(partition), offset, int(value)
         if error.code() in (KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._LOG_TRUNCATION):
-            self.surprises.append(str(error))
+            self.unexpected_errors.append(str(error))
         return None
 
     def _watch(self, _: int) -> None:

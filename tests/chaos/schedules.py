@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from itertools import count
 from typing import Final
 
-from tests.chaos.laboratory import NODES, Lab
+from tests.chaos.lab import NODES, Lab
 from tests.chaos.network import CLIENTS, Cut
 from tests.sim.scenario import draw
 from tests.sim.schedule import Fault, FaultKind, Target
@@ -36,12 +36,12 @@ KINDS: Final = (
 Undo = Callable[[], None]
 
 
-def drawn(seed: int, duration_s: float) -> tuple[Fault, ...]:
+def generate_faults(seed: int, duration_s: float) -> tuple[Fault, ...]:
     """Generate the faults of a seed, omitting those that a lab cannot inject."""
     return tuple(fault for fault in draw(seed, duration_s).faults if fault.kind in KINDS)
 
 
-def carry_out(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
+def run_schedule(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
     """Inject and undo each fault at its scheduled time. Return when the last one has ended."""
     unknown = sorted({str(fault.kind) for fault in faults if fault.kind not in KINDS})
     assert not unknown, f"not for real processes: {unknown}"
@@ -85,7 +85,7 @@ def _inject(lab: Lab, fault: Fault, topic: str) -> Undo | None:
             return lambda: _resume(lab, node)
         case FaultKind.FULL_DISK:
             lab.disks[node].fill()
-            return lab.disks[node].make_room
+            return lab.disks[node].free_space
         case _:
             cuts = _cuts(fault, node)
             lab.network.cut(*cuts)

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.laboratory import NODES, Lab
-from tests.chaos.story import TOPIC, story
+from tests.chaos.experiment import TOPIC, experiment
+from tests.chaos.lab import NODES, Lab
 from tests.e2e.harness import wait_for
 
 JOURNAL = "/__cluster_metadata/"
@@ -19,33 +19,33 @@ GROUP_COMMIT = {"flush.messages": "1"}
 
 
 def test_a_leader_with_a_full_disk_resigns_and_rejoins_when_there_is_space(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "the disk of a leader is full") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "the disk of a leader is full") as trial:
         leader = lab.leader(TOPIC)
         lab.disks[leader].fill()
-        told.load.wait_for_progress()
-        wait_for(lambda: "can be written to its disk" in lab.said(leader) or None, "a word about the disk")
+        trial.load.wait_for_progress()
+        wait_for(lambda: "can be written to its disk" in lab.log_text(leader) or None, "log line about the disk")
         assert lab.is_running(leader)
-        lab.disks[leader].make_room()
+        lab.disks[leader].free_space()
         lab.wait_full_isr(TOPIC)
 
 
 def test_reads_work_while_all_disks_are_full_and_writes_resume_when_there_is_space(tmp_path: Path) -> None:
-    with Lab(tmp_path, disk_mib=64) as lab, story(lab, "all disks are full") as told:
+    with Lab(tmp_path, disk_mib=64) as lab, experiment(lab, "all disks are full") as trial:
         for node_id in NODES:
             lab.disks[node_id].fill()
         time.sleep(8)
-        before = len(told.load.times)
+        before = len(trial.load.times)
         time.sleep(2)
-        assert len(told.load.times) == before, "nothing can be written"
+        assert len(trial.load.times) == before, "nothing can be written"
 
 
 def test_a_leader_whose_disk_turns_read_only_exits_and_is_replaced(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "the disk of a leader turns read-only") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "the disk of a leader turns read-only") as trial:
         leader = lab.leader(TOPIC)
         lab.disks[leader].turn_read_only()
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         lab.wait_ended(leader)
-        assert "Read-only file system" in lab.said(leader)
+        assert "Read-only file system" in lab.log_text(leader)
 
 
 @pytest.mark.parametrize(
@@ -54,14 +54,14 @@ def test_a_leader_whose_disk_turns_read_only_exits_and_is_replaced(tmp_path: Pat
 def test_a_broker_stops_after_one_failed_sync(tmp_path: Path, leads: bool) -> None:
     """The data of a failed sync may be lost even if the next sync succeeds, so the broker must not continue."""
     title = f"one sync fails on the disk of a {'leader' if leads else 'follower'}"
-    with Lab(tmp_path, intercepted=True) as lab, story(lab, title, configs=GROUP_COMMIT) as told:
+    with Lab(tmp_path, intercepted=True) as lab, experiment(lab, title, configs=GROUP_COMMIT) as trial:
         leader = lab.leader(TOPIC)
         victim = leader if leads else leader % len(NODES) + 1
         lab.intercepts[victim].fail_syncs(1, f"/{TOPIC}-0/")
         lab.wait_ended(victim)
         assert lab.intercepts[victim].syncs_left_to_fail() == 0
-        assert "Input/output error" in lab.said(victim)
-        told.load.wait_for_progress()
+        assert "Input/output error" in lab.log_text(victim)
+        trial.load.wait_for_progress()
 
 
 def test_a_failed_journal_sync_stops_the_controller_before_it_acknowledges_anything(
@@ -69,35 +69,35 @@ def test_a_failed_journal_sync_stops_the_controller_before_it_acknowledges_anyth
 ) -> None:
     with (
         Lab(tmp_path, intercepted=True) as lab,
-        story(lab, "one sync fails on the active controller's journal") as told,
+        experiment(lab, "one sync fails on the active controller's journal") as trial,
     ):
         controller = lab.active_controller()
         lab.intercepts[controller].fail_syncs(1, JOURNAL)
         lab.create_topic("another")
         wait_for(lambda: lab.intercepts[controller].syncs_left_to_fail() == 0 or None, "a sync that failed")
-        wait_for(lambda: "Input/output error" in lab.said(controller) or None, "a word about it")
-        told.load.wait_for_progress()
+        wait_for(lambda: "Input/output error" in lab.log_text(controller) or None, "log line about the error")
+        trial.load.wait_for_progress()
         lab.wait_full_isr("another")
 
 
 def test_a_slow_disk_delays_writes_but_loses_nothing(tmp_path: Path) -> None:
     with (
         Lab(tmp_path, intercepted=True) as lab,
-        story(lab, "every sync of a leader takes 0.5 s longer", configs=GROUP_COMMIT) as told,
+        experiment(lab, "every sync of a leader takes 0.5 s longer", configs=GROUP_COMMIT) as trial,
     ):
         lab.intercepts[lab.leader(TOPIC)].slow_syncs(500)
         for _ in range(3):
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
             time.sleep(2)
 
 
 def test_a_disk_that_hangs_for_seconds_loses_nothing(tmp_path: Path) -> None:
     with (
         Lab(tmp_path, intercepted=True) as lab,
-        story(lab, "every sync of a leader hangs for 6 s", configs=GROUP_COMMIT) as told,
+        experiment(lab, "every sync of a leader hangs for 6 s", configs=GROUP_COMMIT) as trial,
     ):
         leader = lab.leader(TOPIC)
         lab.intercepts[leader].slow_syncs(6000)
         time.sleep(13)
         lab.intercepts[leader].slow_syncs(0)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()

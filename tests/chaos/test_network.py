@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.laboratory import CLIENT_PORT, CONTROLLER_PORT, NODE_PORT, NODES, Lab
+from tests.chaos.experiment import TOPIC, experiment
+from tests.chaos.lab import CLIENT_PORT, CONTROLLER_PORT, NODE_PORT, NODES, Lab
 from tests.chaos.network import CLIENTS, Cut
-from tests.chaos.story import TOPIC, story
 from tests.e2e.harness import wait_for
 
 #: Several times as long as a broker's lease, and longer than replica.lag.time.max.ms.
@@ -20,26 +20,26 @@ def others_than(node_id: int) -> list[int]:
 
 def wait_for_another_leader(lab: Lab, leader: int) -> None:
     witness = others_than(leader)[0]
-    wait_for(lambda: lab.seen_by(witness, TOPIC)[0][0] not in (-1, leader) or None, "another leader")
+    wait_for(lambda: lab.partitions_seen_by(witness, TOPIC)[0][0] not in (-1, leader) or None, "another leader")
 
 
 def test_a_leader_without_any_network_is_replaced(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a leader is cut off from all nodes and clients") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "a leader is cut off from all nodes and clients") as trial:
         leader = lab.leader(TOPIC)
         for other in (*others_than(leader), CLIENTS):
             lab.network.cut_pair(leader, other)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         wait_for_another_leader(lab, leader)
         time.sleep(LONG_S / 2)
 
 
 @pytest.mark.smoke
 def test_a_leader_cut_off_from_its_followers_but_not_from_clients_acknowledges_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a leader is cut off from the other nodes only") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "a leader is cut off from the other nodes only") as trial:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
             lab.network.cut_pair(leader, other)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         wait_for_another_leader(lab, leader)
         time.sleep(LONG_S / 2)
 
@@ -50,33 +50,33 @@ def test_a_leader_cut_off_from_clients_only_stalls_only_its_own_partitions(
     """The cluster cannot detect this fault, so the leader stays the same and writes resume when the clients
     reconnect.
     """
-    with Lab(tmp_path) as lab, story(lab, "a leader is cut off from clients only") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "a leader is cut off from clients only") as trial:
         leader = lab.leader(TOPIC)
         own = {f"{TOPIC}/{number}" for number, (led_by, _) in lab.partitions(TOPIC).items() if led_by == leader}
         lab.network.cut_pair(leader, CLIENTS)
         time.sleep(1.0)
         since_s = time.monotonic()
         time.sleep(LONG_S / 2)
-        written = told.load.history.partitions_written_since(since_s)
+        written = trial.load.history.partitions_written_since(since_s)
         assert written == {f"{TOPIC}/{number}" for number in range(3)} - own
         assert lab.leader(TOPIC) == leader
 
 
 def test_a_node_cut_off_from_the_controllers_only_is_replaced(tmp_path: Path) -> None:
     """The node still reaches its followers and clients, but must stop acting as the leader."""
-    with Lab(tmp_path) as lab, story(lab, "a leader's node is cut off from the controllers only") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "a leader's node is cut off from the controllers only") as trial:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
             lab.network.cut_pair(leader, other, (CONTROLLER_PORT,))
         wait_for_another_leader(lab, leader)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         time.sleep(LONG_S / 2)
 
 
 def test_a_leader_that_reaches_the_controllers_but_not_its_followers_acknowledges_nothing(
     tmp_path: Path,
 ) -> None:
-    with Lab(tmp_path) as lab, story(lab, "only replication is cut, between a leader and its followers") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "only replication is cut, between a leader and its followers") as trial:
         leader = lab.leader(TOPIC)
         own = {f"{TOPIC}/{number}" for number, (led_by, _) in lab.partitions(TOPIC).items() if led_by == leader}
         for other in others_than(leader):
@@ -84,17 +84,17 @@ def test_a_leader_that_reaches_the_controllers_but_not_its_followers_acknowledge
         time.sleep(2.0)
         since_s = time.monotonic()
         time.sleep(LONG_S)
-        written = told.load.history.partitions_written_since(since_s)
+        written = trial.load.history.partitions_written_since(since_s)
         still_led = {f"{TOPIC}/{number}" for number, (led_by, _) in lab.partitions(TOPIC).items() if led_by == leader}
         assert not written & own & still_led
 
 
 def test_a_partition_between_two_nodes_does_not_stop_writes(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "two nodes are cut off from each other") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "two nodes are cut off from each other") as trial:
         leader = lab.leader(TOPIC)
         lab.network.cut_pair(leader, others_than(leader)[0])
         time.sleep(LONG_S)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
 
 
 @pytest.mark.parametrize(
@@ -104,26 +104,26 @@ def test_a_partition_between_two_nodes_does_not_stop_writes(tmp_path: Path) -> N
 def test_a_one_way_partition_of_the_leader_loses_nothing(tmp_path: Path, drops_inbound: bool) -> None:
     """The leader can send to other nodes but not receive from them, or the reverse. Clients are not affected."""
     title = "a leader receives from no other node" if drops_inbound else "a leader can send to no other node"
-    with Lab(tmp_path) as lab, story(lab, title) as told:
+    with Lab(tmp_path) as lab, experiment(lab, title) as trial:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
             lab.network.cut(Cut(other, leader) if drops_inbound else Cut(leader, other))
         time.sleep(LONG_S)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
 
 
 def test_a_one_way_partition_between_two_nodes_loses_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "each node in turn cannot send to one other") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "each node in turn cannot send to one other") as trial:
         for source in NODES:
             cut = Cut(source, source % len(NODES) + 1)
             lab.network.cut(cut)
             time.sleep(LONG_S / 2)
             lab.network.join(cut)
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
 
 
 def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a leader's network flaps every second") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "a leader's network flaps every second") as trial:
         leader = lab.leader(TOPIC)
         began = [epoch_lines(lab, node_id) for node_id in NODES]
         flaps = 6
@@ -132,7 +132,7 @@ def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
             time.sleep(1.0)
             lab.network.join(*cuts)
             time.sleep(1.0)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         # Allow at most one leader change per flap and partition; each change is logged by at least two replicas.
         ended = [epoch_lines(lab, node_id) for node_id in NODES]
         assert max(end - begin for begin, end in zip(began, ended, strict=True)) <= 4 * 3 * flaps
@@ -140,24 +140,24 @@ def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
 
 def epoch_lines(lab: Lab, node_id: int) -> int:
     """Return how many role changes the node's replicas have logged."""
-    return sum(f"{TOPIC}-" in line and "epoch" in line for line in lab.said(node_id).splitlines())
+    return sum(f"{TOPIC}-" in line and "epoch" in line for line in lab.log_text(node_id).splitlines())
 
 
 def test_slow_and_lossy_links_make_progress_and_no_duplicates(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "all links: 3 Mbit/s, 10 % lost", per_second=60) as told:
+    with Lab(tmp_path) as lab, experiment(lab, "all links: 3 Mbit/s, 10 % lost", per_second=60) as trial:
         for node_id in NODES:
             lab.network.slow(node_id, rate="3mbit", loss=0.1)
         for _ in range(2):
             time.sleep(LONG_S)
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
 
 
 def test_blocking_the_client_port_between_nodes_does_not_change_the_leader(tmp_path: Path) -> None:
     """Nodes do not use the client port to talk to each other."""
-    with Lab(tmp_path) as lab, story(lab, "client ports are cut between nodes") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "client ports are cut between nodes") as trial:
         leader = lab.leader(TOPIC)
         for other in others_than(leader):
             lab.network.cut_pair(leader, other, (CLIENT_PORT,))
         time.sleep(LONG_S / 2)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         assert lab.leader(TOPIC) == leader

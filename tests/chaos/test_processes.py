@@ -5,80 +5,80 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.laboratory import NODES, Lab
-from tests.chaos.story import TOPIC, story
+from tests.chaos.experiment import TOPIC, experiment
+from tests.chaos.lab import NODES, Lab
 from tests.e2e.harness import wait_for
 
 
 @pytest.mark.smoke
 def test_a_killed_leader_is_replaced_and_nothing_is_lost(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "kill -9 of a leader, twice") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "kill -9 of a leader, twice") as trial:
         for partition in (0, 1):
             leader = lab.leader(TOPIC, partition)
             lab.kill(leader)
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
             lab.start(leader)
             lab.wait_full_isr(TOPIC)
 
 
 def test_a_killed_controller_is_replaced_and_writes_go_on(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "kill -9 of the active controller's node") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "kill -9 of the active controller's node") as trial:
         controller = lab.active_controller()
         lab.kill(controller)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         wait_for(lambda: lab.active_controller() != controller or None, "another active controller")
 
 
 def test_no_record_is_lost_when_all_nodes_are_killed_and_restarted(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "kill -9 of all nodes at once, twice") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "kill -9 of all nodes at once, twice") as trial:
         for _ in range(2):
             lab.kill(*NODES)
             lab.start(*NODES)
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
 
 
 def test_a_rolling_restart_fails_no_write(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "rolling restart, with controlled shutdown") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "rolling restart, with controlled shutdown") as trial:
         for node_id in NODES:
             lab.stop(node_id)
             lab.start(node_id)
             lab.wait_full_isr(TOPIC)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
 
 
 @pytest.mark.smoke
 def test_a_resumed_stale_leader_acknowledges_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "pause of a leader until well after another leads") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "pause of a leader until well after another leads") as trial:
         leader = lab.leader(TOPIC)
         lab.pause(leader)
         wait_for(lambda: lab.leader(TOPIC) != leader or None, "another leader")
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         time.sleep(5)
         lab.resume(leader)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
 
 
 def test_short_pauses_of_a_leader_lose_nothing(tmp_path: Path) -> None:
     """The pauses are about as long as the lease, so the leader resumes before, during and after its replacement."""
-    with Lab(tmp_path) as lab, story(lab, "pauses of a leader about as long as its lease") as told:
+    with Lab(tmp_path) as lab, experiment(lab, "pauses of a leader about as long as its lease") as trial:
         for pause_s in (1.0, 1.7, 2.0, 2.3, 2.6, 3.0):
             leader = lab.leader(TOPIC)
             lab.pause(leader)
             time.sleep(pause_s)
             lab.resume(leader)
-            told.load.wait_for_progress()
+            trial.load.wait_for_progress()
 
 
 def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path) -> None:
     """The broker either continues with its open files, or logs the cause and exits so that others take over."""
     with (
         Lab(tmp_path) as lab,
-        story(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as told,
+        experiment(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as trial,
     ):
         leader = lab.leader(TOPIC)
         open_now = len(list(Path(f"/proc/{lab.broker_pid(leader)}/fd").iterdir()))
         lab.limit_files(leader, open_now + 1)
         time.sleep(6)
-        told.load.wait_for_progress()
+        trial.load.wait_for_progress()
         if not lab.is_running(leader):
-            assert "Too many open files" in lab.said(leader)
+            assert "Too many open files" in lab.log_text(leader)

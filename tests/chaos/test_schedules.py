@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.laboratory import Lab
-from tests.chaos.schedules import carry_out, drawn
-from tests.chaos.story import TOPIC, story
+from tests.chaos.experiment import TOPIC, experiment
+from tests.chaos.lab import Lab
+from tests.chaos.schedules import generate_faults, run_schedule
 from tests.sim.schedule import parse_schedule
 
 DURATION_S = 30.0
@@ -24,14 +24,17 @@ at 22 kill broker leader
 
 
 def test_a_script_of_faults_loses_nothing(tmp_path: Path) -> None:
-    with Lab(tmp_path) as lab, story(lab, "a script of six faults", configs=FLUSH_BEFORE_ACK) as told:
-        carry_out(lab, parse_schedule(SCRIPT), TOPIC)
-        told.load.wait_for_progress()
+    with Lab(tmp_path) as lab, experiment(lab, "a script of six faults", configs=FLUSH_BEFORE_ACK) as trial:
+        run_schedule(lab, parse_schedule(SCRIPT), TOPIC)
+        trial.load.wait_for_progress()
 
 
 @pytest.mark.parametrize("seed", [4, 7, 14])
 def test_the_schedule_of_a_seed_loses_nothing(tmp_path: Path, seed: int) -> None:
-    faults = drawn(seed, DURATION_S)
+    faults = generate_faults(seed, DURATION_S)
     assert faults, "a seed with faults"
-    with Lab(tmp_path) as lab, story(lab, f"schedule of seed {seed}: {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
-        carry_out(lab, faults, TOPIC)
+    with (
+        Lab(tmp_path) as lab,
+        experiment(lab, f"schedule of seed {seed}: {len(faults)} faults", configs=FLUSH_BEFORE_ACK),
+    ):
+        run_schedule(lab, faults, TOPIC)

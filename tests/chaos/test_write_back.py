@@ -28,7 +28,7 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
         file.pwrite([b"x" * SIZE], 0)
         with pytest.raises(OSError):
             file.sync()
-        room.make_room()
+        room.free_space()
         file.sync()
         assert file.pread(SIZE, 0) == b"x" * SIZE, "the system shows what no disk holds"
         file.sync_and_drop_cache()

@@ -79,7 +79,7 @@ class Cluster:
 
     def partitions(self, topic: str) -> dict[int, tuple[int, list[int]]]:
         """Return partition -> (leader, ISR) from any node that responds."""
-        return partitions_told_by(self.bootstrap, topic)
+        return describe_partitions(self.bootstrap, topic)
 
     def leader(self, topic: str, partition: int = 0) -> int:
         """Wait until the partition has a leader, and return its id."""
@@ -197,7 +197,7 @@ class Load:
         self.times.append(time.monotonic())
         self.acknowledged_at.setdefault(partition, []).append(self.times[-1])
 
-    def longest_silence(self, since: float) -> float:
+    def longest_outage_s(self, since: float) -> float:
         """Return the longest gap in seconds between consecutive acknowledgements that ended after `since`."""
         times = [when for when in self.times if when >= since - 1.0]
         return max((b - a for a, b in itertools.pairwise(times) if b >= since), default=float("inf"))
@@ -255,7 +255,7 @@ def write_in_a_transaction(bootstrap: str, topic: str, partitions: int) -> None:
     Producer({"bootstrap.servers": bootstrap, "transactional.id": topic}).init_transactions(60)
 
 
-def partitions_told_by(bootstrap: str, topic: str) -> dict[int, tuple[int, list[int]]]:
+def describe_partitions(bootstrap: str, topic: str) -> dict[int, tuple[int, list[int]]]:
     """Return partition -> (leader, ISR) from the first broker that responds."""
     found = AdminClient({"bootstrap.servers": bootstrap}).list_topics(topic, timeout=10).topics[topic].partitions
     return {number: (partition.leader, sorted(partition.isrs)) for number, partition in found.items()}

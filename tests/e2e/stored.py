@@ -24,6 +24,6 @@ def stored_cluster(name, scratch):
         blumfeld("down", "--dir", str(folder))
 
 
-def say(cluster, *words):
+def run_command(cluster, *words):
     """Run a command against the cluster and return its output."""
     return blumfeld(*words, "--dir", str(cluster.local.directory)).stdout

@@ -37,7 +37,7 @@ def test_thirty_kills_lose_nothing(cluster: Cluster, record_property: Callable[[
                 _wait_for_progress(load)
                 cluster.start(victim)
                 cluster.wait_full_isr("orders")
-            outages.setdefault(kind, []).append(load.longest_silence(killed_at))
+            outages.setdefault(kind, []).append(load.longest_outage_s(killed_at))
     load.check()
     lines = [f"{len(load.times)} acknowledged, 0 lost; longest silence of each round:"]
     for kind, seconds in outages.items():

@@ -7,32 +7,34 @@ files still exist, and a group that has read 40 records. Never regenerate it: ad
 import pytest
 
 from tests.e2e.harness import read_all
-from tests.e2e.stored import say, stored_cluster
+from tests.e2e.stored import run_command, stored_cluster
 
 
 @pytest.fixture(scope="module")
-def opened(tmp_path_factory):
+def stored(tmp_path_factory):
     with stored_cluster("format1", tmp_path_factory.mktemp("format1")) as cluster:
         yield cluster
 
 
-def test_every_record_is_there(opened):
-    records = read_all(opened.bootstrap, "orders", 2)
+def test_every_record_is_there(stored):
+    records = read_all(stored.bootstrap, "orders", 2)
     assert [value for _, value in records[0]] == [b"%d" % number for number in range(1, 101)]
-    assert say(opened, "topic", "list", "--format", "kafka").split() == ["orders", "users"]
+    assert run_command(stored, "topic", "list", "--format", "kafka").split() == ["orders", "users"]
 
 
-def test_a_compacted_topic_has_the_latest_value_of_every_key(opened):
-    latest = dict(line.split(":") for line in say(opened, "cat", "-C", "-t", "users", "-e", "-q", "-K:").splitlines())
+def test_a_compacted_topic_has_the_latest_value_of_every_key(stored):
+    latest = dict(
+        line.split(":") for line in run_command(stored, "cat", "-C", "-t", "users", "-e", "-q", "-K:").splitlines()
+    )
     assert latest == {"a": "8", "b": "8"}
 
 
-def test_a_group_resumes_at_its_committed_offsets(opened):
-    assert "TOTAL-LAG 60" in say(opened, "group", "describe", "billing")
-    assert len(say(opened, "consume", "orders", "--group", "billing", "-e").splitlines()) == 60
+def test_a_group_resumes_at_its_committed_offsets(stored):
+    assert "TOTAL-LAG 60" in run_command(stored, "group", "describe", "billing")
+    assert len(run_command(stored, "consume", "orders", "--group", "billing", "-e").splitlines()) == 60
 
 
-def test_configs_are_kept_and_a_deleted_topic_can_be_created_again(opened):
-    assert "retention.ms=-1" in say(opened, "topic", "describe", "orders")
-    opened.create_topic("gone", replicas=1)
-    assert "gone" in say(opened, "topic", "list", "--format", "kafka").split()
+def test_configs_are_kept_and_a_deleted_topic_can_be_created_again(stored):
+    assert "retention.ms=-1" in run_command(stored, "topic", "describe", "orders")
+    stored.create_topic("gone", replicas=1)
+    assert "gone" in run_command(stored, "topic", "list", "--format", "kafka").split()

@@ -8,32 +8,34 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.e2e.harness import wait_for
-from tests.e2e.stored import say, stored_cluster
+from tests.e2e.stored import run_command, stored_cluster
 
 
 @pytest.fixture(scope="module")
-def opened(tmp_path_factory):
+def stored(tmp_path_factory):
     with stored_cluster("format2", tmp_path_factory.mktemp("format2")) as cluster:
         yield cluster
 
 
-def read(opened, isolation):
-    return say(opened, "consume", "orders", "--from", "beginning", "-e", "-X", f"isolation.level={isolation}").split()
+def read(stored, isolation):
+    return run_command(
+        stored, "consume", "orders", "--from", "beginning", "-e", "-X", f"isolation.level={isolation}"
+    ).split()
 
 
-def test_transactions_end_as_they_did_and_the_open_one_is_aborted(opened):
-    assert read(opened, "read_uncommitted") == ["1", "2", "3", "x", "y", "4", "z"]
-    producer = Producer({"bootstrap.servers": opened.bootstrap, "transactional.id": "open"})
+def test_transactions_end_as_they_did_and_the_open_one_is_aborted(stored):
+    assert read(stored, "read_uncommitted") == ["1", "2", "3", "x", "y", "4", "z"]
+    producer = Producer({"bootstrap.servers": stored.bootstrap, "transactional.id": "open"})
     producer.init_transactions(60)
     producer.begin_transaction()
     producer.produce("orders", b"5")
     producer.commit_transaction(60)
     assert wait_for(
-        lambda: ((found := read(opened, "read_committed"))[-1:] == ["5"] and found) or None, "the commit"
+        lambda: ((found := read(stored, "read_committed"))[-1:] == ["5"] and found) or None, "the commit"
     ) == list("12345")
 
 
-def test_users_acls_and_quotas_are_there(opened):
-    assert "alice" in say(opened, "user", "list")
-    assert all(word in say(opened, "acl", "list") for word in ("User:alice", "orders", "billing"))
-    assert all(word in say(opened, "quota", "list") for word in ("alice", "producer_byte_rate"))
+def test_users_acls_and_quotas_are_there(stored):
+    assert "alice" in run_command(stored, "user", "list")
+    assert all(word in run_command(stored, "acl", "list") for word in ("User:alice", "orders", "billing"))
+    assert all(word in run_command(stored, "quota", "list") for word in ("alice", "producer_byte_rate"))

@@ -9,7 +9,7 @@ from confluent_kafka import KafkaError
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from tests.e2e.group_talk import SocketTalk
+from tests.e2e.group_client import SocketGroupClient
 from tests.e2e.harness import Cluster, running_cluster
 from tests.unit.broker.coordinator.groups import classic_table
 
@@ -35,12 +35,12 @@ def outcomes(bootstrap: str, prefix: str) -> dict[str, tuple[str, ...]]:
 
     def outcome(cell: tuple[str, str]) -> str:
         name, scene_name = cell
-        talk = SocketTalk((host, int(port)), f"{prefix} {name} {scene_name}")
+        client = SocketGroupClient((host, int(port)), f"{prefix} {name} {scene_name}")
         try:
-            scene = classic_table.SCENES[scene_name](talk, f"{prefix} {name} {scene_name}")
-            return classic_table.outcome_of(talk, scene, classic_table.REQUESTS[name])
+            scene = classic_table.SCENES[scene_name](client, f"{prefix} {name} {scene_name}")
+            return classic_table.outcome_of(client, scene, classic_table.REQUESTS[name])
         finally:
-            talk.close()
+            client.close()
 
     cells = [(name, scene) for name in classic_table.REQUESTS for scene in classic_table.SCENES]
     with ThreadPoolExecutor(8) as pool:

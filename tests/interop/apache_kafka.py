@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from tests.e2e.harness import free_ports, wait_for
-from tests.interop.machine import JAVA, KAFKA
+from tests.interop.jvm import JAVA, KAFKA
 from tests.interop.programs import missing_folder, missing_program, run_main
 
 _START_S = 90.0

@@ -11,7 +11,7 @@ import confluent_kafka
 
 from tests.interop.corpus import Fetched, Headers, Record
 from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
-from tests.interop.machine import JAVA, KAFKA
+from tests.interop.jvm import JAVA, KAFKA
 from tests.interop.programs import missing_folder, missing_program, run_main
 
 #: Separators and markers that occur in no record of the corpus, including the binary one.

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.interop.machine import JAVA
+from tests.interop.jvm import JAVA
 from tests.interop.programs import Java
 
 _PYTHON: Final = (sys.executable, "-m", "tests.interop.python_copiers")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the clients of other languages and Kafka's own tools into .tools/. What is there already is left alone.
+# Installs the clients of other languages and Kafka's own tools into .tools/. Skips what is up to date.
 # Needs a JDK with Maven, Go and Node.js; kcat comes from apt when root runs this.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -7,7 +7,7 @@ SOURCES=$PWD
 TOOLS=$(cd ../.. && pwd)/.tools
 
 # install NAME COMMAND NEEDED_PROGRAM INPUT...: run COMMAND unless it succeeded before with the same INPUT files.
-# Returns 1 when it cannot be.
+# Returns 1 if the installation is impossible or fails.
 install() {
   local name=$1 command=$2 needed=$3 stamp sum
   shift 3
@@ -71,7 +71,7 @@ for job in "${RUNNING[@]}"; do
   wait "$job" || FAILED=1
 done
 
-# Where nobody reads what is left out, nothing may be.
+# In CI a missing client would go unnoticed, so fail.
 if [ "$FAILED" = 1 ] && [ "${CI:-}" = true ]; then
   exit 1
 fi

@@ -26,7 +26,7 @@ from typing import Any
 
 from tests.e2e.harness import wait_for
 from tests.interop.interface import TIMEOUT_S
-from tests.interop.machine import JAVA, KAFKA, TOOLS
+from tests.interop.jvm import JAVA, KAFKA, TOOLS
 from tests.interop.numbers import PARTITIONS, Numbers
 from tests.interop.programs import HERE, missing_folder, missing_program
 from tests.interop.python_members import MEMBERS

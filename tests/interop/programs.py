@@ -20,7 +20,7 @@ from pathlib import Path
 from tests.e2e.logins import java
 from tests.interop.corpus import Fetched, Record
 from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
-from tests.interop.machine import KAFKA, TOOLS, machine
+from tests.interop.jvm import KAFKA, TOOLS, shared_jvm
 
 HERE = Path(__file__).parent
 
@@ -45,7 +45,7 @@ def run_program(command: Sequence[str], stdin: bytes = b"", env: dict[str, str] 
 
 def run_main(name: str, *arguments: str, stdin: bytes = b"", variables: Mapping[str, str] | None = None) -> bytes:
     """Like `run_program`, but for a Java class, such as one of Kafka's tools, in the shared JVM."""
-    ended = machine().run(name, *arguments, stdin=stdin, variables=variables or {})
+    ended = shared_jvm().run(name, *arguments, stdin=stdin, variables=variables or {})
     if ended.code:
         text = (ended.output[-2000:] + ended.errors[-2000:]).decode(errors="replace")
         raise ProgramFailed(f"{name} {' '.join(arguments)}: exit code {ended.code}\n{text}")

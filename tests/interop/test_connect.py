@@ -21,11 +21,11 @@ from node.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.committed import committed_consumer
-from tests.interop.machine import JAVA, KAFKA
+from tests.interop.jvm import JAVA, KAFKA
 from tests.interop.programs import Java
 from tests.interop.runs import need
 
-PATIENCE_S = 180.0
+WAIT_TIMEOUT_S = 180.0
 LINES = 3000
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 
@@ -129,7 +129,7 @@ def lines_of(bootstrap: str, topic: str) -> Iterator[str]:
 
 def gather(lines: Iterator[str], found: list[str], count: int) -> None:
     """Append lines to `found` until it has `count` of them."""
-    until_s = time.monotonic() + PATIENCE_S
+    until_s = time.monotonic() + WAIT_TIMEOUT_S
     while len(found) < count:
         assert time.monotonic() < until_s, f"{len(found)} of {count} lines came"
         line = next(lines)
@@ -154,7 +154,7 @@ def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp
     lines, found = lines_of(cluster.bootstrap, "lines"), []
     with first.running() as first_process, second.running() as second_process:
         processes = {first: first_process, second: second_process}
-        wait_for(lambda: (first.is_ready() and second.is_ready()) or None, "the workers", PATIENCE_S)
+        wait_for(lambda: (first.is_ready() and second.is_ready()) or None, "the workers", WAIT_TIMEOUT_S)
         for name, kind, settings in (
             ("reader", "Source", {"topic": "lines", "file": str(source), "exactly.once.support": "required"}),
             ("writer", "Sink", {"topics": "lines", "file": str(target)}),
@@ -162,10 +162,10 @@ def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp
             config = {"connector.class": f"FileStream{kind}", "tasks.max": "1", **settings}
             first.ask("/connectors", {"name": name, "config": config})
         gather(lines, found, len(parts[0]))
-        victim = wait_for(lambda: worker_of("reader", processes), "worker that reads the file", PATIENCE_S)
+        victim = wait_for(lambda: worker_of("reader", processes), "worker that reads the file", WAIT_TIMEOUT_S)
         write(parts[1])
         processes.pop(victim).kill()
-        wait_for(lambda: worker_of("reader", processes), "takeover by the other worker", PATIENCE_S)
+        wait_for(lambda: worker_of("reader", processes), "takeover by the other worker", WAIT_TIMEOUT_S)
         gather(lines, found, len(parts[0]) + len(parts[1]))
         write(parts[2])
         cluster.kill(1)
@@ -175,7 +175,7 @@ def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp
             gather(lines, found, LINES)
             wait_for(
                 lambda: (target.exists() and set(target.read_text().splitlines()) >= set(wanted)) or None,
-                "the file", PATIENCE_S,
+                "the file", WAIT_TIMEOUT_S,
             )  # fmt: skip
     found.extend(next(lines) for _ in range(5))
     assert [line for line in found if line] == wanted
@@ -230,7 +230,7 @@ def test_topics_are_mirrored_from_apache_kafka_and_back(cluster: Cluster, tmp_pa
                     lambda bootstrap=bootstrap, topic=topic: (
                         topic in AdminClient({"bootstrap.servers": bootstrap}).list_topics(timeout=10).topics or None
                     ),
-                    topic, PATIENCE_S,
+                    topic, WAIT_TIMEOUT_S,
                 )  # fmt: skip
                 found: list[str] = []
                 gather(lines_of(bootstrap, topic), found, 100)
@@ -239,7 +239,7 @@ def test_topics_are_mirrored_from_apache_kafka_and_back(cluster: Cluster, tmp_pa
                     lambda bootstrap=bootstrap, topic=topic, source=source: (
                         _committed(bootstrap, f"readers-{source}", topic) == 100 or None
                     ),
-                    f"the offset of the group in {topic}", PATIENCE_S,
+                    f"the offset of the group in {topic}", WAIT_TIMEOUT_S,
                 )  # fmt: skip
 
 

@@ -21,7 +21,7 @@ BATCH = 750
 PARTITIONS = 4
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 #: Many times as long as a test takes without faults.
-PATIENCE_S = 120.0
+WAIT_TIMEOUT_S = 120.0
 
 
 @pytest.fixture(scope="module")
@@ -98,7 +98,7 @@ def test_each_record_is_copied_once_when_brokers_and_copiers_are_killed(
     ):
         names = [f"{client}-{number}" for number in range(WORKERS.get(client, 2))]
         running = [work.start(name) for name in names]
-        wait_for(lambda: reader.count > RECORDS // 20 or None, "the first copies", PATIENCE_S)
+        wait_for(lambda: reader.count > RECORDS // 20 or None, "the first copies", WAIT_TIMEOUT_S)
         for number in range(6):
             if number % 2:
                 which = number // 2 % len(names)
@@ -112,14 +112,14 @@ def test_each_record_is_copied_once_when_brokers_and_copiers_are_killed(
             before = reader.count
             wait_for(
                 lambda before=before: reader.count > min(before + RECORDS // 20, RECORDS - 1) or None,
-                "more copies", PATIENCE_S,
+                "more copies", WAIT_TIMEOUT_S,
             )  # fmt: skip
-        wait_for(lambda: reader.count >= RECORDS or None, "all copies", PATIENCE_S)
+        wait_for(lambda: reader.count >= RECORDS or None, "all copies", WAIT_TIMEOUT_S)
         # Wait a moment to check that no duplicates follow.
         time.sleep(1.0)
         assert reader.found == wanted
     with CommittedReader(cluster, target) as later:
-        wait_for(lambda: later.count >= RECORDS or None, "everything, read again", PATIENCE_S)
+        wait_for(lambda: later.count >= RECORDS or None, "everything, read again", WAIT_TIMEOUT_S)
         assert later.found == wanted
 
 
@@ -134,13 +134,13 @@ def test_a_fenced_copier_writes_nothing_more(client: str, cluster: Cluster, tmp_
         copying(client, cluster.bootstrap, source, target, 100, tmp_path) as work,
     ):
         zombie = work.start(f"{client}-zombie")
-        wait_for(lambda: reader.count > count // 20 or None, "the first copies", PATIENCE_S)
+        wait_for(lambda: reader.count > count // 20 or None, "the first copies", WAIT_TIMEOUT_S)
         zombie.process.send_signal(signal.SIGSTOP)
         work.start(f"{client}-zombie")
-        wait_for(lambda: reader.count >= count or None, "all copies", PATIENCE_S)
+        wait_for(lambda: reader.count >= count or None, "all copies", WAIT_TIMEOUT_S)
         zombie.process.send_signal(signal.SIGCONT)
         more = fill(cluster, source, count)
-        wait_for(lambda: reader.count >= 2 * count or None, "more copies", PATIENCE_S)
+        wait_for(lambda: reader.count >= 2 * count or None, "more copies", WAIT_TIMEOUT_S)
         time.sleep(1.0)
         assert reader.found == {partition: wanted[partition] + more[partition] for partition in wanted}
         wait_for(lambda: "fenced" in zombie.lines or None, "the end of the zombie")

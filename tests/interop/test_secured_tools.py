@@ -12,7 +12,7 @@ import pytest
 
 from tests.e2e.logins import java
 from tests.interop.clients import CLIENTS
-from tests.interop.machine import Ended, machine
+from tests.interop.jvm import ProgramResult, shared_jvm
 from tests.interop.runs import need
 from tests.interop.secured import USERS, Secured, secured_blumfeld, secured_kafka
 
@@ -196,13 +196,13 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
         yield found
 
 
-def take(step: Step, cluster: Secured) -> Ended:
+def take(step: Step, cluster: Secured) -> ProgramResult:
     config = str(cluster.folder / f"{step.who}.properties")
     arguments = ["--bootstrap-server", cluster.by_login, "--command-config", config, *step.arguments.split()]
-    return machine().run(step.tool, *arguments, stdin=step.stdin.encode(), variables={})
+    return shared_jvm().run(step.tool, *arguments, stdin=step.stdin.encode(), variables={})
 
 
-def normalized(ended: Ended) -> list[str]:
+def normalized(ended: ProgramResult) -> list[str]:
     """Return the exit code and the output, with each paragraph's lines sorted because Java's order varies."""
     text = (ended.output + ended.errors).decode()
     for pattern, name in NOT_COMPARED.items():

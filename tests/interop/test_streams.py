@@ -15,7 +15,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.committed import committed_consumer
-from tests.interop.machine import JAVA
+from tests.interop.jvm import JAVA
 from tests.interop.programs import Java
 from tests.interop.runs import need
 

@@ -14,7 +14,7 @@ import org.apache.kafka.common.errors.ProducerFencedException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Kafka's own client as a copier; see copiers.py for what it is told, and what it prints. */
+/** Kafka's own client as a copier; see copiers.py for its arguments and output. */
 public final class Copier {
     public static void main(String[] args) {
         String group = args[3];
@@ -50,7 +50,7 @@ public final class Copier {
         }
     }
 
-    /** Returns never; whatever cannot be mended by an abort is thrown. */
+    /** Copies forever. Throws any error that aborting the transaction cannot resolve. */
     private static void copy(
         KafkaConsumer<byte[], byte[]> consumer, KafkaProducer<byte[], byte[]> producer, String output
     ) {
@@ -80,7 +80,7 @@ public final class Copier {
         }
     }
 
-    /** Go on where the group has committed. */
+    /** Seeks back to the group's committed offsets. */
     private static void rewind(KafkaConsumer<byte[], byte[]> consumer) {
         var committed = consumer.committed(consumer.assignment());
         for (TopicPartition partition : consumer.assignment()) {

@@ -33,8 +33,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 public final class Interop {
     private static final Duration TIMEOUT = Duration.ofSeconds(30);
     private static final ObjectMapper JSON = new ObjectMapper();
-    /** Addresses that a client may be sent to for a token. */
-    private static final String TOKEN_PLACES = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+    /** The system property that lists the allowed token endpoints. */
+    private static final String ALLOWED_TOKEN_URLS = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
@@ -45,13 +45,13 @@ public final class Interop {
         }
     }
 
-    /** With the settings for a login, if there is one. */
+    /** Returns the client config, including any credentials. */
     private static Map<String, Object> config(String bootstrap) throws IOException {
         Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap));
         JsonNode login = JSON.readTree(Mains.variables.getOrDefault("INTEROP_LOGIN", "{}"));
         login.fields().forEachRemaining(setting -> config.put(setting.getKey(), setting.getValue().asText()));
         if (login.has("sasl.oauthbearer.token.endpoint.url")) {
-            System.setProperty(TOKEN_PLACES, login.get("sasl.oauthbearer.token.endpoint.url").asText());
+            System.setProperty(ALLOWED_TOKEN_URLS, login.get("sasl.oauthbearer.token.endpoint.url").asText());
         }
         return config;
     }

@@ -13,13 +13,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.common.utils.Exit;
 
-/** Runs programs one after the other, as starting a virtual machine for each takes longer than most; see machine.py. */
+/** Runs programs one at a time in one JVM, because most take less time than JVM startup; see jvm.py. */
 public final class Mains {
     private static final int TIMEOUT_S = 120;
     private static final int TIMED_OUT = 124;
     private static final ObjectMapper JSON = new ObjectMapper();
 
-    /** What the running program should take for the variables of its environment. */
+    /** The environment variables for the running program. */
     static Map<String, String> variables = System.getenv();
 
     private static final Output OUTPUT = new Output();
@@ -27,29 +27,29 @@ public final class Mains {
     private static volatile CompletableFuture<Integer> ending = new CompletableFuture<>();
 
     public static void main(String[] args) throws Exception {
-        var answers = System.out;
-        var orders = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        var responses = System.out;
+        var requests = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         System.setOut(new PrintStream(OUTPUT, true, StandardCharsets.UTF_8));
         System.setErr(new PrintStream(ERRORS, true, StandardCharsets.UTF_8));
-        // Whoever ends its process stays where it is: it may hold what a later one needs only if it could go on.
+        // A program that tries to exit reports its exit code and blocks, so that the JVM keeps running.
         Exit.setExitProcedure((code, message) -> end(code));
         Exit.setHaltProcedure((code, message) -> end(code));
         Exit.setShutdownHookAdder((name, hook) -> { });
-        for (String line = orders.readLine(); line != null; line = orders.readLine()) {
-            JsonNode order = JSON.readTree(line);
-            int code = run(order);
-            answers.println(JSON.writeValueAsString(
+        for (String line = requests.readLine(); line != null; line = requests.readLine()) {
+            JsonNode request = JSON.readTree(line);
+            int code = run(request);
+            responses.println(JSON.writeValueAsString(
                 Map.of("code", code, "output", OUTPUT.take(), "errors", ERRORS.take())));
         }
         Runtime.getRuntime().halt(0);
     }
 
-    private static int run(JsonNode order) throws Exception {
+    private static int run(JsonNode request) throws Exception {
         ending = new CompletableFuture<>();
-        variables = JSON.convertValue(order.get("variables"), Map.class);
-        System.setIn(new ByteArrayInputStream(order.get("input").binaryValue()));
-        String[] arguments = JSON.convertValue(order.get("arguments"), String[].class);
-        var main = Class.forName(order.get("name").asText()).getMethod("main", String[].class);
+        variables = JSON.convertValue(request.get("variables"), Map.class);
+        System.setIn(new ByteArrayInputStream(request.get("input").binaryValue()));
+        String[] arguments = JSON.convertValue(request.get("arguments"), String[].class);
+        var main = Class.forName(request.get("name").asText()).getMethod("main", String[].class);
         var program = new Thread(() -> {
             try {
                 main.invoke(null, (Object) arguments);
@@ -71,7 +71,7 @@ public final class Mains {
         }
     }
 
-    /** What was written since it was taken last. */
+    /** Collects output until it is taken. */
     private static final class Output extends OutputStream {
         private final ByteArrayOutputStream written = new ByteArrayOutputStream();
 

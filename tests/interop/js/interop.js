@@ -35,7 +35,7 @@ function kafka(bootstrap) {
   return new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.ERROR, ...security() })
 }
 
-/** How the client proves who it is. */
+/** Returns the client's TLS and SASL config. */
 function security() {
   const login = JSON.parse(process.env.INTEROP_LOGIN ?? 'null')
   if (login === null) {
@@ -77,7 +77,7 @@ async function write(bootstrap, topic) {
   await writeRun(bootstrap, topic, run)
 }
 
-/** All of `run` has the same acks and codec. */
+/** All records in `run` have the same acks and codec. */
 async function writeRun(bootstrap, topic, run) {
   const { acks, codec } = run[0]
   const producer = kafka(bootstrap).producer({
@@ -113,7 +113,7 @@ function message(record) {
   }
 }
 
-/** The consumer of kafkajs always joins a group, so this goes one layer below it. */
+/** The kafkajs consumer always joins a group, so this uses its lower-level API. */
 async function read(bootstrap, topics) {
   const cluster = new Cluster({
     brokers: bootstrap.split(','),

@@ -21,7 +21,7 @@ async function main([bootstrap, topic, groupId]) {
       tell({ event: 'assigned', partitions: [...(payload.memberAssignment[topic] ?? [])].sort((a, b) => a - b) })
     })
     consumer.on(REBALANCING, () => tell({ event: 'assigned', partitions: [] }))
-    // Not behind commitOffsets: while the consumer stops, that returns as if all was well without committing anything.
+    // Report commits here, not after commitOffsets, which returns without committing while the consumer stops.
     consumer.on(COMMIT_OFFSETS, ({ payload }) => {
       for (const { partitions } of payload.topics) {
         for (const { partition, offset } of partitions) {
@@ -29,7 +29,7 @@ async function main([bootstrap, topic, groupId]) {
         }
       }
     })
-    // A commit that is refused, as the member was given up, ends a consumer for good: programs are to make a new one.
+    // A commit that is rejected because the member expired crashes the consumer, so create a new one.
     consumer.on(CRASH, ({ payload }) => payload.restart || joinAgain())
     await consumer.connect()
     await consumer.subscribe({ topics: [topic], fromBeginning: true })

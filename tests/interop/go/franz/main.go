@@ -33,7 +33,7 @@ func main() {
 	lines.Main(franz{})
 }
 
-// connect makes a client that has logged in where somebody asks for it.
+// connect creates a client, with credentials if they are configured.
 func connect(bootstrap string, options ...kgo.Opt) (*kgo.Client, error) {
 	options = append(options, kgo.SeedBrokers(strings.Split(bootstrap, ",")...))
 	login, err := lines.ReadLogin()
@@ -54,7 +54,7 @@ func connect(bootstrap string, options ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil || login == nil {
 		return client, err
 	}
-	// Else a login that failed would be tried again and again.
+	// Otherwise a failed login would be retried forever.
 	ctx, cancel := context.WithTimeout(context.Background(), lines.Timeout)
 	defer cancel()
 	return client, client.Ping(ctx)

@@ -1,4 +1,4 @@
-// Package lines holds the JSON lines in which records travel between the tests and a program; see programs.py.
+// Package lines defines the JSON lines that carry records between the tests and a client program; see programs.py.
 package lines
 
 import (
@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Timeout is how long any one answer of a cluster may take.
+// Timeout is the timeout for one request.
 const Timeout = 30 * time.Second
 
 const lineBytesMax = 4 << 20
@@ -44,7 +44,7 @@ func (h Header) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]any{h.Key, h.Value})
 }
 
-// Program is what a client must be able to do.
+// Program is the interface that each client implements.
 type Program interface {
 	Create(bootstrap, topic string, partitions int32, replicas int16) error
 	// Write sends records that all have the same acks and codec.

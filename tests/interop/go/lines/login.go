@@ -8,10 +8,10 @@ import (
 	"os"
 )
 
-// Certificate stands for a login without SASL among the mechanisms.
+// Certificate is the pseudo-mechanism for mTLS without SASL.
 const Certificate = "certificate"
 
-// Login is how the client proves who it is.
+// Login holds the client's credentials.
 type Login struct {
 	Mechanism string `json:"mechanism"`
 	Username  string `json:"username"`
@@ -21,7 +21,7 @@ type Login struct {
 	Own       string `json:"own"`
 }
 
-// ReadLogin returns nil when nobody asks for one.
+// ReadLogin returns nil if no credentials are configured.
 func ReadLogin() (*Login, error) {
 	text := os.Getenv("INTEROP_LOGIN")
 	if text == "" {
@@ -31,7 +31,7 @@ func ReadLogin() (*Login, error) {
 	return login, json.Unmarshal([]byte(text), login)
 }
 
-// TLS is what every login goes over.
+// TLS returns the TLS config, which every login uses.
 func (l *Login) TLS() (*tls.Config, error) {
 	pem, err := os.ReadFile(l.Authority)
 	if err != nil {

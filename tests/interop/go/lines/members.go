@@ -16,7 +16,7 @@ const (
 	RecordsMax        = 20
 )
 
-// Teller prints what happens to a member of a group, and keeps which partitions it has. See members.py.
+// Teller prints a group member's events and tracks its assignment. See members.py.
 type Teller struct {
 	mutex sync.Mutex
 	owned map[int32]bool
@@ -30,7 +30,7 @@ func MemberArgs() (bootstrap, topic, group, instance string) {
 	return os.Args[1], os.Args[2], os.Args[3], instance
 }
 
-// SessionTimeout is that of a member with this instance, which may be "".
+// SessionTimeout returns the session timeout for this instance id, which may be "".
 func SessionTimeout(instance string) time.Duration {
 	if instance != "" {
 		return 30 * time.Second
@@ -43,12 +43,12 @@ func WaitForEnd() {
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
-// Assigned tells of partitions that came.
+// Assigned reports newly assigned partitions.
 func (t *Teller) Assigned(partitions []int32) {
 	t.change(partitions, true)
 }
 
-// Revoked tells of partitions that went.
+// Revoked reports revoked partitions.
 func (t *Teller) Revoked(partitions []int32) {
 	t.change(partitions, false)
 }
@@ -74,7 +74,7 @@ func (t *Teller) change(partitions []int32, owned bool) {
 	tell(map[string]any{"event": "assigned", "partitions": all})
 }
 
-// Record tells of a record whose value is a number.
+// Record reports a record whose value is a number.
 func (t *Teller) Record(partition int32, offset int64, value []byte) {
 	number, err := strconv.ParseInt(string(value), 10, 64)
 	if err != nil {
@@ -85,14 +85,14 @@ func (t *Teller) Record(partition int32, offset int64, value []byte) {
 	tell(map[string]any{"event": "record", "partition": partition, "offset": offset, "value": number})
 }
 
-// Committed tells where a partition goes on.
+// Committed reports a committed offset.
 func (t *Teller) Committed(partition int32, offset int64) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
 	tell(map[string]any{"event": "committed", "partition": partition, "offset": offset})
 }
 
-// Refused tells of a commit that failed.
+// Refused reports a failed commit.
 func (t *Teller) Refused(err error) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()

@@ -25,14 +25,14 @@ func logIn(config *sarama.Config, login *lines.Login) (err error) {
 	return nil
 }
 
-// tokens is the one token that there is.
+// tokens provides a fixed OAUTHBEARER token.
 type tokens string
 
 func (t tokens) Token() (*sarama.AccessToken, error) {
 	return &sarama.AccessToken{Token: string(t)}, nil
 }
 
-// conversation does SCRAM, which sarama leaves to others.
+// conversation implements SCRAM, which sarama does not include.
 type conversation struct {
 	hash scram.HashGeneratorFcn
 	*scram.ClientConversation

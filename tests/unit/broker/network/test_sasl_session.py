@@ -34,7 +34,7 @@ class Guest(Client):
     """A client of a SASL listener. By default the listener accepts alice with PLAIN."""
 
     def __init__(self, backoff: LoginBackoff | None = None, session_ms: int = 0, mechanisms=None) -> None:
-        self._patience = LoginBackoff(FAILURE_MS) if backoff is None else backoff
+        self._backoff = LoginBackoff(FAILURE_MS) if backoff is None else backoff
         plain = Mechanism(begin=lambda: PlainExchange({"alice": "alice-secret"}), session_ms_max=session_ms)
         self._mechanisms = mechanisms or {"PLAIN": plain}
         super().__init__(receive=self._receive)
@@ -44,7 +44,7 @@ class Guest(Client):
             protocol="SASL_PLAINTEXT",
             mechanisms=self._mechanisms,
             limits=ConnectionLimits(request_bytes=1000, queued_bytes=1000, requests=1),
-            backoff=self._patience,
+            backoff=self._backoff,
             failure_delay_ms=FAILURE_MS,
             clock=self.clock,
         ).receive(connection)

@@ -22,7 +22,7 @@ from cluster.seams import Stream, StreamBroken, Unavailable
 from node.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import files_of, key_file
 
-PATIENCE_MS = 10_000
+CALL_TIMEOUT_MS = 10_000
 
 
 async def echo(_peer: str, request: bytes) -> bytes:
@@ -56,7 +56,7 @@ def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch)
     async def main() -> None:
         client = GrpcNet("broker-2")
         async with serving(GrpcNet("broker-1")) as endpoint:
-            assert await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
     asyncio.run(main())
@@ -86,7 +86,7 @@ def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> No
 
             link = await asyncio.start_server(accept, "127.0.0.1", 0)
             distant = Endpoint("127.0.0.1", link.sockets[0].getsockname()[1])
-            assert await client.call(distant, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            assert await client.call(distant, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
             link.close()
             for carrier in carriers:
@@ -101,7 +101,7 @@ def test_nodes_connect_over_ipv6_and_dual_stack_listeners(listens: str, dialled:
     async def main() -> None:
         client = GrpcNet("broker-2")
         async with serving(GrpcNet("broker-1"), listens) as endpoint:
-            assert await client.call(Endpoint(dialled, endpoint.port), "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            assert await client.call(Endpoint(dialled, endpoint.port), "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
     asyncio.run(main())
@@ -198,12 +198,12 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
         stranger_files = files_of(tmp_path / "new", 1, 2)
         stranger = GrpcNet("broker-2", RenewableCertificates(stranger_files[2], 2))
         async with serving(server) as endpoint:
-            stream = await client.open(endpoint, "t.T/Hold", PATIENCE_MS)
+            stream = await client.open(endpoint, "t.T/Hold", CALL_TIMEOUT_MS)
             with pytest.raises(Unavailable):
                 await stranger.call(endpoint, "t.T/Echo", b"x", 1000)
             for name in ("1.pem", "2.pem", "ca.pem"):
                 shutil.move(tmp_path / "new" / name, tmp_path / name)
-            assert await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS) == b"x"
+            assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await stream.send(b"still here")
             assert await stream.recv() == b"still here"
             assert len(client._channels._replaced) == 1
@@ -247,7 +247,7 @@ def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
             async def reconnect() -> None:
                 while True:
                     try:
-                        stream = await client.open(endpoint, "t.T/Hold", PATIENCE_MS)
+                        stream = await client.open(endpoint, "t.T/Hold", CALL_TIMEOUT_MS)
                     except Unavailable as error:
                         refused.put_nowait(str(error))
                     else:
@@ -259,7 +259,7 @@ def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
                 assert "certificate has expired" in await refused.get()
             now = datetime.now(UTC)
             files_of(tmp_path, 1, 2)
-            async with asyncio.timeout(PATIENCE_MS / 1000):
+            async with asyncio.timeout(CALL_TIMEOUT_MS / 1000):
                 await reconnecting
             await client.stop()
 
@@ -283,7 +283,7 @@ def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
     async def connect(endpoint: Endpoint) -> bytes:
         client = GrpcNet("broker-2", RenewableCertificates(files[2], 2))
         try:
-            return await client.call(endpoint, "t.T/Echo", b"x", PATIENCE_MS)
+            return await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS)
         finally:
             await client.stop()
 

@@ -19,7 +19,7 @@ from tests.unit.cluster.net.node_certificates import certificates
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
 #: Timeout for events that must happen. It is generous because the machine may be busy.
-PATIENCE_MS = 10_000
+CALL_TIMEOUT_MS = 10_000
 
 Scenario = Callable[[Net, Net], Awaitable[None]]
 Run = Callable[[Scenario], None]
@@ -27,7 +27,7 @@ Run = Callable[[Scenario], None]
 
 async def _converse(scenario: Scenario, server: Net, client: Net) -> None:
     try:
-        await asyncio.wait_for(scenario(server, client), 6 * PATIENCE_MS / 1000)
+        await asyncio.wait_for(scenario(server, client), 6 * CALL_TIMEOUT_MS / 1000)
     finally:
         await client.stop()
         await server.stop()
@@ -102,7 +102,7 @@ def test_a_call_is_answered_and_the_handler_gets_the_peer_name(run: Run) -> None
 
         server.serve_call("t.T/Echo", echo)
         endpoint = await server.start(ANY_PORT)
-        assert await client.call(endpoint, "t.T/Echo", b"hello", PATIENCE_MS) == b"broker-2:hello"
+        assert await client.call(endpoint, "t.T/Echo", b"hello", CALL_TIMEOUT_MS) == b"broker-2:hello"
 
     run(scenario)
 
@@ -138,7 +138,7 @@ def test_a_stream_carries_messages_both_ways_in_order(run: Run) -> None:
                 await stream.send(2 * await stream.recv())
 
         server.serve_stream("t.T/Double", double)
-        stream = await client.open(await server.start(ANY_PORT), "t.T/Double", PATIENCE_MS)
+        stream = await client.open(await server.start(ANY_PORT), "t.T/Double", CALL_TIMEOUT_MS)
         for number in range(50):
             await stream.send(b"%d," % number)
         assert [await stream.recv() for _ in range(50)] == [b"%d,%d," % (n, n) for n in range(50)]
@@ -158,7 +158,7 @@ def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
             await stream.recv()
 
         server.serve_stream("t.T/Talk", tell)
-        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", PATIENCE_MS)
+        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", CALL_TIMEOUT_MS)
         assert [await stream.recv() for _ in messages] == messages
         stream.abort()
         assert not stream.try_send(b"too late")
@@ -189,7 +189,7 @@ def test_a_multipart_message_arrives_whole_and_in_order(run: Run, tmp_path: Path
 
     async def scenario(server: Net, client: Net) -> None:
         server.serve_stream("t.T/Talk", talk)
-        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", PATIENCE_MS)
+        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", CALL_TIMEOUT_MS)
         await asyncio.gather(send_all(stream), expect_all(stream))
         stream.abort()
 
@@ -207,7 +207,7 @@ def test_a_message_may_hold_the_largest_batch(run: Run, tmp_path: Path) -> None:
 
     async def scenario(server: Net, client: Net) -> None:
         server.serve_stream("t.T/Talk", tell)
-        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", PATIENCE_MS)
+        stream = await client.open(await server.start(ANY_PORT), "t.T/Talk", CALL_TIMEOUT_MS)
         message = await stream.recv()
         assert (len(message), message[:5], message[-8:]) == (size + 8, b"head\0", b"\0endtail")
         stream.abort()
@@ -230,12 +230,12 @@ def test_abort_on_either_side_breaks_both(run: Run) -> None:
 
         server.serve_stream("t.T/Listen", listen)
         endpoint = await server.start(ANY_PORT)
-        by_server = await client.open(endpoint, "t.T/Listen", PATIENCE_MS)
+        by_server = await client.open(endpoint, "t.T/Listen", CALL_TIMEOUT_MS)
         await by_server.send(b"end it")
         with pytest.raises(StreamBroken):
             await by_server.recv()
         assert await ended.get() == "broken"
-        by_client = await client.open(endpoint, "t.T/Listen", PATIENCE_MS)
+        by_client = await client.open(endpoint, "t.T/Listen", CALL_TIMEOUT_MS)
         await by_client.send(b"go on")
         assert await by_client.recv() == b"listening"
         waiting = asyncio.ensure_future(by_client.recv())
@@ -263,11 +263,11 @@ def test_a_stream_breaks_when_the_handler_returns_or_raises_or_the_server_stops(
         server.serve_stream("t.T/Long", long)
         endpoint = await server.start(ANY_PORT)
         for message in (b"return", b"raise"):
-            stream = await client.open(endpoint, "t.T/Short", PATIENCE_MS)
+            stream = await client.open(endpoint, "t.T/Short", CALL_TIMEOUT_MS)
             await stream.send(message)
             with pytest.raises(StreamBroken):
                 await stream.recv()
-        stream = await client.open(endpoint, "t.T/Long", PATIENCE_MS)
+        stream = await client.open(endpoint, "t.T/Long", CALL_TIMEOUT_MS)
         await server.stop()
         with pytest.raises(StreamBroken):
             await stream.recv()
@@ -285,7 +285,7 @@ def test_a_message_over_the_limit_is_rejected_by_the_sender(run: Run) -> None:
         server.serve_call("t.T/Echo", echo)
         endpoint = await server.start(ANY_PORT)
         with pytest.raises(ValueError, match="longer than"):
-            await client.call(endpoint, "t.T/Echo", bytes(client.max_message_bytes + 1), PATIENCE_MS)
+            await client.call(endpoint, "t.T/Echo", bytes(client.max_message_bytes + 1), CALL_TIMEOUT_MS)
         assert await client.call(endpoint, "t.T/Echo", bytes(8 * 2**20), 5000) == b"8388608"
 
     run(scenario)
@@ -307,7 +307,7 @@ def test_cancellation_propagates_while_calling_an_unreachable_peer(run: Run) -> 
         async def ask_for_ever() -> None:
             while True:
                 try:
-                    await client.open(Endpoint("127.0.0.1", 1), "t.T/Talk", PATIENCE_MS)
+                    await client.open(Endpoint("127.0.0.1", 1), "t.T/Talk", CALL_TIMEOUT_MS)
                 except Unavailable:
                     await asyncio.sleep(0)
 

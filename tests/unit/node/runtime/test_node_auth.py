@@ -25,7 +25,7 @@ from node.runtime.node_auth import NodeAuth
 from tests.unit.cluster.security.certificate_authority import Authority
 
 ECHO, TALK = "t.T/Echo", "t.T/Talk"
-PATIENCE_MS = 10_000
+CALL_TIMEOUT_MS = 10_000
 AUTHORITY, FOREIGN = Authority(), Authority("foreign")
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 MODULES = {"PLAIN": "plain.PlainLoginModule", "SCRAM-SHA-512": "scram.ScramLoginModule"}
@@ -91,13 +91,13 @@ class Cluster:
     async def refusal(self, caller, method=ECHO):
         """Return the reason why the broker rejects both calls and streams from `caller`, or None if it accepts both."""
         try:
-            await caller.call(self.endpoint, method, b"x", PATIENCE_MS)
+            await caller.call(self.endpoint, method, b"x", CALL_TIMEOUT_MS)
         except Unavailable as error:
             with pytest.raises(Unavailable):
-                await caller.open(self.endpoint, TALK, PATIENCE_MS)
+                await caller.open(self.endpoint, TALK, CALL_TIMEOUT_MS)
             return str(error)
         if method == ECHO:
-            stream = await caller.open(self.endpoint, TALK, PATIENCE_MS)
+            stream = await caller.open(self.endpoint, TALK, CALL_TIMEOUT_MS)
             await stream.send(bytes(1 << 20))
             assert await stream.recv() == bytes(1 << 20)
         return None

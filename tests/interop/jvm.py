@@ -24,7 +24,7 @@ JAVA = (
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class ProgramResult:
     """The exit code and output of a program."""
 
     code: int
@@ -36,12 +36,12 @@ def _start() -> "subprocess.Popen[bytes]":
     return subprocess.Popen([*JAVA, "Mains"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
 
-class Machine:
+class Jvm:
     def __init__(self) -> None:
         self._process = _start()
         self._lock = threading.Lock()
 
-    def run(self, name: str, *arguments: str, stdin: bytes, variables: Mapping[str, str]) -> Ended:
+    def run(self, name: str, *arguments: str, stdin: bytes, variables: Mapping[str, str]) -> ProgramResult:
         """Run the main method of class `name`. The exit code is 124 if it times out."""
         request = {
             "name": name,
@@ -59,9 +59,11 @@ class Machine:
                 self._process = _start()
                 raise RuntimeError(f"{name} {' '.join(arguments)} made the JVM exit")
         response = json.loads(line)
-        return Ended(response["code"], base64.b64decode(response["output"]), base64.b64decode(response["errors"]))
+        return ProgramResult(
+            response["code"], base64.b64decode(response["output"]), base64.b64decode(response["errors"])
+        )
 
 
 @cache
-def machine() -> Machine:
-    return Machine()
+def shared_jvm() -> Jvm:
+    return Jvm()

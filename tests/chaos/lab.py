@@ -24,7 +24,7 @@ from tests.chaos.disks import Disk
 from tests.chaos.intercept import Intercept, compile_library
 from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, require_root, run, sweep
 from tests.chaos.network import CLIENTS, Cut, Network, address
-from tests.e2e.harness import Cluster, partitions_told_by, wait_for
+from tests.e2e.harness import Cluster, describe_partitions, wait_for
 from tests.e2e.processes import roles
 
 NODES: Final = (1, 2, 3)
@@ -100,9 +100,9 @@ class Lab(Cluster):
         admin = AdminClient({"bootstrap.servers": self.bootstrap})
         admin.create_topics([topic], operation_timeout=10)[name].result(20)
 
-    def seen_by(self, node_id: int, topic: str) -> dict[int, tuple[int, list[int]]]:
+    def partitions_seen_by(self, node_id: int, topic: str) -> dict[int, tuple[int, list[int]]]:
         """Return partition -> (leader, ISR) from this node's metadata, which is stale if the node is isolated."""
-        return partitions_told_by(f"{address(node_id)}:{CLIENT_PORT}", topic)
+        return describe_partitions(f"{address(node_id)}:{CLIENT_PORT}", topic)
 
     # Processes.
 
@@ -123,7 +123,7 @@ class Lab(Cluster):
 
         def served() -> bool | None:
             for node_id in node_ids:
-                assert self.is_running(node_id), f"node {node_id} ended:\n{self.said(node_id)[-2000:]}"
+                assert self.is_running(node_id), f"node {node_id} ended:\n{self.log_text(node_id)[-2000:]}"
                 if not expected <= brokers_seen_by(address(node_id), CLIENT_PORT, CLUSTER_ID):
                     return None
             return True
@@ -191,7 +191,7 @@ class Lab(Cluster):
     def broker_pid(self, node_id: int) -> int:
         return roles(self._processes[node_id].pid)[f"broker-{node_id}"]
 
-    def said(self, node_id: int) -> str:
+    def log_text(self, node_id: int) -> str:
         """Return the node's log so far."""
         return self.node(node_id).log_file.read_text(errors="replace")
 
@@ -250,15 +250,15 @@ class Lab(Cluster):
         for node_id in NODES:
             if self.is_running(node_id):
                 self.resume(node_id)
-                self.disks[node_id].make_room()
-        self.start_what_is_down()
+                self.disks[node_id].free_space()
+        self.restart_stopped_nodes()
 
-    def start_what_is_down(self) -> None:
+    def restart_stopped_nodes(self) -> None:
         """Repair the disks of the stopped nodes and start them."""
         down = [node_id for node_id in NODES if not self.is_running(node_id)]
         for node_id in down:
             self.replace_mount(node_id)
-            self.disks[node_id].make_room()
+            self.disks[node_id].free_space()
         self.launch(*down)
         if down:
             self.wait_in_service(*down)
@@ -267,7 +267,7 @@ class Lab(Cluster):
         """Assert that no node logged an unexpected exception."""
         for node in self.local.nodes:
             unexpected = [
-                line for line in _errors(self.said(node.node_id)) if not line.startswith(_EXPECTED_EXCEPTIONS)
+                line for line in _errors(self.log_text(node.node_id)) if not line.startswith(_EXPECTED_EXCEPTIONS)
             ]
             assert not unexpected, f"{node.log_file}: {unexpected[:3]}"
 
@@ -296,10 +296,10 @@ def _outgoing_cuts(node_id: int) -> list[Cut]:
     return [Cut(node_id, other) for other in (*NODES, CLIENTS) if other != node_id]
 
 
-def _errors(said: str) -> Iterator[str]:
+def _errors(log: str) -> Iterator[str]:
     """Yield the exception line of each traceback in a log."""
     in_traceback = False
-    for line in said.splitlines():
+    for line in log.splitlines():
         if line.startswith("Traceback"):
             in_traceback = True
         elif in_traceback and not line.startswith(" "):

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from client.verify.history import EXAMPLES_MAX, Anomaly, analyse
-from tests.chaos.laboratory import NODES, Lab
+from tests.chaos.lab import NODES, Lab
 from tests.chaos.load import Load
 from tests.e2e.harness import wait_for
 
@@ -31,7 +31,7 @@ class Row:
     acknowledged: int
     unknown: int
     read: int
-    silence_s: float
+    outage_s: float
     recovery_s: float
     anomalies: dict[str, int]
 
@@ -41,7 +41,7 @@ ROWS: list[Row] = []
 
 
 @dataclass(slots=True)
-class Story:
+class Experiment:
     """The state that a test can use while it injects faults."""
 
     lab: Lab
@@ -56,7 +56,7 @@ class Story:
 
 
 @contextmanager
-def story(
+def experiment(
     lab: Lab,
     title: str,
     *,
@@ -64,7 +64,7 @@ def story(
     partitions: int = PARTITIONS,
     loses: bool = False,
     per_second: int = 150,
-) -> Iterator[Story]:
+) -> Iterator[Experiment]:
     """Run a load during the block. On exit, heal the lab, wait for recovery and check the history.
 
     With `loses`, acknowledged records may be lost, and the test checks the anomalies itself.
@@ -73,18 +73,18 @@ def story(
     lab.wait_full_isr(TOPIC)
     log_file = lab.local.directory / "producers.log"
     with Load(lab.bootstrap, TOPIC, partitions, log_file=log_file, per_second=per_second) as load:
-        told = Story(lab, load, time.monotonic())
+        trial = Experiment(lab, load, time.monotonic())
         try:
-            yield told
+            yield trial
             recovery_s = _recover(lab, load, loses=loses)
             load.finish()
         finally:
             load.history.save(lab.local.directory / "history.jsonl")
-        told.anomalies = analyse(load.history.operations())
-        ROWS.append(_row(title, told, recovery_s))
+        trial.anomalies = analyse(load.history.operations())
+        ROWS.append(_row(title, trial, recovery_s))
         if not loses:
-            assert not told.anomalies, [str(anomaly) for anomaly in told.anomalies[:EXAMPLES_MAX]]
-            assert not load.surprises, load.surprises[:EXAMPLES_MAX]
+            assert not trial.anomalies, [str(anomaly) for anomaly in trial.anomalies[:EXAMPLES_MAX]]
+            assert not load.unexpected_errors, load.unexpected_errors[:EXAMPLES_MAX]
             assert not load.given_up, load.given_up[:EXAMPLES_MAX]
         wait_equal(lab, TOPIC, partitions)
         lab.check_logs()
@@ -97,9 +97,9 @@ def _recover(lab: Lab, load: Load, *, loses: bool) -> float:
 
     def whole() -> bool | None:
         # A fault can make a node exit long after the fault has ended.
-        lab.start_what_is_down()
+        lab.restart_stopped_nodes()
         # All nodes must agree, because a node that was isolated may still report stale leaders and ISRs.
-        first, *others = (lab.seen_by(node_id, TOPIC) for node_id in NODES)
+        first, *others = (lab.partitions_seen_by(node_id, TOPIC) for node_id in NODES)
         is_full = all(len(isr) == len(NODES) for _, isr in first.values())
         return (is_full and all(other == first for other in others)) or None
 
@@ -125,16 +125,16 @@ def wait_equal(lab: Lab, topic: str, partitions: int) -> None:
     wait_for(equal, f"equal logs of {topic}")
 
 
-def _row(title: str, told: Story, recovery_s: float) -> Row:
-    history = told.load.history
+def _row(title: str, trial: Experiment, recovery_s: float) -> Row:
+    history = trial.load.history
     return Row(
         title=title,
         acknowledged=history.acknowledged,
         unknown=history.unknown,
         read=history.read,
-        silence_s=told.load.longest_silence_s(told.began_s),
+        outage_s=trial.load.longest_outage_s(trial.began_s),
         recovery_s=recovery_s,
-        anomalies=dict(Counter(anomaly.name for anomaly in told.anomalies)),
+        anomalies=dict(Counter(anomaly.name for anomaly in trial.anomalies)),
     )
 
 
@@ -144,7 +144,7 @@ def table(rows: list[Row]) -> list[str]:
     for row in rows:
         found = ", ".join(f"{count} {name}" for name, count in sorted(row.anomalies.items())) or "none"
         lines.append(
-            f"{row.title:62} {row.acknowledged:7} {row.read:7} {row.unknown:7} {row.silence_s:6.2f} s "
+            f"{row.title:62} {row.acknowledged:7} {row.read:7} {row.unknown:7} {row.outage_s:6.2f} s "
             f"{row.recovery_s:5.1f} s  {found}"
         )
     return lines

@@ -16,7 +16,7 @@ _TIMEOUT_S = 20.0
 _BLOCKED_AFTER_S = 0.5
 
 
-class SocketPending:
+class SocketRequest:
     """An in-flight request on its own connection, which closes after the response."""
 
     def __init__(self, address: tuple[str, int], request: Request[Any], version: int) -> None:
@@ -50,15 +50,15 @@ class SocketPending:
         return bytes(data)
 
 
-class SocketTalk:
+class SocketGroupClient:
     """Sends requests to the coordinator of one group."""
 
     def __init__(self, bootstrap: tuple[str, int], group_id: str) -> None:
         self.address = coordinator_of(bootstrap, group_id)
-        self._pending: list[SocketPending] = []
+        self._pending: list[SocketRequest] = []
 
-    def send(self, request: Request[Any], version: int) -> SocketPending:
-        pending = SocketPending(self.address, request, version)
+    def send(self, request: Request[Any], version: int) -> SocketRequest:
+        pending = SocketRequest(self.address, request, version)
         self._pending.append(pending)
         return pending
 
