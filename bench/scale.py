@@ -380,7 +380,7 @@ def _open(root: str) -> LogDir:
 def _fill_sparsely(log: PartitionLog, template: bytearray, batches: int) -> None:
     """Write the equivalent of appending `template` repeatedly, with holes in place of its zeros."""
     segment = log._segments.active
-    file = segment.hold()
+    file = segment.keep_open()
     for _ in range(batches):
         stamp(template, log.log_end_offset, 0, 0)
         header = parse_header(template)

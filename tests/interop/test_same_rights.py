@@ -15,7 +15,7 @@ from broker.api.operations import TOPIC_OPERATIONS
 from broker.security.authorizer import AccessRules, Authorizer
 from cluster.errors import ErrorCode
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
-from cluster.security.principals import ANONYMOUS, EVERYBODY
+from cluster.security.principals import ALL_USERS, ANONYMOUS
 from cluster.wire.messages.acls import (
     AclCreation,
     CreateAclsRequest,
@@ -194,7 +194,7 @@ def random_entries(rng: random.Random) -> frozenset[Acl]:
             resource_type=AclResourceType.TOPIC,
             resource_name=rng.choice(PATTERNS),
             pattern_type=rng.choice((PatternType.LITERAL, PatternType.PREFIXED)),
-            principal=rng.choice((ANONYMOUS, EVERYBODY, "User:other")),
+            principal=rng.choice((ANONYMOUS, ALL_USERS, "User:other")),
             host=rng.choice(("*", "127.0.0.2", "127.0.0.3", "10.0.0.1")),
             operation=rng.choice(OPERATIONS),
             permission=rng.choice((Permission.ALLOW, Permission.ALLOW, Permission.DENY)),
