@@ -115,6 +115,8 @@ class ShareConsumer:
                     return records
                 self._fetch_loop.want(fetch_max)
                 if not await self._wait(deadline):
+                    # Let the fetches start, so that a program that polls without a timeout gets records too.
+                    await asyncio.sleep(0)
                     break
             return []
         finally:
