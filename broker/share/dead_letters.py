@@ -5,8 +5,7 @@ configure a group must not allow writing to any topic, so the topic has to opt i
 """
 
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from broker.metadata.commands import Controller, submit_and_wait
@@ -15,6 +14,7 @@ from broker.replication.partition import Partition
 from broker.requests.peers import Peers
 from broker.share.log_scan import LogAccess
 from broker.share.settings import DeliverySettings
+from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import ConfigValue, CreateTopics, NewTopic
@@ -25,15 +25,16 @@ from cluster.records.batch import parse_header
 from cluster.records.record import NewRecord, Record, build_batch, decode_records
 from cluster.seams import Clock, Unavailable
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.messages.share_state import StateBatch
 
 log = logging.getLogger(__name__)
 
 _OPT_IN: Final = "errors.deadletterqueue.group.enable"
 _PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 _AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
-#: One write takes at most this many records, and ends after the record that exceeds this many bytes.
-_RECORDS_MAX: Final = 500
+#: The causes, in Kafka's words.
+_REJECTED: Final = "Offset rejected by client."
+_AT_LIMIT: Final = "Offset delivery count exceeded the threshold."
+#: One write ends after the record that exceeds this many bytes.
 _BYTES_MAX: Final = 256 * 1024
 _TIMEOUT_MS: Final = 5000
 _PRODUCE_VERSION: Final = 11
@@ -58,13 +59,12 @@ class DeadLetterWriter:
         self._warnings = RateLimitedLog(log, clock)
 
     async def write(
-        self, group_id: str, source: Partition, settings: DeliverySettings, given_up: Sequence[StateBatch]
+        self, group_id: str, source: Partition, settings: DeliverySettings, pending: Sequence[GivenUp]
     ) -> list[int]:
-        """Write some of the first offsets of `given_up`, and return those that need no further attempt.
+        """Write some of the first records of `pending`, and return the offsets that need no further attempt.
 
         As in Kafka, a failure that a retry cannot fix is logged, and the records are archived without a dead letter.
         """
-        pending = list(islice(_offsets_and_counts(given_up), _RECORDS_MAX))
         try:
             topic = await self._find_topic(settings.dead_letter_topic)
             letters = self._build(group_id, source, settings, pending)
@@ -75,7 +75,7 @@ class DeadLetterWriter:
                 f"share group {group_id!r} cannot write given-up records of {source.topic}-{source.partition} to its "
                 f"dead-letter topic {settings.dead_letter_topic!r}, and {outcome}: {error}"
             )
-            return [] if error.code.retriable else [offset for offset, _ in pending]
+            return [] if error.code.retriable else [each.offset for each in pending]
 
     async def _find_topic(self, name: str) -> TopicImage:
         """Return the topic, after creating it if that is allowed. Raises KafkaError."""
@@ -101,28 +101,24 @@ class DeadLetterWriter:
             raise KafkaError(result.error_code, result.message)
 
     def _build(
-        self, group_id: str, source: Partition, settings: DeliverySettings, pending: Iterable[tuple[int, int]]
+        self, group_id: str, source: Partition, settings: DeliverySettings, pending: Iterable[GivenUp]
     ) -> list[_DeadLetter]:
         """Return the dead letters for the first of `pending`, as many as one write takes. Raises KafkaError."""
         letters = []
         size = 0
         originals: Mapping[int, Record] = {}
-        for offset, delivery_count in pending:
+        for offset, delivery_count, is_rejected in pending:
             if settings.copies_dead_letters and offset not in originals:
                 originals = self._read_batch(source, offset)
             original = originals.get(offset)
             key, value = (None, None) if original is None else (original.key, original.value)
-            # The cause is not stored, so a rejection on the last attempt is reported as reaching the limit.
-            is_at_limit = delivery_count >= settings.delivery_count_limit
             origin = {
                 "topic": source.topic,
                 "partition": source.partition,
                 "offset": offset,
                 "group": group_id,
                 "delivery.count": delivery_count,
-                "message": "Offset delivery count exceeded the threshold."
-                if is_at_limit
-                else "Offset rejected by client.",
+                "message": _REJECTED if is_rejected else _AT_LIMIT,
             }
             headers = tuple((f"__dlq.errors.{name}", str(text).encode()) for name, text in origin.items())
             letters.append(_DeadLetter(offset, NewRecord(key, value, self._clock.wall_ms(), headers)))
@@ -166,9 +162,3 @@ class DeadLetterWriter:
         except Unavailable:
             return ErrorCode.LEADER_NOT_AVAILABLE
         return ErrorCode(response.responses[0].partition_responses[0].error_code)
-
-
-def _offsets_and_counts(batches: Iterable[StateBatch]) -> Iterator[tuple[int, int]]:
-    for batch in batches:
-        for offset in range(batch.first_offset, batch.last_offset + 1):
-            yield offset, batch.delivery_count

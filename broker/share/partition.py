@@ -9,6 +9,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.share_state.client import ShareStateClient
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 _READS_MAX: Final = 16
 #: A read asks for this many bytes more than the wanted records are expected to take.
 _READ_MARGIN_BYTES: Final = 4096
+#: The most dead letters in one write.
+_DEAD_LETTERS_MAX: Final = 500
 _BACKOFF_MS: Final = 100
 _INT32_MAX: Final = 2**31 - 1
 
@@ -382,12 +385,12 @@ class SharePartition:
     # Dead letters.
 
     def _start_dead_lettering(self, window: DeliveryWindow) -> None:
-        if not self._is_dead_lettering and not self.error and window.dead_letters():
+        if not self._is_dead_lettering and not self.error and any(window.dead_letters()):
             self._is_dead_lettering = True
             self._services.spawner.spawn(self._write_dead_letters(window), f"dead letters of {self}")
 
     async def _write_dead_letters(self, window: DeliveryWindow) -> None:
-        while self._current_window() is window and (given_up := window.dead_letters()):
+        while self._current_window() is window and (given_up := list(islice(window.dead_letters(), _DEAD_LETTERS_MAX))):
             done = await self._services.dead_letters.write(self.group_id, self.partition, window.settings, given_up)
             for offset in done:
                 window.on_dead_lettered(offset)

@@ -13,10 +13,10 @@ Source: KIP-932, KIP-1191, KIP-1222.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement
 from broker.share.settings import DeliverySettings
@@ -29,6 +29,13 @@ _ACQUIRED: Final = DeliveryState.ACQUIRED
 _ARCHIVING: Final = DeliveryState.ARCHIVING
 _COMPLETE: Final = (DeliveryState.ACKNOWLEDGED, DeliveryState.ARCHIVED)
 _LAST: Final = attrgetter("last")
+
+
+class GivenUp(NamedTuple):
+    offset: int
+    delivery_count: int
+    #: False if the record reached the delivery limit.
+    is_rejected: bool
 
 
 @dataclass(slots=True)
@@ -46,6 +53,8 @@ class _Range:
     version: int = 0
     #: How many offsets were delivered together with these the first time.
     first_delivery_size: int = 0
+    #: Why the records were given up. It is not stored.
+    is_rejected: bool = False
 
     @property
     def size(self) -> int:
@@ -178,6 +187,7 @@ class DeliveryWindow:
                     case AcknowledgeType.RELEASE:
                         self._release(offsets)
                     case AcknowledgeType.REJECT:
+                        offsets.is_rejected = True
                         self._give_up(offsets)
                     case AcknowledgeType.GAP:
                         self._set_state(offsets, DeliveryState.ARCHIVED)
@@ -234,11 +244,14 @@ class DeliveryWindow:
 
     # Dead letters.
 
-    def dead_letters(self) -> list[StateBatch]:
-        """Return the offsets to write to the dead-letter topic: those that are stored as given up."""
-        return [
-            each.to_batch() for each in self._ranges if each.state is _ARCHIVING and each.version <= self.stored_version
-        ]
+    def dead_letters(self) -> Iterator[GivenUp]:
+        """Yield the records to write to the dead-letter topic: those that are stored as given up."""
+        for each in self._ranges:
+            if each.state is _ARCHIVING and each.version <= self.stored_version:
+                # After a failover, only the delivery count tells the cause.
+                is_rejected = each.is_rejected or each.delivery_count < self.settings.delivery_count_limit
+                for offset in range(each.first, each.last + 1):
+                    yield GivenUp(offset, each.delivery_count, is_rejected)
 
     def on_dead_lettered(self, offset: int) -> None:
         for offsets in self._cover(offset, offset):

@@ -83,11 +83,20 @@ def test_a_given_up_record_holds_the_start_offset_until_its_dead_letter_is_writt
     window = window_of(dead_letter_topic="dlq.jobs")
     acquire(window, "a", 1)
     acknowledge(window, "a", (0, 0, REJECT), stored=False)
-    assert window.dead_letters() == []
+    assert list(window.dead_letters()) == []
     loaded = DeliveryWindow(window.settings, window.start_offset, window.unstored_batches())
-    assert (loaded.start_offset, [each.first_offset for each in loaded.dead_letters()]) == (0, [0])
+    assert (loaded.start_offset, list(loaded.dead_letters())) == (0, [(0, 1, True)])
     loaded.on_dead_lettered(0)
     assert loaded.start_offset == 1
+
+
+@pytest.mark.parametrize("kind", [RELEASE, REJECT])
+def test_a_dead_letter_tells_a_rejection_on_the_last_attempt_from_the_limit(kind):
+    window = window_of(dead_letter_topic="dlq.jobs", delivery_count_limit=2)
+    for each in (RELEASE, kind):
+        acquire(window, "a", 1)
+        acknowledge(window, "a", (0, 0, each))
+    assert list(window.dead_letters()) == [(0, 2, kind is REJECT)]
 
 
 def test_skipping_deleted_records_leaves_held_ones_with_their_member():
