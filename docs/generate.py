@@ -11,6 +11,7 @@ from pathlib import Path
 import blumfeld
 from broker import api
 from broker.requests.registry import ServedApi, served_apis
+from cluster.wire.registry import APIS
 from node.reference import reference
 
 DOCS = Path(__file__).parent
@@ -34,7 +35,8 @@ def _api_table() -> Iterator[str]:
             if handler.__module__ == found.name:
                 handlers |= {served.api.key: (served, found.name) for _, served in served_apis(handler)}
     yield "| Key | API | Versions | Handler |\n|---|---|---|---|\n"
-    for key, (served, module) in sorted(handlers.items()):
+    # An API that is not in the registry is served only between brokers.
+    for key, (served, module) in sorted(item for item in handlers.items() if item[0] in APIS):
         first, last = served.versions[0], served.versions[-1]
         path = f"{module.replace('.', '/')}.py"
         versions = f"{first}-{last}" if first != last else first

@@ -4,13 +4,14 @@ This is only the wiring: their internal topics, their request handlers, and the 
 """
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from broker.api.discovery.find_coordinator import CoordinatorsApi
 from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.guards.access import AccessControl
-from broker.api.share.setup import Replicas, ShareGroups
+from broker.api.share.lazy import LazyShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
@@ -34,6 +35,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, Net, Rng, Spawner
 from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
+if TYPE_CHECKING:
+    from broker.api.share.setup import Replicas, ShareGroups
+
 
 class BrokerCoordinators:
     """The coordinators of a broker, and their request handlers.
@@ -45,7 +49,7 @@ class BrokerCoordinators:
         self,
         *,
         config: NodeConfig,
-        replicas: Replicas,
+        replicas: "Replicas",
         controller: Controller,
         net: Net,
         clock: Clock,
@@ -97,21 +101,28 @@ class BrokerCoordinators:
         offsets = internal_topic(offsets_topic(CONSUMER_OFFSETS, properties))
         transactions = internal_topic(transactions_topic(properties))
         share_state = internal_topic(share_state_topic(properties))
-        self.share_groups = ShareGroups(
-            broker_id=config.node_id,
-            properties=properties,
-            groups=self._groups,
-            replicas=replicas,
-            controller=controller,
-            peers=peers,
-            clock=clock,
-            spawner=spawner,
-            create_topic=share_state.create,
-            unsent_bytes=unsent_bytes,
-            access=access,
-        )
+
+        def build_share_groups() -> "ShareGroups":
+            from broker.api.share.setup import ShareGroups
+
+            return ShareGroups(
+                broker_id=config.node_id,
+                properties=properties,
+                groups=self._groups,
+                replicas=replicas,
+                controller=controller,
+                peers=peers,
+                clock=clock,
+                spawner=spawner,
+                create_topic=share_state.create,
+                unsent_bytes=unsent_bytes,
+                access=access,
+            )
+
+        self._share_groups = LazyShareGroups(build_share_groups)
+        peers.serve_privately(self._share_groups.broker_route)
         self.handlers = (
-            *self.share_groups.handlers,
+            *self._share_groups.client_routes,
             CoordinatorsApi(
                 images=controller,
                 create={
@@ -122,7 +133,7 @@ class BrokerCoordinators:
             ),
             CommittedOffsetsApi(groups=self._groups),
             TxnOffsetsApi(groups=self._groups, txn_verifier=self.txn_verifier),
-            GroupsApi(groups=self._groups, delete_share_group=self.share_groups.delete_group),
+            GroupsApi(groups=self._groups, delete_share_group=self._share_groups.delete_group),
             ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
             ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),
             TransactionsApi(
@@ -137,7 +148,7 @@ class BrokerCoordinators:
         """Apply `image`. The replicas must have applied it already."""
         self._groups.on_image(image)
         self._transactions.on_image(image)
-        self.share_groups.coordinator.on_image(image)
+        self._share_groups.on_image(image)
 
 
 def _transaction_config(properties: BrokerProperties) -> TransactionConfig:

@@ -48,12 +48,12 @@ class Peers:
         self._broker_id = broker_id
         self._images = images
         self._table = table
-        self._private = ApiTable(())
+        self._private: dict[int, Route] = {}
         net.serve_call(ASK, self._serve)
 
-    def serve_privately(self, handler: object) -> None:
-        """Serve the APIs of `handler` to brokers, and not to clients."""
-        self._private.update(ApiTable([handler]))
+    def serve_privately(self, route: Route) -> None:
+        """Serve an API to brokers, and not to clients."""
+        self._private[route.api.key] = route
 
     def _route(self, key: int) -> Route:
         if key in self._private:

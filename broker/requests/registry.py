@@ -78,10 +78,13 @@ def served_apis(handler: type) -> Iterator[tuple[str, ServedApi]]:
 
 
 class ApiTable(dict[int, Route]):
-    """The routes by API key. Two handlers for one API are a programming error."""
+    """The routes by API key. Two handlers for one API are a programming error. A `Route` counts as a handler."""
 
     def __init__(self, handlers: Iterable[object]) -> None:
         for handler in handlers:
+            if isinstance(handler, Route):
+                self[handler.api.key] = handler
+                continue
             for name, mark in served_apis(type(handler)):
                 assert mark.api.key not in self, f"{mark.api.name} is served twice"
                 self[mark.api.key] = Route(

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blumfeld import ErrorCode, KafkaError, TopicPartition
+from blumfeld import ErrorCode, KafkaError, NewTopic, TopicPartition
 from blumfeld.sync import Admin, Producer, ShareConsumer
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 
@@ -50,7 +50,7 @@ def worker(cluster, name):
 
 
 def take(consumer):
-    return wait_for(lambda: consumer.poll(500, max_records=1) or None, "a record")[0]
+    return wait_for(lambda: consumer.poll(0, max_records=1) or None, "a record")[0]
 
 
 def counts(cluster, name):
@@ -121,6 +121,30 @@ def test_an_acknowledgement_after_the_lock_expired_fails(cluster):
         with pytest.raises(KafkaError) as raised:
             first.commit()
     assert raised.value.code is ErrorCode.INVALID_RECORD_STATE
+
+
+def test_rejected_records_reach_a_dead_letter_topic_on_another_broker(cluster):
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        dead_letters = {"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "1000"}
+        make_queue(
+            cluster,
+            "bad",
+            1,
+            "errors.deadletterqueue.topic.name=dlq.bad",
+            "errors.deadletterqueue.copy.record.enable=true",
+        )
+        other = cluster.leader("bad") % 3 + 1
+        admin.create_topics([NewTopic(name="dlq.bad", assignments=[[other]], configs=dead_letters)])
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        producer.send("bad", b"too large" * 200)
+    with worker(cluster, "bad") as consumer:
+        for _ in range(2):
+            take(consumer).reject()
+    lines = command(cluster, "consume", "dlq.bad", "--from", "beginning", "-n", "2", "-f", "%S %h\\n").splitlines()
+    assert [re.findall(r"^\S+|offset=\d|rejected", line) for line in lines] == [
+        ["1", "offset=0", "rejected"],
+        ["-1", "offset=1", "rejected"],
+    ]
 
 
 def test_a_new_leader_delivers_only_what_was_not_accepted(cluster):

@@ -13,7 +13,7 @@ from broker.api.guards.common import (
     topic,
 )
 from broker.api.guards.groups import HIDDEN_TOPICS, group
-from broker.api.share.state import state_error
+from broker.api.share.state_responses import state_error
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode

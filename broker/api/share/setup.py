@@ -18,6 +18,7 @@ from broker.coordinator.share_state.shard import ShareStateContext, ShareStateSh
 from broker.metadata.commands import Controller
 from broker.metadata.live_properties import LiveProperties
 from broker.requests.peers import Peers
+from broker.requests.registry import ApiTable
 from broker.share import sessions
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import ShareServices
@@ -32,7 +33,7 @@ class Replicas(runtime.Replicas, sessions.Replicas, StorageErrors, Protocol):
 
 
 class ShareGroups:
-    """`create_topic` creates `__share_group_state`. Nothing here runs until a share group is used."""
+    """`create_topic` creates `__share_group_state`."""
 
     def __init__(
         self,
@@ -69,23 +70,24 @@ class ShareGroups:
         services = ShareServices(
             state, dead_letters, DeliveryDefaults(properties), read_log, controller, clock, spawner
         )
-        self.sessions = sessions.ShareSessions(
+        share_sessions = sessions.ShareSessions(
             replicas=replicas, services=services, sessions_max=properties.integer("group.share.max.share.sessions")
         )
-        peers.serve_privately(SharePartitionsApi(sessions=self.sessions))
         sync = ShareStateSync(groups=groups, state=state, images=controller, clock=clock)
         groups_api = ShareGroupsApi(groups=groups, sync=sync, images=controller, spawner=spawner)
         self.delete_group = groups_api.delete_group
-        self.handlers = (
+        handlers = (
+            SharePartitionsApi(sessions=share_sessions),
             groups_api,
             ShareOffsetsApi(sync=sync, state=state, images=controller),
             ShareStateApi(coordinator=self.coordinator),
             ShareFetchApi(
                 broker_id=broker_id,
-                sessions=self.sessions,
+                sessions=share_sessions,
                 services=services,
                 max_bytes=properties.integer("fetch.max.bytes"),
                 unsent_bytes=unsent_bytes,
                 may_read_topic=None if access is None else access.may_read_topic,
             ),
         )
+        self.apis = ApiTable(handlers)

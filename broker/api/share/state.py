@@ -5,31 +5,22 @@ DeleteShareGroupState (86) and ReadShareGroupStateSummary (87). Version 1 of the
 from which lag is computed (KIP-1226). Partition leaders serve DescribeSharePartitions, which is Blumfeld-specific.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
-from itertools import islice
 from typing import Any
 
 from broker.api.pending_response import PartCollector, PendingResponse
+from broker.api.share.state_responses import partition_error, state_response
 from broker.coordinator.effects import Waiter
 from broker.coordinator.runtime import Coordinator
 from broker.coordinator.share_state.shard import SharePartitionKey, ShareStateShard
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.share.sessions import ShareSessions
-from cluster.errors import ErrorCode, KafkaError
+from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.wire.messages import share_state as messages
 from cluster.wire.schema import Response, Struct
-
-#: The classes of a topic and of a partition in each response.
-_RESULT_CLASSES: dict[object, tuple[type[Struct], type[Struct]]] = {
-    messages.INITIALIZE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
-    messages.READ_SHARE_GROUP_STATE: (messages.ReadStateTopicResult, messages.ReadStateResult),
-    messages.WRITE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
-    messages.DELETE_SHARE_GROUP_STATE: (messages.StateTopicResult, messages.StateResult),
-    messages.READ_SHARE_GROUP_STATE_SUMMARY: (messages.SummaryTopicResult, messages.SummaryResult),
-}
 
 
 class ShareStateApi:
@@ -87,35 +78,11 @@ def _for_each_partition(
         return empty
     parts = [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
     pending = PendingResponse[Response]()
-    collector = PartCollector[Struct, Response](len(parts), pending, partial(_response, request))
+    collector = PartCollector[Struct, Response](len(parts), pending, partial(state_response, request))
     for index, (topic_id, part) in enumerate(parts):
-        waiter = collector.part(index, partial(_partition_error, request, part.partition))
+        waiter = collector.part(index, partial(partition_error, request, part.partition))
         serve(SharePartitionKey(request.group_id, topic_id, part.partition), part, waiter)
     return pending.result
-
-
-def state_error(request: Any, code: ErrorCode) -> Response:
-    """Return a response with `code` for every partition of a request to the share coordinator."""
-    return _response(
-        request,
-        [_partition_error(request, part.partition, code) for topic in request.topics for part in topic.partitions],
-    )
-
-
-def _partition_error(request: Any, number: int, code: ErrorCode) -> Struct:
-    return _RESULT_CLASSES[request.api][1](partition=number, error_code=code)
-
-
-def _response(request: Any, results: Sequence[Struct]) -> Response:
-    """Group the results, which are in the order of the request's partitions, by topic."""
-    topic_class, remaining = _RESULT_CLASSES[request.api][0], iter(results)
-    response: Response = request.api.response(
-        results=[
-            topic_class(topic_id=topic.topic_id, partitions=list(islice(remaining, len(topic.partitions))))
-            for topic in request.topics
-        ]
-    )
-    return response
 
 
 class SharePartitionsApi:

@@ -30,6 +30,14 @@ def test_lag_combines_the_reports_of_coordinator_and_leaders_and_ignores_a_forme
     assert found["blumfeld_cluster_incomplete_brokers"] == [(0,)]
 
 
+def test_share_groups_report_waiting_held_and_given_up_records():
+    second = OffsetReport([], [], [], True, [("workers", 3)], [("workers", "orders", 1, 7, 2, 1)])
+    found = series_by_name(cluster_metrics(two_brokers(), {1: FIRST, 2: second}))
+    assert found["blumfeld_share_group_members"] == [("workers", 3)]
+    for name, count in (("waiting", 7), ("held", 2), ("given_up", 1)):
+        assert found[f"blumfeld_share_group_{name}_records"] == [("workers", "orders", 1, count)]
+
+
 def test_a_sum_of_lags_is_omitted_while_a_leader_does_not_report():
     found = series_by_name(cluster_metrics(two_brokers(), {1: FIRST, 2: None}))
     assert found["kafka_consumergroup_lag"] == [("billing", "orders", 0, 6)]

@@ -10,6 +10,12 @@ from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.messages.fetch import FETCH, FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 from cluster.wire.messages.produce import PRODUCE, ProduceRequest, ProduceResponse
+from cluster.wire.messages.share_fetch import (
+    FetchedSharePartition,
+    FetchedShareTopic,
+    ShareFetchRequest,
+    ShareFetchResponse,
+)
 
 RATE = 1_000_000
 ALICE = QuotaEntity(parts=(QuotaPart(kind="user", name="alice"),))
@@ -69,6 +75,18 @@ def test_throughput_matches_the_quota_with_any_number_of_connections(kind, key, 
         for client in clients:
             client.step(now_ms)
     assert sum(client.done for client in clients) == pytest.approx(10 * RATE, rel=0.05)
+
+
+def test_a_share_fetch_above_the_quota_keeps_its_records_and_is_throttled():
+    throttle = RequestThrottle(_limited(consumer_byte_rate=RATE))
+    buckets, request = throttle.of(_context(), 0), ShareFetchRequest()
+    assert throttle.on_request(request, 100, buckets, 0) is None
+    assert request.max_bytes == RATE
+    part = FetchedSharePartition(records=[bytes(3 * RATE)])
+    response = ShareFetchResponse(responses=[FetchedShareTopic(partitions=[part])])
+    throttle.on_response(response, buckets, 0)
+    assert response.responses[0].partitions == [part]
+    assert response.throttle_time_ms >= 2000
 
 
 def test_a_response_reports_the_throttle_time():

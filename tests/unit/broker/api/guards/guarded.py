@@ -10,6 +10,7 @@ from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.guards.access import access_control_of
 from broker.api.guards.common import map_response
+from broker.api.share.lazy import LazyShareGroups
 from broker.api.share.setup import ShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
@@ -111,7 +112,7 @@ class GuardedBroker(Rig):
             access=access,
             extra_handlers=(
                 *self.handlers,
-                *share_groups.handlers,
+                *LazyShareGroups(lambda: share_groups).client_routes,
                 ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
                 ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
                 TransactionsApi(
