@@ -39,12 +39,12 @@ def produce_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float
         async with Producer(settings) as producer:
             value = bytes(size)
             await producer.send_and_wait(topic, value, partition=0)
-            began = time.perf_counter()
+            started = time.perf_counter()
             for number in range(count):
                 await producer.send(topic, value, partition=number % PARTITIONS)
             await producer.flush()
             assert producer.counters.failed == 0, producer.counters
-            return time.perf_counter() - began
+            return time.perf_counter() - started
 
     return asyncio.run(run())
 
@@ -63,11 +63,11 @@ def produce_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float
         async with producer:
             value = bytes(size)
             await producer.send_and_wait(topic, value, partition=0)
-            began = time.perf_counter()
+            started = time.perf_counter()
             for number in range(count):
                 await producer.send(topic, value, partition=number % PARTITIONS)
             await producer.flush()
-            return time.perf_counter() - began
+            return time.perf_counter() - started
 
     return asyncio.run(run())
 
@@ -84,11 +84,11 @@ def produce_kafka_python(bootstrap: str, topic: str, count: int, size: int) -> f
     )
     value = bytes(size)
     producer.send(topic, value, partition=0).get(30)
-    began = time.perf_counter()
+    started = time.perf_counter()
     for number in range(count):
         producer.send(topic, value, partition=number % PARTITIONS)
     producer.flush()
-    seconds = time.perf_counter() - began
+    seconds = time.perf_counter() - started
     producer.close()
     return seconds
 
@@ -98,7 +98,7 @@ def consume_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float
 
     async def run() -> float:
         settings = {"bootstrap.servers": bootstrap, "auto.offset.reset": "earliest", "max.poll.records": 5000}
-        began = time.perf_counter()
+        started = time.perf_counter()
         async with Consumer(settings) as consumer:
             consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
             seen = size_bytes = 0
@@ -107,7 +107,7 @@ def consume_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float
                     seen += 1
                     size_bytes += len(record.value or b"")
             assert size_bytes >= count * size
-            return time.perf_counter() - began
+            return time.perf_counter() - started
 
     return asyncio.run(run())
 
@@ -116,7 +116,7 @@ def consume_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float
     import aiokafka
 
     async def run() -> float:
-        began = time.perf_counter()
+        started = time.perf_counter()
         consumer = aiokafka.AIOKafkaConsumer(
             bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False
         )
@@ -130,7 +130,7 @@ def consume_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float
                         seen += 1
                         size_bytes += len(record.value)
             assert size_bytes >= count * size
-            return time.perf_counter() - began
+            return time.perf_counter() - started
 
     return asyncio.run(run())
 
@@ -138,7 +138,7 @@ def consume_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float
 def consume_kafka_python(bootstrap: str, topic: str, count: int, size: int) -> float:
     import kafka
 
-    began = time.perf_counter()
+    started = time.perf_counter()
     consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False)
     consumer.assign([kafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
     seen = size_bytes = 0
@@ -148,7 +148,7 @@ def consume_kafka_python(bootstrap: str, topic: str, count: int, size: int) -> f
                 seen += 1
                 size_bytes += len(record.value)
     assert size_bytes >= count * size
-    seconds = time.perf_counter() - began
+    seconds = time.perf_counter() - started
     consumer.close()
     return seconds
 

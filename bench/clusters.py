@@ -97,9 +97,9 @@ class Servers(ABC):
 
     name: str
 
-    def __init__(self, folder: Path, port: int, *, tls: bool) -> None:
-        self.folder = folder
-        self.authority = folder / "ca.pem" if tls else None
+    def __init__(self, directory: Path, port: int, *, tls: bool) -> None:
+        self.folder = directory
+        self.authority = directory / "ca.pem" if tls else None
         self._port = port
         self._nodes: dict[int, subprocess.Popen[bytes]] = {}
         self.formatting_s = 0.0
@@ -107,13 +107,13 @@ class Servers(ABC):
 
     def start(self) -> None:
         """Start all nodes on new storage. Returns when their ports are open."""
-        began = time.monotonic()
+        started = time.monotonic()
         if self.authority is not None:
             make_certificates(self.authority, {node: self._key_store(node) for node in NODES}, "127.0.0.1")
         for node in NODES:
             self._properties(node).write_text("".join(f"{key}={value}\n" for key, value in self._settings(node)))
         self._format()
-        self.formatting_s = time.monotonic() - began
+        self.formatting_s = time.monotonic() - started
         for node in NODES:
             self.start_again(node)
         deadline = time.monotonic() + _START_S
@@ -244,8 +244,8 @@ def blumfeld() -> Iterator[Cluster]:
 
 @contextmanager
 def servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = kind(Path(folder), _free_ports(), tls=tls)
+    with tempfile.TemporaryDirectory() as directory:
+        cluster = kind(Path(directory), _free_ports(), tls=tls)
         try:
             cluster.start()
             yield cluster
@@ -319,16 +319,16 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
 def discard(cluster: Cluster, topic: str, timeout_s: float = 10.0) -> None:
     """Discard a deleted topic's data. Nodes keep its files for a minute, during which they would be written to disk."""
     deadline = time.monotonic() + timeout_s
-    while not all(folder.name.endswith("-delete") for folder in _folders_of(cluster.folder, topic)):
+    while not all(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, topic)):
         if time.monotonic() > deadline:
             raise RuntimeError(f"{cluster.name}: {topic} was not deleted within {timeout_s:.0f} s")
         time.sleep(0.05)
-    for folder in _folders_of(cluster.folder, topic):
-        for records in folder.glob("*.log"):
+    for directory in _folders_of(cluster.folder, topic):
+        for records in directory.glob("*.log"):
             with suppress(FileNotFoundError):
                 os.truncate(records, 0)
 
 
-def _folders_of(folder: Path, topic: str) -> Iterator[Path]:
-    yield from folder.glob(f"node-*/{topic}-*")
-    yield from folder.glob(f"node-*/data/{topic}-*")
+def _folders_of(directory: Path, topic: str) -> Iterator[Path]:
+    yield from directory.glob(f"node-*/{topic}-*")
+    yield from directory.glob(f"node-*/data/{topic}-*")

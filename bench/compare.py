@@ -68,10 +68,10 @@ class ClusterSet:
         self._clusters: dict[str, Cluster] = {}
         self.awake = ""
         for name, opener in openers.items():
-            began = time.monotonic()
+            started = time.monotonic()
             self._clusters[name] = stack.enter_context(opener())
             clusters.wait_in_sync(self._clusters[name])
-            progress(f"{name}: three nodes are up after {time.monotonic() - began:.1f} s")
+            progress(f"{name}: three nodes are up after {time.monotonic() - started:.1f} s")
             clusters.pause(self._clusters[name])
 
     def switch_to(self, name: str) -> Cluster:
@@ -218,7 +218,7 @@ def main() -> None:
     except tools.Missing as missing:
         sys.exit(f"cannot measure: {missing}")
     os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
-    began = time.monotonic()
+    started = time.monotonic()
     rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds or ROUNDS, FULL_S)
     session = Session(chosen, rounds, seconds)
     session.found.made = describe_run(rounds, seconds)
@@ -230,7 +230,7 @@ def main() -> None:
     finally:
         # Report even if the run was interrupted.
         report(before.replaced_by(session.found))
-        print(f"{(time.monotonic() - began) / 60:.1f} minutes")
+        print(f"{(time.monotonic() - started) / 60:.1f} minutes")
     sys.exit(bool(session.found.failures))
 
 

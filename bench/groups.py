@@ -67,10 +67,10 @@ class Nodes:
             for port in tuple(self._ports.values()):
                 try:
                     shared = await self.shared(Endpoint("127.0.0.1", port))
-                    answer = await shared.call(FindCoordinatorRequest(coordinator_keys=[group_id]), timeout_ms=5000)
+                    response = await shared.call(FindCoordinatorRequest(coordinator_keys=[group_id]), timeout_ms=5000)
                 except ClientError:
                     continue
-                found = answer.coordinators[0]
+                found = response.coordinators[0]
                 if found.error_code == ErrorCode.NONE and found.node_id in self._ports:
                     return found.node_id, Endpoint(found.host, found.port)
             await asyncio.sleep(0.02)
@@ -94,9 +94,9 @@ class Nodes:
             while True:
                 try:
                     _, endpoint = await self.coordinator(group_id)
-                    answer = await (await self.shared(endpoint)).call(request)
-                    if _code(answer) not in codes:
-                        return answer
+                    response = await (await self.shared(endpoint)).call(request)
+                    if _code(response) not in codes:
+                        return response
                 except ClientError:
                     pass
                 await asyncio.sleep(0.02)
@@ -124,15 +124,15 @@ _COORDINATOR_ERRORS = (
 )
 
 
-def _code(answer: Any) -> ErrorCode:
+def _code(response: Any) -> ErrorCode:
     """Return the error code of the response, or of its first part."""
     for name in ("groups", "topics"):
-        parts = getattr(answer, name, None)
+        parts = getattr(response, name, None)
         if parts:
             return _code(parts[0])
-    if hasattr(answer, "error_code"):
-        return ErrorCode(answer.error_code)
-    return _code(answer.partitions[0]) if getattr(answer, "partitions", None) else ErrorCode.NONE
+    if hasattr(response, "error_code"):
+        return ErrorCode(response.error_code)
+    return _code(response.partitions[0]) if getattr(response, "partitions", None) else ErrorCode.NONE
 
 
 class Member:
@@ -155,7 +155,7 @@ class Member:
     async def join(self) -> JoinGroupResponse:
         """Return when the group's next generation has begun."""
         while True:
-            answer = await self.call(
+            response = await self.call(
                 JoinGroupRequest(
                     group_id=GROUP,
                     session_timeout_ms=30_000,
@@ -165,13 +165,13 @@ class Member:
                     protocols=[JoinGroupRequestProtocol(name="range", metadata=bytes(60))],
                 )
             )
-            assert isinstance(answer, JoinGroupResponse)
-            self.member_id = answer.member_id or self.member_id
-            if answer.error_code == ErrorCode.NONE:
-                self.generation = answer.generation_id
-                return answer
-            if answer.error_code not in (ErrorCode.MEMBER_ID_REQUIRED, *_COORDINATOR_ERRORS):
-                raise RuntimeError(f"member {self._number} cannot join: {ErrorCode(answer.error_code).name}")
+            assert isinstance(response, JoinGroupResponse)
+            self.member_id = response.member_id or self.member_id
+            if response.error_code == ErrorCode.NONE:
+                self.generation = response.generation_id
+                return response
+            if response.error_code not in (ErrorCode.MEMBER_ID_REQUIRED, *_COORDINATOR_ERRORS):
+                raise RuntimeError(f"member {self._number} cannot join: {ErrorCode(response.error_code).name}")
 
     async def settle(self) -> None:
         """Join and sync until the generation is stable."""
@@ -181,7 +181,7 @@ class Member:
                 SyncGroupRequestAssignment(member_id=member.member_id, assignment=bytes(100))
                 for member in joined.members
             ]
-            answer = await self.call(
+            response = await self.call(
                 SyncGroupRequest(
                     group_id=GROUP,
                     generation_id=self.generation,
@@ -191,16 +191,16 @@ class Member:
                     assignments=assignments,
                 )
             )
-            if answer.error_code == ErrorCode.NONE:
+            if response.error_code == ErrorCode.NONE:
                 return
-            if answer.error_code != ErrorCode.REBALANCE_IN_PROGRESS:
-                raise RuntimeError(f"member {self._number} cannot sync: {ErrorCode(answer.error_code).name}")
+            if response.error_code != ErrorCode.REBALANCE_IN_PROGRESS:
+                raise RuntimeError(f"member {self._number} cannot sync: {ErrorCode(response.error_code).name}")
 
     async def heartbeat(self) -> ErrorCode:
-        answer = await self.call(
+        response = await self.call(
             HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)
         )
-        return ErrorCode(answer.error_code)
+        return ErrorCode(response.error_code)
 
     async def heartbeat_after_failover(self) -> ErrorCode:
         """Return the result of the first heartbeat that reaches a working coordinator."""
@@ -241,8 +241,8 @@ async def commit_all(nodes: Nodes, groups: int, partitions: int) -> None:
             ],
         )
         async with gate:
-            answer = await nodes.ask(request.group_id, request, _COORDINATOR_ERRORS)
-        if (code := _code(answer)) is not ErrorCode.NONE:
+            response = await nodes.ask(request.group_id, request, _COORDINATOR_ERRORS)
+        if (code := _code(response)) is not ErrorCode.NONE:
             raise RuntimeError(f"a commit failed: {code.name}")
 
     await asyncio.gather(*(commit(group) for group in range(groups)))
@@ -256,10 +256,10 @@ async def read_all(nodes: Nodes, groups: int, partitions: int) -> None:
         group_id = f"group-{group}"
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)])
         async with gate:
-            answer = await nodes.ask(group_id, request, _COORDINATOR_ERRORS)
+            response = await nodes.ask(group_id, request, _COORDINATOR_ERRORS)
         found = {
             item.partition_index: item.committed_offset
-            for topic in answer.groups[0].topics
+            for topic in response.groups[0].topics
             for item in topic.partitions
         }
         expected = {number: committed(group, number) for number in range(partitions)}
@@ -291,27 +291,27 @@ async def heartbeating(members: Sequence[Member]) -> AsyncIterator[None]:
 async def measure(nodes: Nodes, member_count: int, groups: int, partitions: int) -> None:
     print(f"memory of each node idle: {nodes.memory()}")
     members = [Member(nodes, number) for number in range(member_count)]
-    began = time.monotonic()
+    started = time.monotonic()
     await asyncio.gather(*(member.settle() for member in members))
-    print(f"{member_count} members of one group have their assignments after {time.monotonic() - began:.2f} s")
+    print(f"{member_count} members of one group have their assignments after {time.monotonic() - started:.2f} s")
     async with heartbeating(members):
-        began = time.monotonic()
+        started = time.monotonic()
         await commit_all(nodes, groups, partitions)
-        seconds = time.monotonic() - began
+        seconds = time.monotonic() - started
         print(f"{groups} groups commit {groups * partitions} offsets in {seconds:.2f} s while the members heartbeat")
         await asyncio.sleep(3)
         print(f"memory of each node: {nodes.memory()}")
     node_id, _ = await nodes.coordinator(GROUP)
     nodes.kill(node_id)
-    began = time.monotonic()
+    started = time.monotonic()
     codes = await asyncio.gather(*(member.heartbeat_after_failover() for member in members))
     kept = sum(code is ErrorCode.NONE for code in codes)
     print(
         f"coordinator killed: {kept} of {member_count} members are still members, "
-        f"all of them know after {time.monotonic() - began:.2f} s"
+        f"all of them know after {time.monotonic() - started:.2f} s"
     )
     await read_all(nodes, groups, partitions)
-    print(f"all {groups * partitions} offsets are read back, {time.monotonic() - began:.2f} s after the kill")
+    print(f"all {groups * partitions} offsets are read back, {time.monotonic() - started:.2f} s after the kill")
     print(f"memory of each node that is left: {nodes.memory()}")
     for member in members:
         member.close()

@@ -151,7 +151,7 @@ def _produce(bootstrap: str, name: str, partitions: int, records: Records, setti
     producer.list_topics(name, timeout=10)
     payload = bytes(records.size)
     send = producer.produce
-    began = time.monotonic()
+    started = time.monotonic()
     for number in range(records.count):
         try:
             send(name, payload, partition=number % partitions)
@@ -159,7 +159,7 @@ def _produce(bootstrap: str, name: str, partitions: int, records: Records, setti
             producer.poll(0.05)
             send(name, payload, partition=number % partitions)
     left = producer.flush(_TIMEOUT_S)
-    seconds = time.monotonic() - began
+    seconds = time.monotonic() - started
     if failed or left:
         raise RuntimeError(f"{len(failed) + left} records failed, such as: {failed[:1]}")
     return seconds
@@ -168,13 +168,13 @@ def _produce(bootstrap: str, name: str, partitions: int, records: Records, setti
 def _read(bootstrap: str, name: str, records: Records) -> float:
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": name, "auto.offset.reset": "earliest", **READER})
     consumer.assign([TopicPartition(name, 0, 0)])
-    count, began = 0, time.monotonic()
+    count, started = 0, time.monotonic()
     try:
         while count < records.count:
             messages = consumer.consume(10_000, 10.0)
             if not messages:
                 raise RuntimeError(f"{count} records of {records.count} were read")
             count += len(messages)
-        return time.monotonic() - began
+        return time.monotonic() - started
     finally:
         consumer.close()

@@ -39,17 +39,17 @@ def local_cluster(port: int, *options: str) -> Iterator[LocalCluster]:
     """Run `blumfeld up` with `options` and the first node on `port`. On exit, print any errors that the nodes
     logged.
     """
-    with tempfile.TemporaryDirectory() as folder:
-        up = [*BLUMFELD, "up", "--dir", folder, "--port", str(port), "--detach", *options]
+    with tempfile.TemporaryDirectory() as directory:
+        up = [*BLUMFELD, "up", "--dir", directory, "--port", str(port), "--detach", *options]
         # With a pipe, EOF signals the exit at once. Without one, Python polls only every 50 ms.
         subprocess.run(up, check=True, stdout=subprocess.PIPE, timeout=_TIMEOUT_S)
         try:
-            content = json.loads((Path(folder) / "cluster.json").read_text())
+            content = json.loads((Path(directory) / "cluster.json").read_text())
             nodes = tuple(LocalNode(node["id"], node["pid"], node["port"]) for node in content["nodes"])
-            yield LocalCluster(folder, content["bootstrap_servers"], nodes)
+            yield LocalCluster(directory, content["bootstrap_servers"], nodes)
         finally:
-            down = [*BLUMFELD, "down", "--dir", folder]
+            down = [*BLUMFELD, "down", "--dir", directory]
             subprocess.run(down, check=True, stdout=subprocess.DEVNULL, timeout=_TIMEOUT_S)
-            for log in sorted(Path(folder).glob("node-*/node.log")):
+            for log in sorted(Path(directory).glob("node-*/node.log")):
                 if "Traceback" in (text := log.read_text(errors="replace")):
                     print(f"a node had an error:\n{text[-4000:]}")

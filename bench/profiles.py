@@ -36,16 +36,16 @@ def profile(workload: Application, cluster: Cluster) -> list[samples.Sample]:
 
 
 def _sample(work: Callable[[], object]) -> list[samples.Sample]:
-    with tempfile.TemporaryDirectory() as folder:
-        data = f"{folder}/perf.data"
+    with tempfile.TemporaryDirectory() as directory:
+        data = f"{directory}/perf.data"
         with subprocess.Popen([*_RECORD, "-o", data]) as perf:
             try:
                 time.sleep(_PERF_START_S)
                 if perf.poll() is not None:
                     sys.exit("perf cannot sample this machine: run as root, or set kernel.perf_event_paranoid to 0")
-                began = time.monotonic()
+                started = time.monotonic()
                 work()
-                span = f"{began:.6f},{time.monotonic():.6f}"
+                span = f"{started:.6f},{time.monotonic():.6f}"
             finally:
                 perf.send_signal(signal.SIGINT)
         command = [*_PRINT, "-i", data, "--time", span]

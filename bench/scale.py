@@ -84,15 +84,15 @@ def tell(what: str, figure: str) -> None:
 
 @contextmanager
 def timed(what: str) -> Iterator[None]:
-    began = time.perf_counter()
+    started = time.perf_counter()
     yield
-    tell(what, f"{time.perf_counter() - began:8.2f} s")
+    tell(what, f"{time.perf_counter() - started:8.2f} s")
 
 
 def clocked(what: str, work: Callable[[], T]) -> T:
-    began = time.perf_counter()
+    started = time.perf_counter()
     result = work()
-    tell(what, f"{(time.perf_counter() - began) * 1000:8.1f} ms")
+    tell(what, f"{(time.perf_counter() - started) * 1000:8.1f} ms")
     return result
 
 
@@ -306,41 +306,41 @@ async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: in
     async with Admin(servers) as admin:
         made = 0
         slowest_s = 0.0
-        began = time.monotonic()
+        started = time.monotonic()
         for minute in range(minutes + 1):
             pids = [pid for node in cluster.nodes for pid in processes_of([node.pid or 0])]
             journals = [
                 path for node in cluster.nodes for path in (node.directory / "data/__cluster_metadata").rglob("*")
             ]
             journal_mb = sum(path.stat().st_size for path in journals if path.is_file()) / 2**20 / len(cluster.nodes)
-            folders = sum(len(list((node.directory / "data").iterdir())) for node in cluster.nodes) // len(
+            directories = sum(len(list((node.directory / "data").iterdir())) for node in cluster.nodes) // len(
                 cluster.nodes
             )
             tell(
                 f"after {made:6} topics",
                 f"{memory_mb(pids) / len(cluster.nodes):6.1f} MB a node, {open_files(pids):4} files, journal "
-                f"{journal_mb:5.2f} MB, {folders:5} folders, {cpu_s(pids):6.1f} s of CPU, slowest {slowest_s:.2f} s",
+                f"{journal_mb:5.2f} MB, {directories:5} folders, {cpu_s(pids):6.1f} s of CPU, slowest {slowest_s:.2f} s",
             )
             if minute == minutes:
                 return
             slowest_s = 0.0
             for number in range(a_minute):
-                began_s = time.perf_counter()
+                started_s = time.perf_counter()
                 name = f"passing-{made}"
                 await admin.create_topic(NewTopic(name=name, partitions=1))
                 made += 1
                 for error in (await admin.delete_topics([name])).values():
                     if error is not None:
                         raise error
-                slowest_s = max(slowest_s, time.perf_counter() - began_s)
-                due_s = began + minute * 60 + (number + 1) * 60 / a_minute
+                slowest_s = max(slowest_s, time.perf_counter() - started_s)
+                due_s = started + minute * 60 + (number + 1) * 60 / a_minute
                 await asyncio.sleep(max(0.0, due_s - time.monotonic()))
 
 
 # A log of a terabyte.
 
 
-def measure_segments(folder: str, count: int, segment_mb: int) -> None:
+def measure_segments(directory: str, count: int, segment_mb: int) -> None:
     """Measure a huge log in sparse files. The batches differ only in their offsets, which the checksum does not
     cover.
     """
@@ -350,7 +350,7 @@ def measure_segments(folder: str, count: int, segment_mb: int) -> None:
     config = LogConfig()
     partition = TopicPartition("large", 0)
     for segments in (1, count):
-        root = f"{folder}/{segments}"
+        root = f"{directory}/{segments}"
         logs = _open(root)
         log = logs.create_partition(partition, Uuid(b"t" * 16), config)
         log.start_epoch(0)
@@ -541,8 +541,8 @@ def main() -> None:
     for part in options.parts or PARTS:
         print(f"\n{part}", flush=True)
         if part == "segments":
-            with tempfile.TemporaryDirectory() as folder:
-                measure_segments(folder, options.segments, 1024)
+            with tempfile.TemporaryDirectory() as directory:
+                measure_segments(directory, options.segments, 1024)
             continue
         if part == "metadata":
             measure_metadata(options.brokers, options.all_partitions // 100, 100)

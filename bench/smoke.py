@@ -64,10 +64,10 @@ class Figures:
 @contextmanager
 def own_cluster() -> Iterator[Cluster]:
     """Run three nodes of this checkout."""
-    began = time.monotonic()
+    started = time.monotonic()
     with local_cluster(PORT) as local:
         load.acknowledge_one(local.bootstrap)
-        print(f"first acknowledged record after {time.monotonic() - began:.2f} s")
+        print(f"first acknowledged record after {time.monotonic() - started:.2f} s")
         yield Cluster(local.bootstrap, tuple(node.pid for node in local.nodes))
 
 

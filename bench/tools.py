@@ -92,16 +92,16 @@ def _need(programs: Sequence[str]) -> None:
 
 
 def _check_java() -> None:
-    told = subprocess.run(["java", "-version"], capture_output=True, text=True, timeout=30, check=False).stderr
-    version = re.search(r'version "(?:1\.)?(\d+)', told)
+    output = subprocess.run(["java", "-version"], capture_output=True, text=True, timeout=30, check=False).stderr
+    version = re.search(r'version "(?:1\.)?(\d+)', output)
     if version is None or int(version[1]) < _JAVA_OLDEST:
-        raise Missing(f"Apache Kafka needs {_PROVIDED_BY['java']}; `java -version` says: {told.strip()[:200]}")
+        raise Missing(f"Apache Kafka needs {_PROVIDED_BY['java']}; `java -version` says: {output.strip()[:200]}")
 
 
 def _library() -> Path:
     spec = find_spec("confluent_kafka")
-    folder = Path(spec.origin).parents[1] if spec and spec.origin else ROOT
-    found = sorted(folder.glob("confluent_kafka.libs/librdkafka*"))
+    directory = Path(spec.origin).parents[1] if spec and spec.origin else ROOT
+    found = sorted(directory.glob("confluent_kafka.libs/librdkafka*"))
     if not found:
         raise Missing("confluent-kafka has no librdkafka of its own here; its wheels for Linux with glibc do")
     return found[0]
@@ -161,11 +161,11 @@ def _fetch_kafka() -> None:
     partial.rename(KAFKA)
 
 
-def _run(command: Sequence[str], folder: Path) -> None:
+def _run(command: Sequence[str], directory: Path) -> None:
     try:
         finished = subprocess.run(
             command,
-            cwd=folder,
+            cwd=directory,
             capture_output=True,
             text=True,
             timeout=_TIMEOUT_S,

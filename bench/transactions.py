@@ -32,11 +32,11 @@ def measure(bootstrap: str, topic: str, producers: int, seconds: float) -> Figur
     """Let each producer commit transactions in a loop. Raises KafkaException if one fails."""
     with ThreadPoolExecutor(producers) as threads:
         ready = list(threads.map(lambda _: _ready_producer(bootstrap, topic), range(producers)))
-        began_s = time.perf_counter()
-        times = threads.map(partial(_commit_until, topic=topic, end_s=began_s + seconds), ready)
+        started_s = time.perf_counter()
+        times = threads.map(partial(_commit_until, topic=topic, end_s=started_s + seconds), ready)
         took_ms = [each for of_producer in times for each in of_producer]
         return {
-            "transactions_s": len(took_ms) / (time.perf_counter() - began_s),
+            "transactions_s": len(took_ms) / (time.perf_counter() - started_s),
             "committed_p50_ms": median(took_ms),
             "committed_p99_ms": quantiles(took_ms, n=100, method="inclusive")[98],
         }
@@ -55,9 +55,9 @@ def _ready_producer(bootstrap: str, topic: str) -> Producer:
 def _commit_until(producer: Producer, topic: str, end_s: float) -> list[float]:
     """Commit transactions until `end_s`, and return the duration of each in milliseconds."""
     took_ms = []
-    while (began_s := time.perf_counter()) < end_s:
+    while (started_s := time.perf_counter()) < end_s:
         _commit(producer, topic)
-        took_ms.append((time.perf_counter() - began_s) * 1000)
+        took_ms.append((time.perf_counter() - started_s) * 1000)
     return took_ms
 
 

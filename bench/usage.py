@@ -74,10 +74,10 @@ def memory_mb(pids: Iterable[int]) -> float:
     return total_kb / 1024
 
 
-def _stat(folder: Path) -> Stat | None:
+def _stat(directory: Path) -> Stat | None:
     """Read the stat file of a process or thread from its directory in /proc. None if it has exited."""
     try:
-        text = (folder / "stat").read_text()
+        text = (directory / "stat").read_text()
     except OSError:
         return None
     # The program name is in parentheses and may contain any character.

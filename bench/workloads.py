@@ -191,9 +191,9 @@ class Group:
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         each = Records(self.records.count * self.partitions // self.members, self.records.size)
         with new_topic(cluster, self.partitions) as topic:
-            told = ("-G", topic, "-t", topic, "-c", str(each.count))
+            reported = ("-G", topic, "-t", topic, "-c", str(each.count))
             settings = {**load.READER, "auto.offset.reset": "earliest"}
-            with readers(cluster.bootstrap, self.members, *told, settings=settings) as members:
+            with readers(cluster.bootstrap, self.members, *reported, settings=settings) as members:
                 members.wait_for_assignment(self.partitions)
                 used = CpuUsage(cluster)
                 with ThreadPoolExecutor(self.partitions) as producers:
@@ -243,12 +243,12 @@ class Latency:
             finished = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
             if finished.returncode:
                 raise RuntimeError(finished.stderr[-1000:])
-            told = json.loads(finished.stdout)
-            if told["failed"]:
-                raise RuntimeError(f"{told['failed']} records failed")
-            figures = {"rate_records_s": told["rate"], **used.per(Records(int(self.rate * (2 + counted_s)), 100))}
+            output = json.loads(finished.stdout)
+            if output["failed"]:
+                raise RuntimeError(f"{output['failed']} records failed")
+            figures = {"rate_records_s": output["rate"], **used.per(Records(int(self.rate * (2 + counted_s)), 100))}
             for what in ("acknowledged", "read"):
-                for quantile, latency_ms in told[what]["quantiles"]:
+                for quantile, latency_ms in output[what]["quantiles"]:
                     figures[f"{what}_p{quantile * 100:g}_ms"] = latency_ms
             return figures
 
@@ -334,10 +334,10 @@ class Start:
     about: str = "a new cluster"
 
     def run(self, open_cluster: clusters.Opener) -> Figures:
-        began = time.monotonic()
+        started = time.monotonic()
         with open_cluster() as cluster:
             load.acknowledge_one(cluster.bootstrap)
-            first_record_s = time.monotonic() - began - cluster.formatting_s
+            first_record_s = time.monotonic() - started - cluster.formatting_s
             time.sleep(2)
             idle_mb = _memory_of_a_node(cluster)
             with load.topic(cluster.bootstrap, 6) as topic:

@@ -34,11 +34,11 @@ def longest_stall_s(load: Load, since: float) -> float:
 
 
 def run(bootstrap: str, compose_command: Sequence[str]) -> None:
-    began = time.monotonic()
+    started = time.monotonic()
     victim = f"node-{VICTIM}"
 
     def log(text: str) -> None:
-        print(f"{time.monotonic() - began:6.2f} s  {text}", flush=True)
+        print(f"{time.monotonic() - started:6.2f} s  {text}", flush=True)
 
     def compose(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         result = subprocess.run([*compose_command, *arguments], capture_output=True, text=True, check=False)

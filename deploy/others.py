@@ -158,9 +158,9 @@ def bitnami(port: int) -> Example:
 class Project:
     """The containers of one example."""
 
-    def __init__(self, example: Example, compose: Sequence[str], folder: Path) -> None:
+    def __init__(self, example: Example, compose: Sequence[str], directory: Path) -> None:
         services = {name: {"image": IMAGE, **service} for name, service in example.services.items()}
-        file = folder / "docker-compose.yml"
+        file = directory / "docker-compose.yml"
         # JSON is valid YAML.
         file.write_text(json.dumps({"version": "2.4", "services": services, "volumes": example.volumes}))
         self._compose = [*compose, "-p", f"blumfeld-{example.name}", "-f", str(file)]
@@ -184,30 +184,30 @@ def _run(*command: str) -> str:
 
 def check(example: Example, compose: Sequence[str]) -> str:
     """Run the example and return a summary of the result."""
-    with tempfile.TemporaryDirectory() as folder:
-        project = Project(example, compose, Path(folder))
-        began = time.monotonic()
+    with tempfile.TemporaryDirectory() as directory:
+        project = Project(example, compose, Path(directory))
+        started = time.monotonic()
         try:
             project.compose("up", "-d")
             brokers = len(example.services)
             admin = AdminClient({**example.client, "log_level": 0})
             wait_for(lambda: _brokers(admin) == brokers or None, f"{brokers} brokers", WAIT_TIMEOUT_S)
-            ready = time.monotonic() - began
+            ready = time.monotonic() - started
             for topic, partitions in example.topics.items():
                 wait_for(
                     lambda topic=topic, n=partitions: _partitions(admin, topic) == n or None, topic, WAIT_TIMEOUT_S
                 )
             _write_and_read(example.client)
-            told = project.compose("exec", "-T", next(iter(example.services)),
+            reported = project.compose("exec", "-T", next(iter(example.services)),
                                    "blumfeld", "topic", "list", "-b", example.inside)  # fmt: skip
-            assert "others" in told, told
+            assert "others" in reported, reported
             containers = [project.container(name) for name in example.services]
             for each in containers:
                 healthy = partial(_state, each, "{{.State.Health.Status}}")
                 wait_for(lambda healthy=healthy: healthy() == "healthy" or None, "healthy container", WAIT_TIMEOUT_S)
-            began = time.monotonic()
+            started = time.monotonic()
             _run("docker", "stop", "-t", "30", containers[-1])
-            stopped = time.monotonic() - began
+            stopped = time.monotonic() - started
             assert _state(containers[-1], "{{.State.ExitCode}}") == "0"
             return f"{brokers} of {brokers} in service after {ready:.1f} s, one stopped in {stopped:.1f} s"
         except BaseException:

@@ -32,19 +32,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
     else:
         faults, name = parse_schedule(options.schedule.read_text()), str(options.schedule)
     print(f"{name}:\n{format_schedule(faults)}", end="", flush=True)
-    folder = Path(tempfile.mkdtemp(prefix="blumfeld-chaos-"))
+    directory = Path(tempfile.mkdtemp(prefix="blumfeld-chaos-"))
     try:
-        with Lab(folder) as lab, experiment(lab, f"{name}, {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
+        with Lab(directory) as lab, experiment(lab, f"{name}, {len(faults)} faults", configs=FLUSH_BEFORE_ACK):
             run_schedule(lab, faults, TOPIC)
     except NotAllowed as reason:
         print(f"not on this machine: {reason}")
         return 0
     except AssertionError as error:
-        print(f"VIOLATION, see {folder}: {error}")
+        print(f"VIOLATION, see {directory}: {error}")
         return 1
     finally:
         print("\n".join(table(ROWS)))
-    shutil.rmtree(folder)
+    shutil.rmtree(directory)
     return 0
 
 

@@ -22,9 +22,9 @@ _MIB: Final = 1 << 20
 class Disk:
     """A file system stored in the file `image` and mounted at `folder`."""
 
-    def __init__(self, image: Path, folder: Path, size_mib: int) -> None:
+    def __init__(self, image: Path, directory: Path, size_mib: int) -> None:
         self._image = image
-        self.folder = folder
+        self.folder = directory
         self._size_mib = size_mib
         self._is_mounted = False
 

@@ -114,9 +114,9 @@ def wait_equal(lab: Lab, topic: str, partitions: int) -> None:
 
     def equal() -> bool | None:
         for partition in range(partitions):
-            folders = [lab.disks[node_id].folder / f"{topic}-{partition}" for node_id in NODES]
+            directories = [lab.disks[node_id].folder / f"{topic}-{partition}" for node_id in NODES]
             first, *others = (
-                b"".join(path.read_bytes() for path in sorted(folder.glob("*.log"))) for folder in folders
+                b"".join(path.read_bytes() for path in sorted(directory.glob("*.log"))) for directory in directories
             )
             if not first or any(other != first for other in others):
                 return None

@@ -45,7 +45,7 @@ class History:
         self._ended.append(_to_operation(send, kind, offset))
 
     def on_reads(
-        self, process: str, began_s: float, reads: list[tuple[str, int, int]], *, is_final: bool = False
+        self, process: str, started_s: float, reads: list[tuple[str, int, int]], *, is_final: bool = False
     ) -> None:
         """Record a poll. `reads` holds (partition, offset, value) in the order received."""
         self.read += len(reads)
@@ -56,18 +56,18 @@ class History:
             Operation(
                 process=process,
                 kind=Kind.OK,
-                invoked_s=began_s,
+                invoked_s=started_s,
                 completed_s=now_s,
                 reads=tuple(reads),
                 final=is_final,
             )
         )
 
-    def on_latest(self, process: str, began_s: float, partition: str, end: int) -> None:
+    def on_latest(self, process: str, started_s: float, partition: str, end: int) -> None:
         now_s = time.monotonic()
         latest = ((partition, end),)
         self._ended.append(
-            Operation(process=process, kind=Kind.OK, invoked_s=began_s, completed_s=now_s, latest=latest)
+            Operation(process=process, kind=Kind.OK, invoked_s=started_s, completed_s=now_s, latest=latest)
         )
 
     def operations(self) -> list[Operation]:

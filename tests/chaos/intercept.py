@@ -14,9 +14,9 @@ _SOURCE: Final = Path(__file__).with_name("intercept.c")
 _CONTROL: Final = struct.Struct("=qqq240s")
 
 
-def compile_library(folder: Path) -> Path:
+def compile_library(directory: Path) -> Path:
     """Compile the library and return its path. Raises CommandFailed."""
-    library = folder / "intercept.so"
+    library = directory / "intercept.so"
     run("gcc", "-O2", "-Wall", "-shared", "-fPIC", "-o", str(library), str(_SOURCE), "-ldl")
     return library
 

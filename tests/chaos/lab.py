@@ -53,15 +53,15 @@ class Lab(Cluster):
 
     def __init__(
         self,
-        folder: Path,
+        directory: Path,
         *,
         settings: Mapping[str, str] | None = None,
         disk_mib: int = DISK_MIB,
         intercepted: bool = False,
     ) -> None:
-        folder = folder / owned_name("lab")
-        nodes = tuple(LocalNode(node, CLIENT_PORT, folder / f"node-{node}") for node in NODES)
-        super().__init__(LocalCluster(folder, CLUSTER_ID, nodes))
+        directory = directory / owned_name("lab")
+        nodes = tuple(LocalNode(node, CLIENT_PORT, directory / f"node-{node}") for node in NODES)
+        super().__init__(LocalCluster(directory, CLUSTER_ID, nodes))
         self._settings = dict(settings or {})
         self._intercepted = intercepted
         self._processes: dict[int, subprocess.Popen[bytes]] = {}

@@ -97,11 +97,11 @@ class Load:
 
     def wait_for_progress(self, timeout_s: float = 60.0) -> None:
         """Wait until every partition has acknowledged a record sent after this call."""
-        began_s = time.monotonic()
+        started_s = time.monotonic()
         history = self.history
 
         def acknowledged() -> bool | None:
-            return len(history.partitions_written_since(began_s)) == self._partitions or None
+            return len(history.partitions_written_since(started_s)) == self._partitions or None
 
         wait_for(acknowledged, "progress in every partition", timeout_s)
 
@@ -115,7 +115,7 @@ class Load:
         self._stop_writing.set()
         for thread in self._writers:
             thread.join()
-        began_s = time.monotonic()
+        started_s = time.monotonic()
         stored = read_all(self._bootstrap, self._topic, self._partitions)
         reads = [
             (self._key(partition), offset, int(value))
@@ -131,7 +131,7 @@ class Load:
         self._stop_reading.set()
         for thread in self._readers:
             thread.join()
-        self.history.on_reads("final", began_s, reads, is_final=True)
+        self.history.on_reads("final", started_s, reads, is_final=True)
 
     def _thread(self, work: Callable[[int], None], number: int) -> threading.Thread:
         return threading.Thread(target=work, args=(number,), daemon=True)
@@ -158,7 +158,7 @@ class Load:
             },
             logger=self._log,
         )
-        began_s = time.monotonic()
+        started_s = time.monotonic()
         for count in itertools.count():
             if self._stop_writing.is_set():
                 break
@@ -176,7 +176,7 @@ class Load:
                 self.history.end(send, Kind.FAIL, None)
                 producer.poll(_PAUSE_S)
             producer.poll(0)
-            while (ahead := began_s + count / self._per_second - time.monotonic()) > 0:
+            while (ahead := started_s + count / self._per_second - time.monotonic()) > 0:
                 producer.poll(min(ahead, 0.05))
         while producer.flush(1.0) and not self._abandoned.is_set():
             continue
@@ -196,11 +196,11 @@ class Load:
         process = f"reader-{number}"
         try:
             while not self._stop_reading.is_set():
-                began_s = time.monotonic()
+                started_s = time.monotonic()
                 messages = consumer.consume(_POLL_RECORDS_MAX, timeout=_PAUSE_S)
                 reads = [read for message in messages if (read := self._on_message(message)) is not None]
                 if reads:
-                    self.history.on_reads(process, began_s, reads)
+                    self.history.on_reads(process, started_s, reads)
         finally:
             consumer.close()
 
@@ -222,13 +222,13 @@ class Load:
             for number in itertools.count():
                 if self._stop_reading.wait(_PAUSE_S / self._partitions):
                     return
-                partition, began_s = number % self._partitions, time.monotonic()
+                partition, started_s = number % self._partitions, time.monotonic()
                 try:
                     found = consumer.get_watermark_offsets(TopicPartition(self._topic, partition), timeout=1.0)
                 except KafkaException:
                     continue
                 if found is not None:
-                    self.history.on_latest("watcher", began_s, self._key(partition), int(found[1]))
+                    self.history.on_latest("watcher", started_s, self._key(partition), int(found[1]))
         finally:
             consumer.close()
 

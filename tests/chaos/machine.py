@@ -48,9 +48,9 @@ def require_root() -> None:
 def sweep() -> None:
     """Remove the mounts and namespaces of labs whose process no longer exists."""
     for line in Path("/proc/self/mounts").read_text().splitlines():
-        folder = line.split()[1]
-        if _is_orphan(folder):
-            run("umount", folder)
+        directory = line.split()[1]
+        if _is_orphan(directory):
+            run("umount", directory)
     for name in run("ip", "netns", "list").split():
         if _is_orphan(name):
             run("ip", "netns", "del", name)

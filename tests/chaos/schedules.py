@@ -45,19 +45,19 @@ def run_schedule(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
     """Inject and undo each fault at its scheduled time. Return when the last one has ended."""
     unknown = sorted({str(fault.kind) for fault in faults if fault.kind not in KINDS})
     assert not unknown, f"not for real processes: {unknown}"
-    began = time.monotonic()
+    started = time.monotonic()
     order = count()
     agenda: list[tuple[float, int, Fault | Undo]] = [(fault.at_s, next(order), fault) for fault in faults]
     heapq.heapify(agenda)
     while agenda:
         at_s, _, what = heapq.heappop(agenda)
-        time.sleep(max(0.0, began + at_s - time.monotonic()))
+        time.sleep(max(0.0, started + at_s - time.monotonic()))
         if not isinstance(what, Fault):
             what()
             continue
         undo = _inject(lab, what, topic)
         if undo is not None:
-            heapq.heappush(agenda, (time.monotonic() - began + what.duration_s, next(order), undo))
+            heapq.heappush(agenda, (time.monotonic() - started + what.duration_s, next(order), undo))
 
 
 def _inject(lab: Lab, fault: Fault, topic: str) -> Undo | None:

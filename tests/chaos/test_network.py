@@ -125,7 +125,7 @@ def test_a_one_way_partition_between_two_nodes_loses_nothing(tmp_path: Path) -> 
 def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, experiment(lab, "a leader's network flaps every second") as trial:
         leader = lab.leader(TOPIC)
-        began = [epoch_lines(lab, node_id) for node_id in NODES]
+        started = [epoch_lines(lab, node_id) for node_id in NODES]
         flaps = 6
         for _ in range(flaps):
             cuts = [cut for other in others_than(leader) for cut in lab.network.cut_pair(leader, other)]
@@ -135,7 +135,7 @@ def test_a_flapping_network_causes_no_election_storm(tmp_path: Path) -> None:
         trial.load.wait_for_progress()
         # Allow at most one leader change per flap and partition; each change is logged by at least two replicas.
         ended = [epoch_lines(lab, node_id) for node_id in NODES]
-        assert max(end - begin for begin, end in zip(began, ended, strict=True)) <= 4 * 3 * flaps
+        assert max(end - begin for begin, end in zip(started, ended, strict=True)) <= 4 * 3 * flaps
 
 
 def epoch_lines(lab: Lab, node_id: int) -> int:

@@ -44,10 +44,10 @@ for seed in sys.argv[1:]:
 @pytest.fixture(scope="module")
 def tests_alone(tmp_path_factory):
     """A directory with the tests but not the sources, so that the tests import the installed package."""
-    folder = tmp_path_factory.mktemp("tests-alone")
-    shutil.copytree(ROOT / "tests", folder / "tests", ignore=shutil.ignore_patterns("__pycache__", "interop"))
-    shutil.copy(ROOT / "pyproject.toml", folder)
-    return folder
+    directory = tmp_path_factory.mktemp("tests-alone")
+    shutil.copytree(ROOT / "tests", directory / "tests", ignore=shutil.ignore_patterns("__pycache__", "interop"))
+    shutil.copy(ROOT / "pyproject.toml", directory)
+    return directory
 
 
 def run(python, *arguments, cwd):

@@ -32,18 +32,28 @@ def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess
 
 @contextmanager
 def running_cluster(
-    folder: Path, *, nodes: int = 3, settings: dict[str, str] | None = None, tls: bool = False
+    directory: Path, *, nodes: int = 3, settings: dict[str, str] | None = None, tls: bool = False
 ) -> Iterator["Cluster"]:
     """Run a cluster in a directory. On exit, stop it and check its logs for tracebacks."""
     options = [f"--set={key}={value}" for key, value in (settings or {}).items()] + ["--tls"] * tls
-    arguments = ["up", "-n", str(nodes), "--dir", str(folder), "--port", str(free_ports(nodes)), "--detach", *options]
+    arguments = [
+        "up",
+        "-n",
+        str(nodes),
+        "--dir",
+        str(directory),
+        "--port",
+        str(free_ports(nodes)),
+        "--detach",
+        *options,
+    ]
     done = blumfeld(*arguments, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    cluster = Cluster(load(folder))
+    cluster = Cluster(load(directory))
     try:
         yield cluster
     finally:
-        blumfeld("down", "--dir", str(folder))
+        blumfeld("down", "--dir", str(directory))
 
 
 @dataclass
@@ -171,7 +181,7 @@ class Load:
                 "batch.size": 10_000,
             }
         )
-        began = time.monotonic()
+        started = time.monotonic()
         for number in itertools.count():
             if self._stop.is_set():
                 break
@@ -179,7 +189,7 @@ class Load:
             self.sent.append(time.monotonic())
             producer.produce(self.topic, str(number).encode(), partition=partition, on_delivery=self._on_delivery)
             producer.poll(0)
-            while (ahead := began + number / self.per_second - time.monotonic()) > 0:
+            while (ahead := started + number / self.per_second - time.monotonic()) > 0:
                 producer.poll(min(ahead, 0.01))
         left = producer.flush(60)
         if left:

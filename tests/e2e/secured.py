@@ -32,20 +32,22 @@ class SecuredCluster(Cluster):
 
 @contextmanager
 def secured_cluster(
-    folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3
+    directory: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3
 ) -> Iterator[SecuredCluster]:
     """Create a cluster with `lay_out` and run it."""
-    cluster = lay_out(folder, listeners, settings, nodes)
+    cluster = lay_out(directory, listeners, settings, nodes)
     try:
         cluster.start(*(node.node_id for node in cluster.local.nodes))
         yield cluster
     finally:
-        blumfeld("down", "--dir", str(folder))
+        blumfeld("down", "--dir", str(directory))
 
 
-def lay_out(folder: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3) -> SecuredCluster:
+def lay_out(
+    directory: Path, listeners: Mapping[str, str], settings: Mapping[str, str], nodes: int = 3
+) -> SecuredCluster:
     """Create a cluster's files. The first listener must not require authentication, because readiness checks use it."""
-    local = create(folder, nodes, free_ports(nodes * len(listeners)), CLUSTER_ID, {})
+    local = create(directory, nodes, free_ports(nodes * len(listeners)), CLUSTER_ID, {})
     for node in local.nodes:
         own = node.settings()
         places = [f"{name}://{HOST}:{node.port + nodes * place}" for place, name in enumerate(listeners)]

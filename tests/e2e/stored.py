@@ -11,17 +11,17 @@ from tests.e2e.harness import Cluster, blumfeld, free_ports
 @contextmanager
 def stored_cluster(name, scratch):
     """Run a copy of the one-node cluster stored in the directory `name`, on free ports."""
-    folder = scratch / "moved"
-    shutil.copytree(Path(__file__).parent / name / "lab", folder)
+    directory = scratch / "moved"
+    shutil.copytree(Path(__file__).parent / name / "lab", directory)
     port = free_ports(1)
-    for file in (folder / "cluster.json", folder / "node-1" / "server.properties"):
+    for file in (directory / "cluster.json", directory / "node-1" / "server.properties"):
         file.write_text(file.read_text().replace("26092", str(port)).replace("26192", str(port + 100)))
-    started = blumfeld("up", "--dir", str(folder), "--detach", check=False)
+    started = blumfeld("up", "--dir", str(directory), "--detach", check=False)
     try:
         assert started.returncode == 0, started.stderr
-        yield Cluster(load(folder))
+        yield Cluster(load(directory))
     finally:
-        blumfeld("down", "--dir", str(folder))
+        blumfeld("down", "--dir", str(directory))
 
 
 def run_command(cluster, *words):

@@ -15,13 +15,13 @@ from tests.e2e.harness import wait_for
 _RUN = (sys.executable, "-P", "-m", "node.main", "run", "-n", "1", "--")
 
 
-def pytest_on(folder, source, *options):
+def pytest_on(directory, source, *options):
     """Run pytest on a project with these tests and return its output."""
-    (folder / "test_project.py").write_text(source)
+    (directory / "test_project.py").write_text(source)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-rs", *options]
     return subprocess.run(
-        command, cwd=folder, env=environment, capture_output=True, text=True, timeout=240, check=False
+        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=240, check=False
     ).stdout
 
 
@@ -46,16 +46,18 @@ def test_with_its_own_node(blumfeld_cluster):
 
 
 def test_the_cluster_is_healed_between_tests_and_a_failure_report_explains_the_leader_change(tmp_path):
-    told = pytest_on(tmp_path, BROKEN)
-    assert "1 failed, 3 passed" in told, told
-    assert re.search(r"test_that_kills_and_fails-\w+/0: leader \d → \d .*, because broker \d was fenced: ", told), told
+    output = pytest_on(tmp_path, BROKEN)
+    assert "1 failed, 3 passed" in output, output
+    assert re.search(r"test_that_kills_and_fails-\w+/0: leader \d → \d .*, because broker \d was fenced: ", output), (
+        output
+    )
 
 
 def test_faults_are_not_injected_into_an_external_cluster(tmp_path):
     with local_cluster(1) as cluster:
-        told = pytest_on(tmp_path, BROKEN, f"--blumfeld-bootstrap={cluster.bootstrap_servers}")
-    assert "1 passed, 3 skipped" in told, told
-    assert "cannot inject faults" in told
+        output = pytest_on(tmp_path, BROKEN, f"--blumfeld-bootstrap={cluster.bootstrap_servers}")
+    assert "1 passed, 3 skipped" in output, output
+    assert "cannot inject faults" in output
 
 
 def test_each_xdist_worker_has_its_own_cluster(tmp_path):
@@ -74,8 +76,8 @@ def test_address(blumfeld_cluster, number, worker_id):
         assert time.monotonic() < deadline, "the other worker has no cluster"
         time.sleep(0.01)
 """
-    told = pytest_on(tmp_path, source, "-n", "2", "--dist", "each")
-    assert "4 passed" in told, told
+    output = pytest_on(tmp_path, source, "-n", "2", "--dist", "each")
+    assert "4 passed" in output, output
     assert (tmp_path / "gw0").read_text() != (tmp_path / "gw1").read_text()
 
 

@@ -23,8 +23,8 @@ def test_topic_commands_reassign_delete_records_and_describe(cluster: Cluster) -
     subprocess.run(
         [sys.executable, "-P", "-m", "node.main", "produce", "moving", "-q", *where], input=b"a\nb\nc\n", check=True
     )
-    told = blumfeld("topic", "delete-records", "moving", "--before", "-1", *where).stdout
-    assert told == "moving/0 begins at offset 2 now\n"
+    output = blumfeld("topic", "delete-records", "moving", "--before", "-1", *where).stdout
+    assert output == "moving/0 begins at offset 2 now\n"
     blumfeld("topic", "reassign", "moving", "--to", "1,2,3", *where)
     cluster.wait_full_isr("moving")
     assert blumfeld("cluster", "status", "--wait", *where).stdout.startswith("healthy")
@@ -81,9 +81,9 @@ def test_environment_variables_configure_a_node_as_in_kafka_images(tmp_path: Pat
     node = subprocess.Popen([sys.executable, "-P", "-m", "node.main", "serve"], env={**os.environ, **variables})
     try:
         status = ("cluster", "status", "--wait", "--timeout", "30s", "--format", "json", "-b", f"127.0.0.1:{port}")
-        told = json.loads(blumfeld(*status).stdout)
-        assert [broker["id"] for broker in told["brokers"]] == [7]
-        assert told["cluster_id"] == "5L6g3nShT-eMCtK--X86sw"
+        output = json.loads(blumfeld(*status).stdout)
+        assert [broker["id"] for broker in output["brokers"]] == [7]
+        assert output["cluster_id"] == "5L6g3nShT-eMCtK--X86sw"
     finally:
         node.send_signal(signal.SIGTERM)
         node.wait(30)

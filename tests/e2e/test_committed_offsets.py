@@ -35,8 +35,8 @@ def commit(consumer: Consumer, offset: int) -> None:
 
 
 def committed(consumer: Consumer) -> list[int]:
-    asked = [TopicPartition(TOPIC, partition) for partition in range(PARTITIONS)]
-    found: list[TopicPartition] = wait_for(lambda: consumer.committed(asked, timeout=10), "committed offsets")
+    requested = [TopicPartition(TOPIC, partition) for partition in range(PARTITIONS)]
+    found: list[TopicPartition] = wait_for(lambda: consumer.committed(requested, timeout=10), "committed offsets")
     return [each.offset - each.partition for each in found]
 
 

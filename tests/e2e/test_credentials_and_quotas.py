@@ -86,10 +86,10 @@ def sees_orders(port: int, password: str) -> bool | None:
         exchange = ScramExchange(MECHANISM, "carol", SaltedPasswords(MECHANISM, password), "nonce")
         message: bytes | None = exchange.first
         while message is not None:
-            answer = carol.ask(SaslAuthenticateRequest(auth_bytes=message), 2)
-            if answer.error_code == ErrorCode.SASL_AUTHENTICATION_FAILED:
+            response = carol.ask(SaslAuthenticateRequest(auth_bytes=message), 2)
+            if response.error_code == ErrorCode.SASL_AUTHENTICATION_FAILED:
                 return None
-            message = exchange.reply(answer.auth_bytes)
+            message = exchange.reply(response.auth_bytes)
         request = MetadataRequest(topics=[MetadataRequestTopic(name="orders")], allow_auto_topic_creation=False)
         return carol.ask(request, 12).topics[0].error_code == ErrorCode.NONE
 

@@ -72,16 +72,18 @@ def test_single_record_requests_keep_their_acknowledged_offsets_after_a_kill(clu
     leader = cluster.leader("bursts")
     unbatched = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 500, "acks": "all"}
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **unbatched})
-    answers = []
+    responses = []
     for number in range(30_000):
-        producer.produce("bursts", b"%d" % number, on_delivery=lambda error, message: answers.append((error, message)))
+        producer.produce(
+            "bursts", b"%d" % number, on_delivery=lambda error, message: responses.append((error, message))
+        )
     assert producer.poll(30)
     cluster.kill(leader)
     assert producer.flush(60) == 0
     cluster.start(leader)
-    assert [error for error, _ in answers] == [None] * 30_000
-    told = {(message.offset(), message.value()) for _, message in answers}
-    assert told <= set(read_all(cluster.bootstrap, "bursts", 1)[0])
+    assert [error for error, _ in responses] == [None] * 30_000
+    reported = {(message.offset(), message.value()) for _, message in responses}
+    assert reported <= set(read_all(cluster.bootstrap, "bursts", 1)[0])
 
 
 def test_a_killed_broker_stays_listed_even_if_no_metadata_was_requested_before_the_kill(tmp_path: Path) -> None:
@@ -99,10 +101,10 @@ def test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log(cl
         cluster.wait_full_isr("paused")
         leader = cluster.leader("paused")
         cluster.pause(leader)
-        began = time.monotonic()
+        started = time.monotonic()
         wait_for(lambda: cluster.leader("paused") != leader or None, "another leader")
         _wait_for_progress(load)
-        while time.monotonic() < began + 15:
+        while time.monotonic() < started + 15:
             _wait_for_progress(load)
         cluster.resume(leader)
         cluster.wait_full_isr("paused")
@@ -134,13 +136,16 @@ def test_below_min_insync_replicas_writes_are_refused_and_reads_go_on(tmp_path: 
 
 def _produce_once(bootstrap: str, topic: str) -> str | None:
     """Produce one record without retries. Return the error's name, or None if the record is acknowledged."""
-    answers: list[str | None] = []
+    responses: list[str | None] = []
     producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "retries": 0, "request.timeout.ms": 3000})
     producer.produce(
-        topic, b"once", partition=0, on_delivery=lambda error, message: answers.append(error.name() if error else None)
+        topic,
+        b"once",
+        partition=0,
+        on_delivery=lambda error, message: responses.append(error.name() if error else None),
     )
     producer.flush(20)
-    return answers[0] if answers else "undecided"
+    return responses[0] if responses else "undecided"
 
 
 def test_no_record_is_lost_when_all_nodes_are_killed_at_once(tmp_path: Path) -> None:
@@ -156,14 +161,14 @@ def test_no_record_is_lost_when_all_nodes_are_killed_at_once(tmp_path: Path) -> 
         load.check()
 
 
-def _wait_for_equal_logs(cluster: Cluster, folder: str) -> None:
+def _wait_for_equal_logs(cluster: Cluster, directory: str) -> None:
     """Wait until the replicas are byte-identical. Writes have stopped, so every log ends at the high watermark."""
 
     def equal() -> bool | None:
         logs = [
-            b"".join(path.read_bytes() for path in sorted((node.directory / "data" / folder).glob("*.log")))
+            b"".join(path.read_bytes() for path in sorted((node.directory / "data" / directory).glob("*.log")))
             for node in cluster.local.nodes
         ]
         return logs[0] == logs[1] == logs[2] or None
 
-    wait_for(equal, f"equal logs of {folder}")
+    wait_for(equal, f"equal logs of {directory}")

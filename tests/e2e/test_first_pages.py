@@ -11,24 +11,24 @@ from tests.e2e.test_testing_page import run
 ROOT = Path(__file__).parents[2]
 
 
-def run_page(page, folder, port):
+def run_page(page, directory, port):
     """Run the page's examples and return their output."""
-    told = ""
+    output = ""
     for language, example in re.findall(r"```(sh|python)\n(.*?)```", (ROOT / page).read_text(), re.DOTALL):
         text = re.sub(r"^pip .*", "", example.replace("19092", str(port)), flags=re.MULTILINE)
         command = ("sh", "-ec") if language == "sh" else (sys.executable, "-c")
         text = text.replace("--detach", f"--detach --port {port}")
-        told += run(folder, *command, text, KAFKA_BOOTSTRAP_SERVERS=f"127.0.0.1:{port}")
-    return told
+        output += run(directory, *command, text, KAFKA_BOOTSTRAP_SERVERS=f"127.0.0.1:{port}")
+    return output
 
 
 def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     port = free_ports(3)
     try:
         assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 2
-        told = run_page("docs/client.md", tmp_path, port)
-        assert re.search(r"^\d \d b'\w+'$", told, re.MULTILINE)
-        assert "User:carol" in told
+        output = run_page("docs/client.md", tmp_path, port)
+        assert re.search(r"^\d \d b'\w+'$", output, re.MULTILINE)
+        assert "User:carol" in output
     finally:
         for cluster in tmp_path.glob("*/cluster.json"):
             subprocess.run([sys.executable, "-P", "-m", "node.main", "down", "--dir", cluster.parent], check=False)

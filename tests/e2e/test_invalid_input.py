@@ -206,9 +206,9 @@ def test_a_malformed_batch_is_rejected(cluster: Cluster, case: str) -> None:
     make, code = BATCHES[case]
     with to_leader(cluster) as raw:
         before = raw.fetch("t", 0).high_watermark
-        answer = raw.produce("t", make())
-        assert (answer.error_code, answer.base_offset) == (code, -1)
-        assert answer.error_message
+        response = raw.produce("t", make())
+        assert (response.error_code, response.base_offset) == (code, -1)
+        assert response.error_message
         assert raw.fetch("t", 0).high_watermark == before, "nothing was appended"
 
 
@@ -234,12 +234,12 @@ def test_a_follower_responds_with_the_current_leader(cluster: Cluster) -> None:
     leader = cluster.leader("t")
     follower = next(node for node in cluster.local.nodes if node.node_id != leader)
     with Raw(follower.port) as raw:
-        answer = raw.produce_all("t", batch("a"), partition=0, acks=-1, version=10)
-        (partition,) = answer.responses[0].partition_responses
+        response = raw.produce_all("t", batch("a"), partition=0, acks=-1, version=10)
+        (partition,) = response.responses[0].partition_responses
         assert partition.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
         assert partition.current_leader is not None
         assert partition.current_leader.leader_id == leader
-        assert [(node.node_id, node.port) for node in answer.node_endpoints] == [(leader, cluster.node(leader).port)]
+        assert [(node.node_id, node.port) for node in response.node_endpoints] == [(leader, cluster.node(leader).port)]
         assert raw.produce("t", batch("a"), version=9).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
@@ -269,9 +269,9 @@ def test_idempotence_survives_a_leader_change_and_a_full_restart(cluster: Cluste
     cluster.create_topic("once")
     cluster.wait_full_isr("once")
     with Raw(any_port(cluster)) as raw:
-        answer = raw.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000), 4)
-    assert answer.error_code == ErrorCode.NONE
-    producer_id, epoch = answer.producer_id, answer.producer_epoch
+        response = raw.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000), 4)
+    assert response.error_code == ErrorCode.NONE
+    producer_id, epoch = response.producer_id, response.producer_epoch
 
     def numbered(sequence: int, *values: str, epoch: int = epoch + 1) -> bytearray:
         return batch(*values, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
@@ -319,10 +319,10 @@ def topic(name: str, partitions: int = 1, replicas: int = 1, **configs: str | No
 
 def create(cluster: Cluster, *topics: CreatableTopic) -> list[tuple[str, ErrorCode]]:
     with Raw(any_port(cluster)) as raw:
-        answer = raw.ask(CreateTopicsRequest(topics=topics, timeout_ms=10_000, validate_only=False), 7)
-    for item in answer.topics:
+        response = raw.ask(CreateTopicsRequest(topics=topics, timeout_ms=10_000, validate_only=False), 7)
+    for item in response.topics:
         assert item.error_code == ErrorCode.NONE or item.error_message
-    return [(item.name, ErrorCode(item.error_code)) for item in answer.topics]
+    return [(item.name, ErrorCode(item.error_code)) for item in response.topics]
 
 
 @pytest.mark.parametrize(
@@ -378,8 +378,8 @@ def test_a_duplicate_entry_in_a_request_is_rejected_and_the_others_succeed(clust
 def test_an_invalid_partition_count_is_rejected(cluster: Cluster, name: str, count: int, code: ErrorCode) -> None:
     with Raw(any_port(cluster)) as raw:
         wanted = CreatePartitionsTopic(name=name, count=count)
-        answer = raw.ask(CreatePartitionsRequest(topics=[wanted], timeout_ms=10_000), 3)
-    assert [item.error_code for item in answer.results] == [code]
+        response = raw.ask(CreatePartitionsRequest(topics=[wanted], timeout_ms=10_000), 3)
+    assert [item.error_code for item in response.results] == [code]
 
 
 @pytest.mark.parametrize(
@@ -398,8 +398,8 @@ def test_an_invalid_config_is_rejected(cluster: Cluster, name: str, key: str, va
         configs=[IncrementalAlterableConfig(name=key, config_operation=0, value=value)],
     )
     with Raw(any_port(cluster)) as raw:
-        answer = raw.ask(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-    assert [item.error_code for item in answer.responses] == [code]
+        response = raw.ask(IncrementalAlterConfigsRequest(resources=[resource]), 1)
+    assert [item.error_code for item in response.responses] == [code]
 
 
 # Operators.
@@ -452,12 +452,12 @@ def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(
 
 
 def test_up_in_a_directory_with_another_cluster_is_refused(cluster: Cluster, tmp_path: Path) -> None:
-    folder = str(cluster.local.directory)
-    refused(blumfeld("up", "-n", "5", "--dir", folder, "--detach", check=False), "3 nodes, not 5")
-    refused(blumfeld("up", "--dir", folder, "--detach", check=False), "node 1, 2, 3 is already running")
+    directory = str(cluster.local.directory)
+    refused(blumfeld("up", "-n", "5", "--dir", directory, "--detach", check=False), "3 nodes, not 5")
+    refused(blumfeld("up", "--dir", directory, "--detach", check=False), "node 1, 2, 3 is already running")
     refused(blumfeld("down", "--dir", str(tmp_path), check=False), "holds no cluster")
-    refused(blumfeld("node", "start", "7", "--dir", folder, check=False), "there is no node 7")
-    refused(blumfeld("node", "start", "1", "--dir", folder, check=False), "node 1 is already running")
+    refused(blumfeld("node", "start", "7", "--dir", directory, check=False), "there is no node 7")
+    refused(blumfeld("node", "start", "1", "--dir", directory, check=False), "node 1 is already running")
 
 
 # Processes.
@@ -510,11 +510,11 @@ def test_a_controlled_shutdown_moves_leaderships_first(cluster: Cluster) -> None
     """An idempotent producer sees no error, and the node logs only the leadership changes."""
     cluster.create_topic("orderly", partitions=6)
     cluster.wait_full_isr("orderly")
-    folder = str(cluster.local.directory)
+    directory = str(cluster.local.directory)
     with Load(cluster.bootstrap, "orderly", 6) as load:
         first = cluster.active_controller()
         for node_id in (first, first % 3 + 1):
-            assert blumfeld("node", "stop", str(node_id), "--dir", folder).stdout == f"node {node_id} stopped\n"
+            assert blumfeld("node", "stop", str(node_id), "--dir", directory).stdout == f"node {node_id} stopped\n"
             assert _last_roles(cluster, node_id, "orderly") == {"follows"}
             cluster.start(node_id)
             cluster.wait_full_isr("orderly")
@@ -536,9 +536,9 @@ def test_a_whole_cluster_stops_within_five_seconds(tmp_path: Path) -> None:
         cluster.create_topic("t", partitions=6)
         with Load(cluster.bootstrap, "t", 6):
             pass
-        began = time.monotonic()
+        started = time.monotonic()
         done = blumfeld("down", "--dir", str(cluster.local.directory))
-        assert time.monotonic() - began < 5
+        assert time.monotonic() - started < 5
         assert done.stdout == "".join(f"node {node_id} stopped\n" for node_id in (1, 2, 3))
         for node in cluster.local.nodes:
             assert (node.directory / "data" / ".kafka_cleanshutdown").exists()

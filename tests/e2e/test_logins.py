@@ -55,17 +55,17 @@ class Secured:
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
-    folder = tmp_path_factory.mktemp("secured")
+    directory = tmp_path_factory.mktemp("secured")
     authority = Authority()
-    (folder / "authority.pem").write_bytes(authority.pem)
-    (folder / "alice.pem").write_bytes(authority.issue("alice").pem())
-    (folder / "broker.pem").write_bytes(authority.issue("broker").pem(SECRETS["key"]))
-    (folder / "trusted.p12").write_bytes(authority.p12(SECRETS["store"]))
+    (directory / "authority.pem").write_bytes(authority.pem)
+    (directory / "alice.pem").write_bytes(authority.issue("alice").pem())
+    (directory / "broker.pem").write_bytes(authority.issue("broker").pem(SECRETS["key"]))
+    (directory / "trusted.p12").write_bytes(authority.p12(SECRETS["store"]))
     with token_issuer() as issuer:
         settings = {
-            "ssl.keystore.location": str(folder / "broker.pem"),
+            "ssl.keystore.location": str(directory / "broker.pem"),
             "ssl.key.password": SECRETS["key"],
-            "listener.name.mutual.ssl.truststore.location": str(folder / "trusted.p12"),
+            "listener.name.mutual.ssl.truststore.location": str(directory / "trusted.p12"),
             "listener.name.mutual.ssl.truststore.password": SECRETS["store"],
             "listener.name.mutual.ssl.client.auth": "required",
             "ssl.principal.mapping.rules": "RULE:^CN=(.*?)$/$1/,DEFAULT",
@@ -81,9 +81,9 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
             "sasl.oauthbearer.expected.audience": AUDIENCE,
             "listener.name.secure.scram-sha-256.connections.max.reauth.ms": str(SESSION_MS),
         }  # fmt: skip
-        with secured_cluster(folder / "nodes", LISTENERS, settings) as cluster:
+        with secured_cluster(directory / "nodes", LISTENERS, settings) as cluster:
             cluster.create_topic("words", replicas=3)
-            yield Secured(cluster, folder, issuer)
+            yield Secured(cluster, directory, issuer)
 
 
 # Each client produces one value and consumes it.

@@ -47,17 +47,17 @@ def total(found, name, **labels):
 
 
 @contextmanager
-def monitored_cluster(folder, *options, nodes=3):
+def monitored_cluster(directory, *options, nodes=3):
     """Yield a cluster, the metrics ports of its nodes, and one more free port."""
     first = free_ports(2 * nodes + 1)
     ports = [first + nodes + number for number in range(nodes)]
     addresses = ("--port", str(first), "--metrics-port", str(ports[0]))
-    blumfeld("up", "-n", str(nodes), "--dir", str(folder), "--detach", "--no-console", *addresses, *options)
+    blumfeld("up", "-n", str(nodes), "--dir", str(directory), "--detach", "--no-console", *addresses, *options)
     try:
         wait_for(lambda: all(get(port, "/readyz")[0] == 200 for port in ports) or None, "every node to be ready")
-        yield Cluster(load(folder)), ports, ports[-1] + 1
+        yield Cluster(load(directory)), ports, ports[-1] + 1
     finally:
-        blumfeld("down", "--dir", str(folder))
+        blumfeld("down", "--dir", str(directory))
 
 
 @pytest.fixture(scope="module")
@@ -100,14 +100,14 @@ def test_every_metric_is_in_the_manual(monitored):
 
 
 @contextmanager
-def prometheus(folder, port, node_ports):
+def prometheus(directory, port, node_ports):
     """Run Prometheus with our configuration and rules, but with short intervals. Yield a function that queries it."""
     config = yaml.safe_load((MONITORING / "prometheus.yml").read_text())
     config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
     for job in config["scrape_configs"]:
         job["static_configs"] = [{"targets": [f"127.0.0.1:{each}" for each in node_ports]}]
-    (folder / "prometheus.yml").write_text(yaml.safe_dump(config))
-    (folder / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 0s", (MONITORING / "alerts.yml").read_text()))
+    (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
+    (directory / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 0s", (MONITORING / "alerts.yml").read_text()))
 
     def query(expression):
         status, body = get(port, f"/api/v1/query?{urlencode({'query': expression})}")
@@ -115,7 +115,7 @@ def prometheus(folder, port, node_ports):
         return json.loads(body)["data"]["result"] if status == 200 else []
 
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{port}"]
-    with subprocess.Popen(["prometheus", *options, "--log.level=warn"], cwd=folder) as process:
+    with subprocess.Popen(["prometheus", *options, "--log.level=warn"], cwd=directory) as process:
         try:
             yield query
         finally:

@@ -56,15 +56,15 @@ def test_a_node_with_more_metadata_than_the_quorum_refuses_to_join_and_keeps_its
 def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_are_restored(survivor):
     blumfeld("salvage", "aside", data(survivor, 1))
     survivor.start(1)
-    folder = str(survivor.local.directory)
-    health = blumfeld("cluster", "status", "--dir", folder, check=False)
+    directory = str(survivor.local.directory)
+    health = blumfeld("cluster", "status", "--dir", directory, check=False)
     assert health.returncode == 10
     assert "broker 1 keeps 2 logs that the metadata does not know" in health.stdout
-    missing = blumfeld("salvage", "records", data(survivor, 1), "--dir", folder, check=False)
+    missing = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory, check=False)
     assert "blumfeld topic create orders -p 2" in missing.stderr
     survivor.create_topic("orders", partitions=2)
-    back = blumfeld("salvage", "records", data(survivor, 1), "--dir", folder).stdout
+    back = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory).stdout
     assert "orders-0: " in back
     assert values(survivor) == [b"%d" % number for number in range(500)]
-    again = blumfeld("salvage", "records", data(survivor, 1), "--dir", folder).stdout
+    again = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory).stdout
     assert again.count("already has records") == 2

@@ -35,8 +35,8 @@ def test_a_secure_local_cluster_admits_only_its_users(tmp_path: Path) -> None:
         assert blumfeld(
             "topic", "list", *here, "-X", "sasl.username=eve", "-X", "sasl.password=x", check=False
         ).returncode
-        stranger = blumfeld("topic", "list", "-b", config["bootstrap.servers"], check=False)
-        assert "the port uses TLS" in stranger.stderr or "may require TLS" in stranger.stderr
+        outsider = blumfeld("topic", "list", "-b", config["bootstrap.servers"], check=False)
+        assert "the port uses TLS" in outsider.stderr or "may require TLS" in outsider.stderr
 
         # Users and data survive a node failure.
         blumfeld("node", "kill", "1", *here)

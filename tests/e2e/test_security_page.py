@@ -12,13 +12,13 @@ EXAMPLES = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 
 def test_two_users_see_different_topics(tmp_path):
     commands = EXAMPLES[0].replace("--detach", f"--detach --port {free_ports(3)}")
-    told = run(tmp_path, "sh", "-ec", commands)
-    lists = re.findall(r"^TOPIC .*\n((?:\w+ +1 .*\n)+)", told, re.MULTILINE)
+    output = run(tmp_path, "sh", "-ec", commands)
+    lists = re.findall(r"^TOPIC .*\n((?:\w+ +1 .*\n)+)", output, re.MULTILINE)
     assert [re.findall(r"^\w+", names, re.MULTILINE) for names in lists[-2:]] == [["orders"], ["salaries"]]
 
 
 def test_a_manually_configured_node_has_its_initial_admin_user(tmp_path):
     port = free_ports(1)
     commands = EXAMPLES[1].replace("9094", str(port)).replace("9093", str(port + 100))
-    told = run(tmp_path, "sh", "-ec", commands)
-    assert re.search(r"^admin +SCRAM-SHA-512$", told, re.MULTILINE)
+    output = run(tmp_path, "sh", "-ec", commands)
+    assert re.search(r"^admin +SCRAM-SHA-512$", output, re.MULTILINE)

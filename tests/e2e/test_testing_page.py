@@ -15,12 +15,12 @@ def examples(language):
     return re.findall(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)
 
 
-def run(folder, *command, **variables):
+def run(directory, *command, **variables):
     found = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **variables}
     # Do not inherit this test run's settings.
     found = {name: value for name, value in found.items() if not name.startswith(("PYTEST", "PYTHON"))}
     done = subprocess.run(
-        command, cwd=folder, env=found, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120
+        command, cwd=directory, env=found, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120
     )
     assert done.returncode == 0, done.stdout
     return done.stdout
@@ -40,6 +40,6 @@ def test_the_programs_run(tmp_path, example):
 
 def test_the_commands_run(tmp_path):
     (commands,) = examples("sh")
-    told = run(tmp_path, "sh", "-ec", commands)
-    assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", told)
-    assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", told)
+    output = run(tmp_path, "sh", "-ec", commands)
+    assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", output)
+    assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)

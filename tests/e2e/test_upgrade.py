@@ -30,10 +30,10 @@ def last_release(tmp_path_factory):
     )
     if archive.returncode:
         pytest.skip(f"this checkout does not have commit {LAST_RELEASE}")
-    folder = tmp_path_factory.mktemp("last-release")
+    directory = tmp_path_factory.mktemp("last-release")
     with tarfile.open(fileobj=BytesIO(archive.stdout)) as sources:
-        sources.extractall(folder, filter="data")
-    return folder
+        sources.extractall(directory, filter="data")
+    return directory
 
 
 @pytest.mark.parametrize("has_certificates", [False, True], ids=["logins-for-clients-only", "certificates"])

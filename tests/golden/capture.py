@@ -95,10 +95,10 @@ class _Broker:
             case InitProducerIdRequest():
                 return InitProducerIdResponse(producer_id=4000)
             case ProduceRequest():
-                answer = TopicProduceResponse(
+                response = TopicProduceResponse(
                     name=_TOPIC, topic_id=_TOPIC_ID, partition_responses=[PartitionProduceResponse()]
                 )
-                return ProduceResponse(responses=[answer])
+                return ProduceResponse(responses=[response])
             case ListOffsetsRequest():
                 offset = ListOffsetsPartitionResponse(offset=0, leader_epoch=0)
                 return ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=_TOPIC, partitions=[offset])])

@@ -28,9 +28,9 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
     if bootstrap:
         yield Target(bootstrap, None)
         return
-    folder = tmp_path_factory.mktemp("cluster")
-    with running_cluster(folder, settings={"min.insync.replicas": "2", "num.partitions": "4"}) as cluster:
-        yield Target(cluster.bootstrap, folder)
+    directory = tmp_path_factory.mktemp("cluster")
+    with running_cluster(directory, settings={"min.insync.replicas": "2", "num.partitions": "4"}) as cluster:
+        yield Target(cluster.bootstrap, directory)
 
 
 @pytest.fixture(scope="session")

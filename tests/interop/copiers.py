@@ -79,9 +79,9 @@ class Copying:
 
 
 @contextmanager
-def copying(client: str, bootstrap: str, source: str, target: str, batch: int, folder: Path) -> Iterator[Copying]:
+def copying(client: str, bootstrap: str, source: str, target: str, batch: int, directory: Path) -> Iterator[Copying]:
     """Yield a copy job, and stop all its copiers on exit."""
-    found = Copying(client, bootstrap, source, target, batch, folder, [])
+    found = Copying(client, bootstrap, source, target, batch, directory, [])
     try:
         yield found
     finally:

@@ -76,17 +76,17 @@ class Talk:
         version = max(self.versions(request)) if version is None else version
         kept = f"{self._story}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
         assert kept not in self.answers, f"two questions are called {kept}"
-        answer = self._raw.ask(request, version)
-        self.answers[kept] = plain(answer)
-        return answer
+        response = self._raw.ask(request, version)
+        self.answers[kept] = plain(response)
+        return response
 
     def ask_all(self, name: str, request: Request[Any], versions: Iterable[int] = range(100)) -> Any:
         """Send a request in every common version, and return the last response."""
-        answer = None
+        response = None
         for version in self.versions(request):
             if version in versions:
-                answer = self.ask(name, request, version)
-        return answer
+                response = self.ask(name, request, version)
+        return response
 
     def quietly(self, request: Request[Any], version: int) -> Any:
         """Send a request and return the response without recording it."""

@@ -49,37 +49,37 @@ class Secured:
 
 
 @contextmanager
-def secured_blumfeld(folder: Path, nodes: int = 3) -> Iterator[Secured]:
+def secured_blumfeld(directory: Path, nodes: int = 3) -> Iterator[Secured]:
     with token_issuer() as issuer:
-        settings = _settings(folder, issuer) | {"blumfeld.first.users": ";".join(_scram_credentials())}
-        with secured_cluster(folder / "nodes", _LISTENERS, settings, nodes) as cluster:
-            yield Secured(cluster.servers("SECURE"), cluster.servers("MUTUAL"), folder, issuer)
+        settings = _settings(directory, issuer) | {"blumfeld.first.users": ";".join(_scram_credentials())}
+        with secured_cluster(directory / "nodes", _LISTENERS, settings, nodes) as cluster:
+            yield Secured(cluster.servers("SECURE"), cluster.servers("MUTUAL"), directory, issuer)
 
 
 @contextmanager
-def secured_kafka(folder: Path) -> Iterator[Secured]:
+def secured_kafka(directory: Path) -> Iterator[Secured]:
     """Run a secured single-node Apache Kafka. Skips the test if Kafka or Java is missing."""
     with token_issuer() as issuer:
         # Kafka's broker and controller connect to each other as ANONYMOUS.
-        settings = _settings(folder, issuer) | {"super.users": "User:admin;User:ANONYMOUS"}
-        with running_kafka(folder, settings, _LISTENERS, _scram_credentials(), issuer.keys) as places:
-            yield Secured(places["SECURE"], places["MUTUAL"], folder, issuer)
+        settings = _settings(directory, issuer) | {"super.users": "User:admin;User:ANONYMOUS"}
+        with running_kafka(directory, settings, _LISTENERS, _scram_credentials(), issuer.keys) as places:
+            yield Secured(places["SECURE"], places["MUTUAL"], directory, issuer)
 
 
-def _settings(folder: Path, issuer: TokenIssuer) -> dict[str, str]:
+def _settings(directory: Path, issuer: TokenIssuer) -> dict[str, str]:
     """Return the settings that both clusters share."""
     authority = Authority()
-    (folder / "authority.pem").write_bytes(authority.pem)
+    (directory / "authority.pem").write_bytes(authority.pem)
     for name in ("broker", *USERS):
-        (folder / f"{name}.pem").write_bytes(authority.issue(name).pem())
+        (directory / f"{name}.pem").write_bytes(authority.issue(name).pem())
     of_plain = " ".join(f'user_{name}="{_password(name)}"' for name in USERS)
     return {
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": "User:admin",
         "ssl.keystore.type": "PEM",
-        "ssl.keystore.location": str(folder / "broker.pem"),
+        "ssl.keystore.location": str(directory / "broker.pem"),
         "ssl.truststore.type": "PEM",
-        "ssl.truststore.location": str(folder / "authority.pem"),
+        "ssl.truststore.location": str(directory / "authority.pem"),
         "listener.name.mutual.ssl.client.auth": "required",
         "ssl.principal.mapping.rules": "RULE:^CN=(.*?)$/$1/,DEFAULT",
         "sasl.enabled.mechanisms": ",".join(_SASL),

@@ -38,13 +38,13 @@ KINDS: dict[str, dict[str, Setting]] = {
 @pytest.fixture(scope="module", params=["apache-kafka", "blumfeld"])
 def bootstrap(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The bootstrap servers of the cluster under test."""
-    folder = tmp_path_factory.mktemp(request.param)
+    directory = tmp_path_factory.mktemp(request.param)
     if request.param == "apache-kafka":
-        with running_kafka(folder) as servers:
+        with running_kafka(directory) as servers:
             yield servers["PLAINTEXT"]
     else:
         settings = {"group.initial.rebalance.delay.ms": "0", "group.consumer.heartbeat.interval.ms": "500"}
-        with running_cluster(folder, nodes=1, settings=settings) as cluster:
+        with running_cluster(directory, nodes=1, settings=settings) as cluster:
             yield cluster.bootstrap
 
 
@@ -511,15 +511,15 @@ def test_the_sync_api_works_without_an_event_loop(bootstrap: str) -> None:
     with sync.Admin(bootstrap_servers=bootstrap) as admin:
         admin.create_topic(NewTopic(name=topic, partitions=2, replication_factor=1))
         admin.wait_for_topic(topic)
-        told: list[object] = []
+        reported: list[object] = []
         with sync.Producer(bootstrap_servers=bootstrap) as producer:
             futures = [
-                producer.send(topic, b"%d" % number, on_delivery=lambda written, _: told.append(written))
+                producer.send(topic, b"%d" % number, on_delivery=lambda written, _: reported.append(written))
                 for number in range(10)
             ]
             producer.flush()
             assert min(future.result(WAIT_S).offset for future in futures) == 0
-        assert len(told) == 10
+        assert len(reported) == 10
         with sync.Consumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest") as consumer:
             consumer.subscribe([topic])
             values = {next(consumer).value for _ in range(10)}

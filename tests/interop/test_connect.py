@@ -44,10 +44,10 @@ def write_properties(path: Path, settings: dict[str, object]) -> Path:
 
 
 @contextmanager
-def program(folder: Path, name: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
+def program(directory: Path, name: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
     """Run a Java program until the block ends or kills it."""
-    with (folder / f"{name}.log").open("ab") as log:
-        process = subprocess.Popen([*JAVA, *arguments], stdout=log, stderr=log, cwd=folder)
+    with (directory / f"{name}.log").open("ab") as log:
+        process = subprocess.Popen([*JAVA, *arguments], stdout=log, stderr=log, cwd=directory)
     try:
         yield process
     finally:
@@ -58,17 +58,17 @@ def program(folder: Path, name: str, *arguments: str) -> Iterator[subprocess.Pop
 class Worker:
     """A Connect worker that can be killed and restarted."""
 
-    def __init__(self, cluster: Cluster, folder: Path, number: int) -> None:
+    def __init__(self, cluster: Cluster, directory: Path, number: int) -> None:
         self.port = free_ports(1)
-        self._folder = folder
+        self._folder = directory
         self._name = f"worker-{number}"
-        plugins = folder / "plugins"
+        plugins = directory / "plugins"
         plugins.mkdir(exist_ok=True)
         (jar,) = KAFKA.glob("connect-file-*.jar")
         if not (plugins / jar.name).exists():
             (plugins / jar.name).symlink_to(jar)
         self._settings = write_properties(
-            folder / f"{self._name}.properties",
+            directory / f"{self._name}.properties",
             {
                 "bootstrap.servers": cluster.bootstrap,
                 "group.id": "connect",
@@ -97,8 +97,8 @@ class Worker:
             data=None if content is None else json.dumps(content).encode(),
             headers={"Content-Type": "application/json"},
         )
-        with urllib.request.urlopen(request, timeout=20) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(request, timeout=20) as response:
+            return json.load(response)
 
     def is_ready(self) -> bool | None:
         try:

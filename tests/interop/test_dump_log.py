@@ -74,8 +74,8 @@ def dump(files: Iterable[Path], *options: str) -> str:
     names = ",".join(map(str, sorted(files)))
     assert names
     text = run_main(TOOL, "--files", names, *options).decode(errors="replace")
-    for complaint in ERROR_FRAGMENTS:
-        assert complaint not in text, text[text.index(complaint) - 500 :][:1000]
+    for error_text in ERROR_FRAGMENTS:
+        assert error_text not in text, text[text.index(error_text) - 500 :][:1000]
     return text
 
 

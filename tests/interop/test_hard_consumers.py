@@ -244,11 +244,11 @@ def test_a_member_with_a_slow_callback_loses_its_partitions_until_it_polls_again
         group_under_test.until(lambda: group_under_test.shared(heavy, light), "partitions shared by two again")
         group_under_test.write(10)
         group_under_test.all_read()
-        told = group_under_test.describe()
+        reported = group_under_test.describe()
         # With the consumer protocol, this client leaves only on its next poll, so the coordinator removes it first.
         went = "left" if protocol == "classic" else "did not heartbeat within its session timeout"
-        assert f"member {was} {went}\n" in told, told
-        assert told.endswith("joined\n"), told
+        assert f"member {was} {went}\n" in reported, reported
+        assert reported.endswith("joined\n"), reported
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
@@ -310,8 +310,8 @@ def test_a_member_on_a_slow_network_stays_in_the_group_and_reads_everything(
         assert network.passed - before > 50 * 1000 * len(slow.owned), "its records did not come this way"
         assert {len(readers) for readers in group_under_test.read.values()} == {1}
         assert group_under_test.is_stable()
-        told = group_under_test.history_lines()
-        assert all("joined" in text for text in told), told
+        reported = group_under_test.history_lines()
+        assert all("joined" in text for text in reported), reported
         assert "every member has its partitions" in group_under_test.describe()
 
 
@@ -333,7 +333,7 @@ def test_fifty_members_joining_one_by_one_converge_and_the_history_explains_it(
         group_under_test.until(group_under_test.is_stable, "a stable group")
         group_under_test.write(1)
         group_under_test.all_read()
-        told = group_under_test.describe()
-        assert f"members {STORM}" in told
-        assert "every member has its partitions" in told
-        assert f"and {STORM - 4} others joined within" in told, told
+        reported = group_under_test.describe()
+        assert f"members {STORM}" in reported
+        assert "every member has its partitions" in reported
+        assert f"and {STORM - 4} others joined within" in reported, reported

@@ -88,10 +88,10 @@ def set_up(administrator: Talk) -> None:
     assert set(codes(administrator.quietly(CreateTopicsRequest(topics=topics), 7))) == {ErrorCode.NONE}
     for kind, key in enumerate((GROUP, TRANSACTION)):
         request = FindCoordinatorRequest(key_type=kind, coordinator_keys=[key])
-        administrator.until(request, lambda answer: not answer.coordinators[0].error_code, 4)
+        administrator.until(request, lambda response: not response.coordinators[0].error_code, 4)
     for name in (None, "other"):
         producer = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=1000)
-        administrator.until(producer, lambda answer: not answer.error_code, 4)
+        administrator.until(producer, lambda response: not response.error_code, 4)
 
 
 def entry(host: str, operation: AclOperation, kind: AclResourceType, name: str) -> Acl:
@@ -128,17 +128,17 @@ def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> Non
     for talk, bootstrap in zip((ours, theirs), clusters, strict=True):
         talk.begin(who)
         topic_id = Talk(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id
-        for number, question in enumerate(questions(topic_id)):
-            answer = talk.ask(f"question {number}", question.request, question.version)
-            expected = {question.refused[who]} if who in question.refused else set()
-            assert REFUSALS.intersection(codes(answer)) == expected, (question, answer)
+        for number, query in enumerate(questions(topic_id)):
+            response = talk.ask(f"question {number}", query.request, query.version)
+            expected = {query.refused[who]} if who in query.refused else set()
+            assert REFUSALS.intersection(codes(response)) == expected, (query, response)
     if who == ALL:
         # test_same_answers compares the other responses.
         return
     found = [
-        (f"{question} {place}", one, other)
-        for question in ours.answers
-        for place, one, other in differences(ours.answers[question], theirs.answers[question])
+        (f"{query} {place}", one, other)
+        for query in ours.answers
+        for place, one, other in differences(ours.answers[query], theirs.answers[query])
     ]
     unexplained = [
         f"{where}: {one} here, {other} in Kafka"
@@ -184,8 +184,8 @@ def test_the_same_acls_allow_the_same_operations(clusters: Clusters) -> None:
             assert may_write is subject.may_on_any_resource(AclOperation.WRITE, AclResourceType.TOPIC), (seed, host)
 
 
-def has_entries(count: int, answer: DescribeAclsResponse) -> bool:
-    return sum(len(item.acls) for item in answer.resources) == count
+def has_entries(count: int, response: DescribeAclsResponse) -> bool:
+    return sum(len(item.acls) for item in response.resources) == count
 
 
 def random_entries(rng: random.Random) -> frozenset[Acl]:

@@ -59,10 +59,10 @@ class _Producer:
         request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
         talk.until(request, self._learns, TV2_VERSION)
 
-    def _learns(self, answer: InitProducerIdRequest) -> bool:
-        if answer.error_code == 0:
-            self.producer_id, self.epoch = answer.producer_id, answer.producer_epoch
-        return answer.error_code == 0
+    def _learns(self, response: InitProducerIdRequest) -> bool:
+        if response.error_code == 0:
+            self.producer_id, self.epoch = response.producer_id, response.producer_epoch
+        return response.error_code == 0
 
     def commit(self, group_id: str, *, partition: int = 0, offset: int = 5, topic: str = TOPIC, **more: object):
         """Commit an offset in the transaction. `more` sets other fields of the request."""
@@ -86,7 +86,9 @@ class _Producer:
         self.talk.until(request, self._learns, TV2_VERSION)
         # Until the markers are written, the next request could get a retriable error.
         state = DescribeTransactionsRequest(transactional_ids=[self.name])
-        self.talk.until(state, lambda told: told.transaction_states[0].transaction_state.startswith("Complete"), 0)
+        self.talk.until(
+            state, lambda reported: reported.transaction_states[0].transaction_state.startswith("Complete"), 0
+        )
 
 
 def _fetch(group_id: str, **more: object) -> OffsetFetchRequest:
@@ -95,8 +97,8 @@ def _fetch(group_id: str, **more: object) -> OffsetFetchRequest:
     return OffsetFetchRequest(groups=[group], require_stable=True)
 
 
-def _is_stable(answer: object) -> bool:
-    return all(partition.error_code == 0 for topic in answer.groups[0].topics for partition in topic.partitions)
+def _is_stable(response: object) -> bool:
+    return all(partition.error_code == 0 for topic in response.groups[0].topics for partition in topic.partitions)
 
 
 def offsets_in_transactions(talk: Talk) -> None:
@@ -248,9 +250,9 @@ class _PartitionProducer(_Producer):
 
 
 def _latest(isolation_level: int) -> ListOffsetsRequest:
-    asked = [ListOffsetsPartition(partition_index=0, timestamp=-1)]
+    requested = [ListOffsetsPartition(partition_index=0, timestamp=-1)]
     return ListOffsetsRequest(
-        replica_id=-1, isolation_level=isolation_level, topics=[ListOffsetsTopic(name=SOLD, partitions=asked)]
+        replica_id=-1, isolation_level=isolation_level, topics=[ListOffsetsTopic(name=SOLD, partitions=requested)]
     )
 
 

@@ -78,14 +78,14 @@ class Administrator:
 
     async def _create(self) -> None:
         request = CreateTopicsRequest(topics=(creatable(self._shifting()),), timeout_ms=TIMEOUT_MS)
-        answer = await self._client.ask_anybody(request)
-        self._did("topic created", answer.topics[0].error_code)
+        response = await self._client.ask_anybody(request)
+        self._did("topic created", response.topics[0].error_code)
 
     async def _delete(self) -> None:
         request = DeleteTopicsRequest(topic_names=(self._shifting().name,), timeout_ms=TIMEOUT_MS)
         connection = await self._client.any_connection()
-        answer = await connection.call(request, version_max=_DELETE_VERSION_BY_NAME)
-        self._did("topic deleted", answer.responses[0].error_code)
+        response = await connection.call(request, version_max=_DELETE_VERSION_BY_NAME)
+        self._did("topic deleted", response.responses[0].error_code)
 
     async def _grow(self) -> None:
         topic = self._topic()
@@ -93,10 +93,10 @@ class Administrator:
         if count > PARTITIONS_MAX:
             return
         grown = CreatePartitionsTopic(name=topic.name, count=count, assignments=None)
-        answer = await self._client.ask_anybody(CreatePartitionsRequest(topics=(grown,), timeout_ms=TIMEOUT_MS))
-        self._did("topic grown", answer.results[0].error_code)
+        response = await self._client.ask_anybody(CreatePartitionsRequest(topics=(grown,), timeout_ms=TIMEOUT_MS))
+        self._did("topic grown", response.results[0].error_code)
         # An earlier attempt may have made it, whose answer was lost.
-        if answer.results[0].error_code in (ErrorCode.NONE, ErrorCode.INVALID_PARTITIONS):
+        if response.results[0].error_code in (ErrorCode.NONE, ErrorCode.INVALID_PARTITIONS):
             self._partitions.append(TopicPartition(topic.name, count - 1))
 
     async def _elect(self) -> None:
@@ -107,8 +107,8 @@ class Administrator:
             topic_partitions=(TopicPartitions(topic=topic.name, partitions=numbers), *self._coordinators()),
             timeout_ms=TIMEOUT_MS,
         )
-        answer = await self._client.ask_anybody(request)
-        for result in answer.replica_election_results:
+        response = await self._client.ask_anybody(request)
+        for result in response.replica_election_results:
             for each in result.partition_result:
                 self._did("leader elected", each.error_code)
 
@@ -127,8 +127,8 @@ class Administrator:
             resource_name=topic.name,
             configs=(IncrementalAlterableConfig(name="segment.bytes", config_operation=_SET, value=str(size)),),
         )
-        answer = await self._client.ask_anybody(IncrementalAlterConfigsRequest(resources=(resource,)))
-        self._did("configuration changed", answer.responses[0].error_code)
+        response = await self._client.ask_anybody(IncrementalAlterConfigsRequest(resources=(resource,)))
+        self._did("configuration changed", response.responses[0].error_code)
 
     async def _write(self) -> None:
         """One batch, whose fate only the invariants are interested in."""
@@ -142,8 +142,8 @@ class Administrator:
             timeout_ms=PRODUCE_TIMEOUT_MS,
             topic_data=(TopicProduceData(name=partition.topic, partition_data=(data,)),),
         )
-        answer = await connection.call(request, version_max=NAMES_ONLY)
-        error_code = answer.responses[0].partition_responses[0].error_code
+        response = await connection.call(request, version_max=NAMES_ONLY)
+        error_code = response.responses[0].partition_responses[0].error_code
         if error_code != ErrorCode.NONE:
             # A topic that was made again begins where the last one of its name ended: ask.
             self._client.forget_leader(partition)

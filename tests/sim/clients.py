@@ -93,10 +93,10 @@ class Client:
         """Ask somebody who leads the partitions of `topic`. Raises ClientError."""
         connection = await self.any_connection()
         request = MetadataRequest(topics=(MetadataRequestTopic(name=topic),), allow_auto_topic_creation=False)
-        answer = await connection.call(request, version_max=NAMES_ONLY)
-        for broker in answer.brokers:
+        response = await connection.call(request, version_max=NAMES_ONLY)
+        for broker in response.brokers:
             self._endpoints[broker.node_id] = Endpoint(broker.host, broker.port)
-        for found in answer.topics:
+        for found in response.topics:
             for each in found.partitions:
                 partition = TopicPartition(topic, each.partition_index)
                 known = self._leaders.get(partition)

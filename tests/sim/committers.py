@@ -75,10 +75,10 @@ class Committer:
         partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
         topics = (OffsetCommitRequestTopic(name=self._topic, partitions=(partition,)),)
         self._unknown.add(offset)
-        answer = await connection.call(
+        response = await connection.call(
             OffsetCommitRequest(group_id=self.group_id, topics=topics), version_max=COMMIT_VERSION_MAX
         )
-        code = ErrorCode(answer.topics[0].partitions[0].error_code)
+        code = ErrorCode(response.topics[0].partitions[0].error_code)
         self._client.world.observer.count(f"commit {code.name}")
         if code is ErrorCode.NONE:
             self._unknown.discard(offset)
@@ -94,17 +94,17 @@ class Committer:
         connection = await self._connect()
         topics = (OffsetFetchRequestTopic(name=self._topic, partition_indexes=(0,)),)
         observer = self._client.world.observer
-        asked = self.coordinator
-        asks_the_true_one = asked is not None and coordinates(observer, asked.broker_id, self.group_id)
-        answer = await connection.call(
+        requested = self.coordinator
+        asks_the_true_one = requested is not None and coordinates(observer, requested.broker_id, self.group_id)
+        response = await connection.call(
             OffsetFetchRequest(group_id=self.group_id, topics=topics), version_max=FETCH_VERSION_MAX
         )
-        if answer.error_code != ErrorCode.NONE:
-            observer.count(f"offset fetch {ErrorCode(answer.error_code).name}")
+        if response.error_code != ErrorCode.NONE:
+            observer.count(f"offset fetch {ErrorCode(response.error_code).name}")
             self.coordinator = None
             return
         self.fetches += 1
-        found = answer.topics[0].partitions[0].committed_offset
+        found = response.topics[0].partitions[0].committed_offset
         if found != self.acknowledged and found not in self._unknown:
             if found < self.acknowledged and not asks_the_true_one:
                 observer.count(STALE_ANSWERS)

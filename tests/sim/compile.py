@@ -21,14 +21,14 @@ MODULES = [*_BUILD["compiled"], "client/verify/history.py", *(f"tests/sim/{name}
 _OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 
 
-def main(folder: Path) -> None:
+def main(directory: Path) -> None:
     for package in _PACKAGES:
         for source in (ROOT / package).rglob("*.*"):
             if source.suffix in (".py", ".pyi", ".so"):
-                link = folder / source.relative_to(ROOT)
+                link = directory / source.relative_to(ROOT)
                 link.parent.mkdir(parents=True, exist_ok=True)
                 link.symlink_to(source)
-    os.chdir(folder)
+    os.chdir(directory)
     extensions = mypycify([*_OPTIONS, *MODULES], opt_level="2", debug_level="0", group_name="sim")
     setup(name="sim", packages=[], ext_modules=extensions, script_args=["--quiet", "build_ext", "--inplace"])
 

@@ -155,10 +155,10 @@ class Copier:
     async def _until_free(self, ask: Callable[[], Awaitable[tuple[Any, int]]]) -> Any:
         """What `ask` answers, with an error code, once no other transaction is in the way."""
         while True:
-            answer, code = await ask()
+            response, code = await ask()
             if code not in _BUSY:
                 _check(code)
-                return answer
+                return response
             self._count(ErrorCode(code).name)
             await self._client.pause()
 
@@ -174,11 +174,11 @@ class Copier:
 
         async def ask() -> tuple[Any, int]:
             self._on_step("init")
-            answer = await coordinator.call(request)
-            return answer, answer.error_code
+            response = await coordinator.call(request)
+            return response, response.error_code
 
-        answer = await self._until_free(ask)
-        self._become(answer.producer_id, answer.producer_epoch)
+        response = await self._until_free(ask)
+        self._become(response.producer_id, response.producer_epoch)
 
     def _become(self, producer_id: int, epoch: int) -> None:
         if (producer_id, epoch) != (self._producer_id, self._epoch):
@@ -191,9 +191,9 @@ class Copier:
         request = OffsetFetchRequest(group_id=GROUP, topics=topics, require_stable=True)
 
         async def ask() -> tuple[Any, int]:
-            answer = await coordinator.call(request, version_max=7)
-            _check(answer.error_code)
-            found = answer.topics[0].partitions[0]
+            response = await coordinator.call(request, version_max=7)
+            _check(response.error_code)
+            found = response.topics[0].partitions[0]
             return found, found.error_code
 
         return max((await self._until_free(ask)).committed_offset, 0)
@@ -212,8 +212,8 @@ class Copier:
 
             async def ask() -> tuple[Any, int]:
                 self._on_step("join")
-                answer = await coordinator.call(request, version_max=3)
-                return answer, answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+                response = await coordinator.call(request, version_max=3)
+                return response, response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
 
             await self._until_free(ask)
         for target in _TARGETS:
@@ -242,14 +242,14 @@ class Copier:
             topic_data=(TopicProduceData(name=target.topic, partition_data=(data,)),),
         )
         self._on_step("produce")
-        answer = await connection.call(request, version_max=_PRODUCE_FIRST if self._announces else NAMES_ONLY)
-        return answer, answer.responses[0].partition_responses[0].error_code
+        response = await connection.call(request, version_max=_PRODUCE_FIRST if self._announces else NAMES_ONLY)
+        return response, response.responses[0].partition_responses[0].error_code
 
     async def _send_offset(self, offset: int) -> None:
         if self._announces:
             coordinator = await self._coordinator(_TRANSACTION, TRANSACTIONAL_ID)
             self._on_step("join")
-            answer = await coordinator.call(
+            response = await coordinator.call(
                 AddOffsetsToTxnRequest(
                     transactional_id=TRANSACTIONAL_ID,
                     producer_id=self._producer_id,
@@ -257,7 +257,7 @@ class Copier:
                     group_id=GROUP,
                 )
             )
-            _check(answer.error_code)
+            _check(response.error_code)
         coordinator = await self._coordinator(_GROUP, GROUP)
         partition = TxnOffsetCommitRequestPartition(partition_index=self._source.partition, committed_offset=offset)
         request = TxnOffsetCommitRequest(
@@ -269,8 +269,8 @@ class Copier:
         )
 
         async def ask() -> tuple[Any, int]:
-            answer = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._announces else None)
-            return answer, answer.topics[0].partitions[0].error_code
+            response = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._announces else None)
+            return response, response.topics[0].partitions[0].error_code
 
         await self._until_free(ask)
 
@@ -284,16 +284,16 @@ class Copier:
             committed=commit,
         )
         self._on_step("end")
-        answer = await coordinator.call(request, version_max=_END_FIRST if self._announces else None)
-        _check(answer.error_code)
+        response = await coordinator.call(request, version_max=_END_FIRST if self._announces else None)
+        _check(response.error_code)
         if not self._announces:
-            self._become(answer.producer_id, answer.producer_epoch)
+            self._become(response.producer_id, response.producer_epoch)
 
 
 async def fetch(client: Client, partition: TopicPartition, position: int, *, isolation_level: int = 0) -> PartitionData:
     """Raises ClientError and _Refused."""
     connection, leader = await client.leader(partition)
-    asked = FetchPartition(
+    requested = FetchPartition(
         partition=partition.partition,
         current_leader_epoch=leader.epoch,
         fetch_offset=position,
@@ -303,10 +303,10 @@ async def fetch(client: Client, partition: TopicPartition, position: int, *, iso
         max_wait_ms=_FETCH_WAIT_MS,
         min_bytes=1,
         isolation_level=isolation_level,
-        topics=(FetchTopic(topic=partition.topic, partitions=(asked,)),),
+        topics=(FetchTopic(topic=partition.topic, partitions=(requested,)),),
     )
-    answer = await connection.call(request, version_max=NAMES_ONLY)
-    found: PartitionData = answer.responses[0].partitions[0]
+    response = await connection.call(request, version_max=NAMES_ONLY)
+    found: PartitionData = response.responses[0].partitions[0]
     _check(found.error_code)
     return found
 
@@ -372,23 +372,23 @@ class CommittedReader:
     async def ask_latest(self, isolation_level: int) -> int:
         """The end as readers of that kind are told it. Raises ClientError and _Refused."""
         connection, leader = await self._client.leader(self._target)
-        asked = ListOffsetsPartition(
+        requested = ListOffsetsPartition(
             partition_index=self._target.partition, current_leader_epoch=leader.epoch, timestamp=_LATEST
         )
         request = ListOffsetsRequest(
             replica_id=-1,
             isolation_level=isolation_level,
-            topics=(ListOffsetsTopic(name=self._target.topic, partitions=(asked,)),),
+            topics=(ListOffsetsTopic(name=self._target.topic, partitions=(requested,)),),
         )
-        answer = (await connection.call(request)).topics[0].partitions[0]
-        _check(answer.error_code)
-        if answer.offset < self._latest[isolation_level]:
+        response = (await connection.call(request)).topics[0].partitions[0]
+        _check(response.error_code)
+        if response.offset < self._latest[isolation_level]:
             raise Violation(
-                f"T2: {self._target} ends at {answer.offset} for isolation level {isolation_level}, "
+                f"T2: {self._target} ends at {response.offset} for isolation level {isolation_level}, "
                 f"and was said to end at {self._latest[isolation_level]}"
             )
-        self._latest[isolation_level] = answer.offset
-        return int(answer.offset)
+        self._latest[isolation_level] = response.offset
+        return int(response.offset)
 
     async def has_read_all(self) -> bool:
         """Whether nothing is left to be read, and no transaction is open."""

@@ -89,10 +89,10 @@ class GroupLedger:
         """It is about to say, or knows, that it has nothing but `kept`."""
         holder.held = {partition: since_s for partition, since_s in holder.held.items() if partition in kept}
 
-    def is_confirmed(self, holder: Holder, told: Collection[TopicPartition], asked_s: float) -> None:
-        """A request that left at `asked_s` was answered well: it is to have `told`, as before."""
+    def is_confirmed(self, holder: Holder, reported: Collection[TopicPartition], asked_s: float) -> None:
+        """A request that left at `asked_s` was answered well: it is to have `reported`, as before."""
         holder.alive_s = asked_s
-        for partition in told:
+        for partition in reported:
             if partition in holder.held:
                 holder.held[partition] = asked_s
 
@@ -106,15 +106,15 @@ class GroupLedger:
             self.is_confirmed(holder, holder.held, asked_s)
 
     def is_told(
-        self, holder: Holder, generation: int, told: Collection[TopicPartition], asked_s: float, now_s: float
+        self, holder: Holder, generation: int, reported: Collection[TopicPartition], asked_s: float, now_s: float
     ) -> None:
-        """The answer to what left at `asked_s`. What is missing in `told` stays until it says that it gave that up.
+        """The answer to what left at `asked_s`. What is missing in `reported` stays until it says that it gave that up.
 
         Raises Violation.
         """
         holder.alive_s, holder.generation = asked_s, generation
         self._generation = max(self._generation, generation)
-        for partition in sorted(told):
+        for partition in sorted(reported):
             first = self._owners.setdefault((generation, partition), holder.owner)
             if first != holder.owner and not self._renumbers:
                 raise Violation(

@@ -121,12 +121,12 @@ class Ear:
                 self._ledger.gives_up(self.holder, kept)
         self._on_step(_STEPS[type(request)])
 
-    def heard(self, answer: Response | KafkaError) -> None:
+    def heard(self, response: Response | KafkaError) -> None:
         """Raises Violation."""
         request, self._request = self._request, None
         assert request is not None
         step = _STEPS[type(request)]
-        code = answer.code if isinstance(answer, KafkaError) else ErrorCode(getattr(answer, "error_code", 0))
+        code = response.code if isinstance(response, KafkaError) else ErrorCode(getattr(response, "error_code", 0))
         holder, now_s = self.holder, self._world.loop.time()
         if code is not ErrorCode.NONE:
             self._world.observer.count(f"groups {step} {code.name}")
@@ -139,32 +139,32 @@ class Ear:
         if not self._coordinator.was_true:
             # Others may have been given by now what it says.
             return
-        match answer:
+        match response:
             case SyncGroupResponse():
                 assert isinstance(request, SyncGroupRequest)
-                self._told(request.generation_id, decode_assignment(bytes(answer.assignment)))
+                self._told(request.generation_id, decode_assignment(bytes(response.assignment)))
             case HeartbeatResponse():
                 assert isinstance(request, HeartbeatRequest)
                 if request.generation_id == holder.generation:
                     self._ledger.is_greeted(holder, self._asked_s)
                     self._answered(holder.generation)
-            case ConsumerGroupHeartbeatResponse() if answer.member_epoch > 0:
-                if answer.assignment is None:
+            case ConsumerGroupHeartbeatResponse() if response.member_epoch > 0:
+                if response.assignment is None:
                     self._ledger.is_confirmed(holder, self._last_told, self._asked_s)
-                    holder.generation = answer.member_epoch
+                    holder.generation = response.member_epoch
                 else:
-                    self._told(answer.member_epoch, self._named(answer))
-                self._answered(answer.member_epoch)
+                    self._told(response.member_epoch, self._named(response))
+                self._answered(response.member_epoch)
             case JoinGroupResponse():
                 self._world.observer.count("groups joined")
             case _:
                 self._world.loop.note(holder.name, step, now_s)
 
-    def _told(self, generation: int, told: frozenset[TopicPartition]) -> None:
-        self._last_told = told
+    def _told(self, generation: int, reported: frozenset[TopicPartition]) -> None:
+        self._last_told = reported
         now_s = self._world.loop.time()
-        self._world.loop.note(self.holder.name, generation, sorted(told))
-        self._ledger.is_told(self.holder, generation, told, self._asked_s, now_s)
+        self._world.loop.note(self.holder.name, generation, sorted(reported))
+        self._ledger.is_told(self.holder, generation, reported, self._asked_s, now_s)
         self._world.observer.count("groups assignments")
 
     def _answered(self, generation: int) -> None:
@@ -174,12 +174,12 @@ class Ear:
             self._world.observer.count("groups loaded with members")
         self._known_at = at
 
-    def _named(self, answer: ConsumerGroupHeartbeatResponse) -> frozenset[TopicPartition]:
-        assert answer.assignment is not None
+    def _named(self, response: ConsumerGroupHeartbeatResponse) -> frozenset[TopicPartition]:
+        assert response.assignment is not None
         topics = self._world.observer.image.topics
         return frozenset(
             TopicPartition(topics[each.topic_id].name, number)
-            for each in answer.assignment.topic_partitions
+            for each in response.assignment.topic_partitions
             for number in each.partitions
         )
 
@@ -194,9 +194,9 @@ class _HeardClassic(ClassicMembership):
         self._ear.asked(request, self.owned)
         return request
 
-    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
-        self._ear.heard(answer)
-        return super().on_response(answer, now_ms)
+    def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
+        self._ear.heard(response)
+        return super().on_response(response, now_ms)
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
@@ -214,9 +214,9 @@ class _HeardReconciled(ConsumerProtocolMembership):
         self._ear.asked(request, self.owned)
         return request
 
-    def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
-        self._ear.heard(answer)
-        return super().on_response(answer, now_ms)
+    def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
+        self._ear.heard(response)
+        return super().on_response(response, now_ms)
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
@@ -299,10 +299,10 @@ class Member:
             self._session.end_poll()
             await asyncio.sleep(self._uniform(*_PAUSE_S))
             self._count_upwards()
-            dice = self._rng.random()
-            if dice < _COMMIT_SHARE:
+            rng = self._rng.random()
+            if rng < _COMMIT_SHARE:
                 await self._commit(self._positions, self.membership.identity)
-            elif dice < _COMMIT_SHARE + _FETCH_SHARE:
+            elif rng < _COMMIT_SHARE + _FETCH_SHARE:
                 await self._read_committed(self.membership.owned)
 
     async def depart(self) -> None:

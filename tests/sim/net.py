@@ -119,22 +119,22 @@ class SimNet:
 
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
         _check_size(request)
-        answer: asyncio.Future[bytes] = self._loop.create_future()
+        response: asyncio.Future[bytes] = self._loop.create_future()
 
         def fail(reason: str) -> None:
-            if not answer.done():
-                answer.set_exception(Unavailable(f"{method} at {peer}: {reason}"))
+            if not response.done():
+                response.set_exception(Unavailable(f"{method} at {peer}: {reason}"))
 
         def arrive(message: bytes, _size: int) -> None:
-            if not answer.done():
-                answer.set_result(message)
+            if not response.done():
+                response.set_result(message)
 
         hello = ("call", method, self.name, request)
         end = self._network.connect(self._process, peer, hello, len(request), keepalive=False)
         end.on_data, end.on_broken = arrive, fail
         timer = self._loop.call_later(timeout_ms / 1000, fail, f"no answer in {timeout_ms} ms")
         try:
-            return await answer
+            return await response
         finally:
             timer.cancel()
             end.close(in_order=True)
@@ -203,11 +203,11 @@ class SimNet:
 
     async def _answer(self, end: End, method: str, caller: str, request: bytes) -> None:
         try:
-            answer = await self._calls[method](caller, request)
+            response = await self._calls[method](caller, request)
         except Exception as error:
             self._report(method, error)
         else:
-            end.send(answer, len(answer))
+            end.send(response, len(response))
         end.close(in_order=True)
 
     async def _converse(self, stream: SimStream, method: str, caller: str) -> None:

@@ -75,10 +75,10 @@ class Producer:
     async def run(self) -> None:
         async for partition in self._occasions():
             writes = [self._begin(partition) for _ in range(self._client.random.choice(AT_ONCE))]
-            answers = await self._send_once(partition, writes)
-            for write, waiting in zip(writes, answers, strict=False):
+            responses = await self._send_once(partition, writes)
+            for write, waiting in zip(writes, responses, strict=False):
                 self._finish(write, *await self._judge(partition, waiting))
-            for write in writes[len(answers) :]:
+            for write in writes[len(responses) :]:
                 self._finish(write, Kind.FAIL, None)
 
     async def _occasions(self) -> AsyncIterator[TopicPartition]:
@@ -103,26 +103,26 @@ class Producer:
     ) -> "list[asyncio.Future[ProduceResponse]]":
         """The answers to come, for as many of `writes` as could be sent."""
         client = self._client
-        answers = []
+        responses = []
         with suppress(ClientError):
             connection, _ = await client.leader(partition)
             for write in writes:
                 padding, now_ms = client.random.randrange(VALUE_PADDING_MAX), client.clock.wall_ms()
-                answers.append(connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY))
-        return answers
+                responses.append(connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY))
+        return responses
 
     async def _judge(
         self, partition: TopicPartition, waiting: "asyncio.Future[ProduceResponse]"
     ) -> tuple[Kind, int | None]:
         """What the answer says of a write, and its offset."""
         try:
-            answer = (await waiting).responses[0].partition_responses[0]
+            response = (await waiting).responses[0].partition_responses[0]
         except ClientError:
             self._client.forget_leader(partition)
             return Kind.INFO, None
-        code = ErrorCode(answer.error_code)
+        code = ErrorCode(response.error_code)
         if code is ErrorCode.NONE:
-            return Kind.OK, answer.base_offset
+            return Kind.OK, response.base_offset
         self._observer.count(f"produce {code.name}")
         if code is ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
             return Kind.OK, None
@@ -211,12 +211,12 @@ class IdempotentProducer(Producer):
 
     async def _get_producer_id(self) -> bool:
         try:
-            answer = await self._client.ask_anybody(InitProducerIdRequest(transaction_timeout_ms=60_000))
+            response = await self._client.ask_anybody(InitProducerIdRequest(transaction_timeout_ms=60_000))
         except ClientError:
             return False
-        if answer.error_code != ErrorCode.NONE:
+        if response.error_code != ErrorCode.NONE:
             return False
-        self._producer_id, self._producer_epoch = answer.producer_id, answer.producer_epoch
+        self._producer_id, self._producer_epoch = response.producer_id, response.producer_epoch
         return True
 
     async def _end(self) -> None:
@@ -266,11 +266,11 @@ class IdempotentProducer(Producer):
         while lane.connection is not None and len(lane.under_way) < min(WINDOW, len(lane.batches)):
             batch = lane.batches[len(lane.under_way)]
             try:
-                answer = lane.connection.start(self._request_of(batch), version_max=NAMES_ONLY)
+                response = lane.connection.start(self._request_of(batch), version_max=NAMES_ONLY)
             except ClientError:
                 lane.connection = None
             else:
-                lane.under_way.append((batch, answer))
+                lane.under_way.append((batch, response))
 
     def _on_lost_sequence(self, partition: TopicPartition, code: ErrorCode) -> None:
         """Only a leader that was deposed, and has not heard of it, may miss what came before."""

@@ -127,15 +127,15 @@ class Worker:
     async def run(self):
         self._consumer.subscribe(self._plan.topic)
         async for record in self._consumer:
-            dice = self._random.random()
+            rng = self._random.random()
             if self.is_diligent():
                 record.accept()
-            elif record.offset % 13 == 5 or dice < 0.15:
+            elif record.offset % 13 == 5 or rng < 0.15:
                 record.release()
-            elif dice < 0.18:
+            elif rng < 0.18:
                 record.reject()
-            elif dice > 0.2:
-                await asyncio.sleep(1.5 * _LOCK_S if dice > 0.98 else self._random.uniform(0.0, 0.02))
+            elif rng > 0.2:
+                await asyncio.sleep(1.5 * _LOCK_S if rng > 0.98 else self._random.uniform(0.0, 0.02))
                 record.accept()
 
     async def depart(self):

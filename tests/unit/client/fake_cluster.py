@@ -460,22 +460,22 @@ def answer_produce(broker: FakeBroker, request: produce.ProduceRequest) -> produ
     responses = []
     for data in request.topic_data:
         topic = broker.cluster.topic_of(data.name, data.topic_id)
-        answers = []
+        replies = []
         for part in data.partition_data:
-            answer = produce.PartitionProduceResponse(index=part.index, base_offset=-1)
+            response = produce.PartitionProduceResponse(index=part.index, base_offset=-1)
             log = _log(broker, topic, part.index)
             if isinstance(log, ErrorCode):
-                answer.error_code = log
+                response.error_code = log
             else:
                 view = records_view(part.records)
                 assert view is not None
                 result = -_join(broker.cluster, request, TopicPartition(topic.name if topic else "", part.index), view)
                 if result == 0:
                     result = log.append(bytearray(view))
-                answer.error_code, answer.base_offset = (-result, -1) if result < 0 else (0, result)
-            answers.append(answer)
+                response.error_code, response.base_offset = (-result, -1) if result < 0 else (0, result)
+            replies.append(response)
         responses.append(
-            produce.TopicProduceResponse(name=data.name, topic_id=data.topic_id, partition_responses=answers)
+            produce.TopicProduceResponse(name=data.name, topic_id=data.topic_id, partition_responses=replies)
         )
     broker.cluster.appended.set()
     broker.cluster.appended = asyncio.Event()
@@ -507,38 +507,40 @@ async def answer_fetch(broker: FakeBroker, request: fetch.FetchRequest) -> fetch
 
 def _fetch_now(broker: FakeBroker, request: fetch.FetchRequest) -> tuple[fetch.FetchResponse, bool]:
     responses, is_worth_it = [], False
-    for asked in request.topics:
-        topic = broker.cluster.topic_of(asked.topic, asked.topic_id)
-        answers = []
-        for part in asked.partitions:
+    for requested in request.topics:
+        topic = broker.cluster.topic_of(requested.topic, requested.topic_id)
+        replies = []
+        for part in requested.partitions:
             log = _log(broker, topic, part.partition)
-            answer = fetch.PartitionData(partition_index=part.partition, high_watermark=-1)
+            response = fetch.PartitionData(partition_index=part.partition, high_watermark=-1)
             if isinstance(log, ErrorCode):
-                answer.error_code = log
+                response.error_code = log
             else:
-                _fill(answer, log, part, committed=request.isolation_level == 1)
-            is_worth_it |= bool(answer.error_code or answer.records or answer.diverging_epoch)
-            answers.append(answer)
-        responses.append(fetch.FetchableTopicResponse(topic=asked.topic, topic_id=asked.topic_id, partitions=answers))
+                _fill(response, log, part, committed=request.isolation_level == 1)
+            is_worth_it |= bool(response.error_code or response.records or response.diverging_epoch)
+            replies.append(response)
+        responses.append(
+            fetch.FetchableTopicResponse(topic=requested.topic, topic_id=requested.topic_id, partitions=replies)
+        )
     return fetch.FetchResponse(responses=responses), is_worth_it
 
 
-def _fill(answer: fetch.PartitionData, log: FakeLog, part: fetch.FetchPartition, *, committed: bool) -> None:
-    answer.high_watermark, answer.log_start_offset = log.end, log.start
-    answer.last_stable_offset = log.end if log.last_stable is None else log.last_stable
+def _fill(response: fetch.PartitionData, log: FakeLog, part: fetch.FetchPartition, *, committed: bool) -> None:
+    response.high_watermark, response.log_start_offset = log.end, log.start
+    response.last_stable_offset = log.end if log.last_stable is None else log.last_stable
     if part.current_leader_epoch not in (-1, log.leader_epoch):
         is_older = part.current_leader_epoch < log.leader_epoch
-        answer.error_code = ErrorCode.FENCED_LEADER_EPOCH if is_older else ErrorCode.UNKNOWN_LEADER_EPOCH
+        response.error_code = ErrorCode.FENCED_LEADER_EPOCH if is_older else ErrorCode.UNKNOWN_LEADER_EPOCH
     elif part.last_fetched_epoch in log.diverged and part.fetch_offset > log.diverged[part.last_fetched_epoch]:
-        answer.diverging_epoch = fetch.EpochEndOffset(
+        response.diverging_epoch = fetch.EpochEndOffset(
             epoch=part.last_fetched_epoch, end_offset=log.diverged[part.last_fetched_epoch]
         )
     elif not log.start <= part.fetch_offset <= log.end:
-        answer.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
+        response.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
     else:
-        answer.records = log.read(part.fetch_offset)
+        response.records = log.read(part.fetch_offset)
         if committed:
-            answer.aborted_transactions = [
+            response.aborted_transactions = [
                 fetch.AbortedTransaction(producer_id=producer_id, first_offset=first)
                 for producer_id, first in log.aborted
             ]
@@ -548,50 +550,50 @@ def answer_list_offsets(
     broker: FakeBroker, request: list_offsets.ListOffsetsRequest
 ) -> list_offsets.ListOffsetsResponse:
     results = []
-    for asked in request.topics:
-        answers = []
-        for part in asked.partitions:
-            log = _log(broker, broker.cluster.topics.get(asked.name), part.partition_index)
-            answer = list_offsets.ListOffsetsPartitionResponse(partition_index=part.partition_index)
+    for requested in request.topics:
+        responses = []
+        for part in requested.partitions:
+            log = _log(broker, broker.cluster.topics.get(requested.name), part.partition_index)
+            response = list_offsets.ListOffsetsPartitionResponse(partition_index=part.partition_index)
             if isinstance(log, ErrorCode):
-                answer.error_code = log
+                response.error_code = log
             elif part.timestamp == -1:
-                answer.offset = log.end
+                response.offset = log.end
             elif part.timestamp == -2:
-                answer.offset = log.start
+                response.offset = log.start
             else:
-                _first_since(answer, log, part.timestamp)
-            answers.append(answer)
-        results.append(list_offsets.ListOffsetsTopicResponse(name=asked.name, partitions=answers))
+                _first_since(response, log, part.timestamp)
+            responses.append(response)
+        results.append(list_offsets.ListOffsetsTopicResponse(name=requested.name, partitions=responses))
     return list_offsets.ListOffsetsResponse(topics=results)
 
 
-def _first_since(answer: list_offsets.ListOffsetsPartitionResponse, log: FakeLog, timestamp: int) -> None:
+def _first_since(response: list_offsets.ListOffsetsPartitionResponse, log: FakeLog, timestamp: int) -> None:
     for batch in log.batches:
         for _, header in iterate_batches(batch):
             for record in decode_records(batch, header):
                 if record.timestamp >= timestamp:
-                    answer.offset, answer.timestamp = record.offset, record.timestamp
+                    response.offset, response.timestamp = record.offset, record.timestamp
                     return
 
 
 def answer_create_topics(broker: FakeBroker, request: topics.CreateTopicsRequest) -> topics.CreateTopicsResponse:
     cluster = broker.cluster
     results = []
-    for asked in request.topics:
-        result = topics.CreatableTopicResult(name=asked.name)
+    for requested in request.topics:
+        result = topics.CreatableTopicResult(name=requested.name)
         results.append(result)
-        rf = 1 if asked.replication_factor < 0 else asked.replication_factor
-        if asked.name in cluster.topics:
+        rf = 1 if requested.replication_factor < 0 else requested.replication_factor
+        if requested.name in cluster.topics:
             result.error_code, result.error_message = ErrorCode.TOPIC_ALREADY_EXISTS, "Topic exists."
         elif rf > len(cluster.brokers):
             result.error_code = ErrorCode.INVALID_REPLICATION_FACTOR
             result.error_message = f"Replication factor {rf} is larger than the {len(cluster.brokers)} brokers."
         else:
-            count = 1 if asked.num_partitions < 0 else asked.num_partitions
-            given = {config.name: config.value or "" for config in asked.configs}
+            count = 1 if requested.num_partitions < 0 else requested.num_partitions
+            given = {config.name: config.value or "" for config in requested.configs}
             if not request.validate_only:
-                topic = cluster.add_topic(asked.name, count, rf=rf)
+                topic = cluster.add_topic(requested.name, count, rf=rf)
                 topic.configs = given
                 result.topic_id = topic.topic_id
             result.num_partitions, result.replication_factor = count, rf
@@ -618,17 +620,17 @@ def answer_delete_topics(broker: FakeBroker, request: topics.DeleteTopicsRequest
 
 def answer_delete_records(broker: FakeBroker, request: topics.DeleteRecordsRequest) -> topics.DeleteRecordsResponse:
     results = []
-    for asked in request.topics:
-        answers = []
-        for part in asked.partitions:
-            log = broker.cluster.topics[asked.name].logs[part.partition_index]
-            answer = topics.DeleteRecordsPartitionResult(partition_index=part.partition_index, low_watermark=-1)
+    for requested in request.topics:
+        responses = []
+        for part in requested.partitions:
+            log = broker.cluster.topics[requested.name].logs[part.partition_index]
+            response = topics.DeleteRecordsPartitionResult(partition_index=part.partition_index, low_watermark=-1)
             if part.offset > log.end:
-                answer.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
+                response.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
             else:
-                log.start = answer.low_watermark = log.end if part.offset < 0 else part.offset
-            answers.append(answer)
-        results.append(topics.DeleteRecordsTopicResult(name=asked.name, partitions=answers))
+                log.start = response.low_watermark = log.end if part.offset < 0 else part.offset
+            responses.append(response)
+        results.append(topics.DeleteRecordsTopicResult(name=requested.name, partitions=responses))
     return topics.DeleteRecordsResponse(topics=results)
 
 
@@ -636,15 +638,15 @@ def answer_create_partitions(
     broker: FakeBroker, request: topics.CreatePartitionsRequest
 ) -> topics.CreatePartitionsResponse:
     results = []
-    for asked in request.topics:
-        result = topics.CreatePartitionsTopicResult(name=asked.name)
-        topic = broker.cluster.topics.get(asked.name)
+    for requested in request.topics:
+        result = topics.CreatePartitionsTopicResult(name=requested.name)
+        topic = broker.cluster.topics.get(requested.name)
         if topic is None:
             result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        elif asked.count <= len(topic.logs):
+        elif requested.count <= len(topic.logs):
             result.error_code = ErrorCode.INVALID_PARTITIONS
         else:
-            topic.logs += [FakeLog(topic.logs[0].leader) for _ in range(asked.count - len(topic.logs))]
+            topic.logs += [FakeLog(topic.logs[0].leader) for _ in range(requested.count - len(topic.logs))]
         results.append(result)
     return topics.CreatePartitionsResponse(results=results)
 
@@ -668,10 +670,12 @@ def answer_describe_configs(
     broker: FakeBroker, request: configs.DescribeConfigsRequest
 ) -> configs.DescribeConfigsResponse:
     results = []
-    for asked in request.resources:
-        result = configs.DescribeConfigsResult(resource_type=asked.resource_type, resource_name=asked.resource_name)
-        topic = broker.cluster.topics.get(asked.resource_name)
-        if topic is None and asked.resource_type == 2:
+    for requested in request.resources:
+        result = configs.DescribeConfigsResult(
+            resource_type=requested.resource_type, resource_name=requested.resource_name
+        )
+        topic = broker.cluster.topics.get(requested.resource_name)
+        if topic is None and requested.resource_type == 2:
             result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         elif topic is not None:
             defaults = {"min.insync.replicas": ("1", 5), "flush.messages": (str(2**63 - 1), 5)}
@@ -679,7 +683,7 @@ def answer_describe_configs(
             result.configs = [
                 configs.DescribeConfigsResourceResult(name=name, value=value, config_source=source)
                 for name, (value, source) in values.items()
-                if asked.configuration_keys is None or name in asked.configuration_keys
+                if requested.configuration_keys is None or name in requested.configuration_keys
             ]
         results.append(result)
     return configs.DescribeConfigsResponse(results=results)
@@ -689,15 +693,17 @@ def answer_alter_configs(
     broker: FakeBroker, request: configs.IncrementalAlterConfigsRequest
 ) -> configs.IncrementalAlterConfigsResponse:
     responses = []
-    for asked in request.resources:
-        topic = broker.cluster.topics[asked.resource_name]
-        for change in asked.configs:
+    for requested in request.resources:
+        topic = broker.cluster.topics[requested.resource_name]
+        for change in requested.configs:
             if change.config_operation == 0:
                 topic.configs[change.name] = change.value or ""
             else:
                 topic.configs.pop(change.name, None)
         responses.append(
-            configs.AlterConfigsResourceResponse(resource_type=asked.resource_type, resource_name=asked.resource_name)
+            configs.AlterConfigsResourceResponse(
+                resource_type=requested.resource_type, resource_name=requested.resource_name
+            )
         )
     return configs.IncrementalAlterConfigsResponse(responses=responses)
 

@@ -145,28 +145,30 @@ class FakeGroups:
                 if code is ErrorCode.NONE:
                     partition = TopicPartition(topic.name, each.partition_index)
                     group.committed[partition] = (each.committed_offset, each.committed_metadata or "")
-            answers = [
+            responses = [
                 offsets.OffsetCommitResponsePartition(partition_index=each.partition_index, error_code=code)
                 for each in topic.partitions
             ]
-            topics.append(offsets.OffsetCommitResponseTopic(name=topic.name, partitions=answers))
+            topics.append(offsets.OffsetCommitResponseTopic(name=topic.name, partitions=responses))
         return offsets.OffsetCommitResponse(topics=topics)
 
     def _fetch(self, broker: object, request: offsets.OffsetFetchRequest) -> Response:
-        (asked,) = request.groups
-        committed = self.groups[asked.group_id].committed if asked.group_id in self.groups else {}
+        (requested,) = request.groups
+        committed = self.groups[requested.group_id].committed if requested.group_id in self.groups else {}
         wanted = (
             sorted(committed)
-            if asked.topics is None
-            else [TopicPartition(topic.name, number) for topic in asked.topics for number in topic.partition_indexes]
+            if requested.topics is None
+            else [
+                TopicPartition(topic.name, number) for topic in requested.topics for number in topic.partition_indexes
+            ]
         )
         topics = []
         for partition in wanted:
             offset, metadata = committed.get(partition, (-1, ""))
-            answer = offsets.OffsetFetchResponsePartitions(
+            response = offsets.OffsetFetchResponsePartitions(
                 partition_index=partition.partition, committed_offset=offset, metadata=metadata
             )
-            topics.append(offsets.OffsetFetchResponseTopics(name=partition.topic, partitions=[answer]))
+            topics.append(offsets.OffsetFetchResponseTopics(name=partition.topic, partitions=[response]))
         return offsets.OffsetFetchResponse(
-            groups=[offsets.OffsetFetchResponseGroup(group_id=asked.group_id, topics=topics)]
+            groups=[offsets.OffsetFetchResponseGroup(group_id=requested.group_id, topics=topics)]
         )

@@ -146,7 +146,7 @@ class FakeRights:
         return quotas.DescribeClientQuotasResponse(entries=entries)
 
     def alter_quotas(self, _: object, request: quotas.AlterClientQuotasRequest) -> quotas.AlterClientQuotasResponse:
-        answers = []
+        responses = []
         for entry in request.entries:
             limits = {op.key: op.value for op in entry.ops if not op.remove}
             removed = {op.key for op in entry.ops if op.remove}
@@ -156,8 +156,8 @@ class FakeRights:
                 kept = {**self.quotas.pop(entity, {}), **limits}
                 if left := {key: value for key, value in kept.items() if key not in removed}:
                     self.quotas[entity] = left
-            answers.append(quotas.AlteredQuotaEntry(error_code=code, entity=entry.entity))
-        return quotas.AlterClientQuotasResponse(entries=answers)
+            responses.append(quotas.AlteredQuotaEntry(error_code=code, entity=entry.entity))
+        return quotas.AlterClientQuotasResponse(entries=responses)
 
 
 def _filter(request: acls.DescribeAclsRequest | acls.DeleteAclsFilter) -> AclFilter:

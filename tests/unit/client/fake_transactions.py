@@ -94,9 +94,9 @@ class FakeTransactions:
             self._next_producer_id += 1
             known = self.known[transactional_id] = FakeTransaction(self._next_producer_id)
             return wire.InitProducerIdResponse(producer_id=known.producer_id, producer_epoch=known.epoch)
-        asked = (request.producer_id, request.producer_epoch)
-        is_repeated = asked == (known.producer_id, known.epoch - 1) and known.state == "Empty"
-        if asked not in ((-1, -1), known.producer) and not is_repeated:
+        requested = (request.producer_id, request.producer_epoch)
+        is_repeated = requested == (known.producer_id, known.epoch - 1) and known.state == "Empty"
+        if requested not in ((-1, -1), known.producer) and not is_repeated:
             return wire.InitProducerIdResponse(error_code=ErrorCode.PRODUCER_FENCED)
         if known.state == "Ongoing":
             self._finish(known, is_committed=False)
@@ -222,10 +222,10 @@ class FakeTransactions:
                             marker.producer_epoch,
                         ):
                             producer.current_txn_start_offset = -1
-                answers = [
+                responses = [
                     wire.WritableTxnMarkerPartitionResult(partition_index=number) for number in topic.partition_indexes
                 ]
-                topics.append(wire.WritableTxnMarkerTopicResult(name=topic.name, partitions=answers))
+                topics.append(wire.WritableTxnMarkerTopicResult(name=topic.name, partitions=responses))
             results.append(wire.WritableTxnMarkerResult(producer_id=marker.producer_id, topics=topics))
         return wire.WriteTxnMarkersResponse(markers=results)
 

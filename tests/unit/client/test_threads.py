@@ -9,9 +9,9 @@ import pytest
 from client.threads import start_on
 
 
-async def answer(question):
+async def answer(query):
     await asyncio.sleep(0)
-    return question * 2
+    return query * 2
 
 
 def test_work_is_done_on_the_loop_of_another_thread():

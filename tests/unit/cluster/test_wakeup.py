@@ -8,21 +8,21 @@ from tests.unit.controller.fakes import run
 
 def test_each_reason_is_delivered_once_regardless_of_timing() -> None:
     async def scene() -> None:
-        wakeup, heard = Wakeup(), []
+        wakeup, received = Wakeup(), []
 
         async def work() -> None:
             while True:
                 await wakeup.wait()
-                heard.append(asyncio.get_running_loop().time())
+                received.append(asyncio.get_running_loop().time())
                 await asyncio.sleep(2)
 
         task = asyncio.create_task(work())
-        began_s = asyncio.get_running_loop().time()
+        started_s = asyncio.get_running_loop().time()
         # Notify immediately, twice while the task is busy, and once while it is waiting.
         for at_s in (0, 1, 1, 7):
             asyncio.get_running_loop().call_later(at_s, wakeup.set)
         await asyncio.sleep(10)
-        assert [round(at_s - began_s) for at_s in heard] == [0, 2, 7]
+        assert [round(at_s - started_s) for at_s in received] == [0, 2, 7]
         task.cancel()
 
     run(scene)

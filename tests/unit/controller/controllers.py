@@ -79,8 +79,8 @@ class Controllers:
     async def until(self, condition: object, within_ms: int = 5000) -> int:
         """Wait until `condition()`; returns the virtual ms that it took."""
         assert callable(condition)
-        began = self.clock.now_ms()
+        started = self.clock.now_ms()
         while not condition():
-            assert self.clock.now_ms() - began < within_ms, "it did not happen in time"
+            assert self.clock.now_ms() - started < within_ms, "it did not happen in time"
             await asyncio.sleep(0.001)
-        return self.clock.now_ms() - began
+        return self.clock.now_ms() - started

@@ -169,11 +169,11 @@ class FakeNet:
                 await asyncio.Event().wait()
             if method not in server._calls:
                 raise Unavailable(f"no {method}")
-            answer = await server._calls[method](self._name, request)
+            response = await server._calls[method](self._name, request)
             await asyncio.sleep(LATENCY_MS / 1000)
             if server.dead or self.dead:
                 raise Unavailable("died")
-            return answer
+            return response
 
         try:
             async with asyncio.timeout(timeout_ms / 1000):
@@ -306,11 +306,11 @@ class FakeQuorum:
         self._check()
         await asyncio.sleep(LATENCY_MS / 1000)
         self._check()
-        answer = self._group.append(command)
+        response = self._group.append(command)
         if self._group.outcomes_to_lose > 0:
             self._group.outcomes_to_lose -= 1
             raise UnknownOutcome
-        return answer
+        return response
 
     async def barrier(self, timeout_ms: int) -> int:
         self._check()

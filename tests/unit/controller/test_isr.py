@@ -28,15 +28,15 @@ def _propose(world: World, item: PartitionAlteration, sender: int = 1) -> Altere
 
 def test_a_leader_shrinks_and_expands_its_isr() -> None:
     world = _world()
-    answer = _propose(world, world.alteration("t", (1, 2)))
-    assert (answer.error_code, answer.isr, answer.partition_epoch, answer.leader_epoch) == (
+    response = _propose(world, world.alteration("t", (1, 2)))
+    assert (response.error_code, response.isr, response.partition_epoch, response.leader_epoch) == (
         ErrorCode.NONE,
         (1, 2),
         1,
         0,
     )
-    answer = _propose(world, world.alteration("t", (3, 1, 2)))
-    assert (answer.isr, answer.partition_epoch) == ((1, 2, 3), 2)
+    response = _propose(world, world.alteration("t", (3, 1, 2)))
+    assert (response.isr, response.partition_epoch) == ((1, 2, 3), 2)
     assert world.last_change().cause.event == "leader 1 changed the ISR: broker 3 caught up"
 
 

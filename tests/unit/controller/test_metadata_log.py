@@ -181,9 +181,9 @@ def test_a_watcher_that_does_not_read_is_disconnected() -> None:
         ours.other, theirs.other = theirs, ours
         serving = asyncio.ensure_future(log.serve_watch("broker-1", theirs))
         await ours.send(codec(WatchRequest).encode(WatchRequest(offset=-1)))
-        began = LoopClock().now_ms()
+        started = LoopClock().now_ms()
         await serving
-        assert LoopClock().now_ms() - began >= metadata_log.SEND_TIMEOUT_MS
+        assert LoopClock().now_ms() - started >= metadata_log.SEND_TIMEOUT_MS
 
     run(scenario)
 

@@ -32,13 +32,13 @@ def reassign_all(
 
 def reassign(world: World, *replicas: int, allow_change: bool = True) -> ErrorCode:
     item = PartitionReassignment(topic="t", partition=0, replicas=replicas)
-    (answer,) = reassign_all(world, item, allow_change=allow_change)
-    return answer.error_code
+    (response,) = reassign_all(world, item, allow_change=allow_change)
+    return response.error_code
 
 
 def cancel(world: World) -> ErrorCode:
-    (answer,) = reassign_all(world, PartitionReassignment(topic="t", partition=0, replicas=None))
-    return answer.error_code
+    (response,) = reassign_all(world, PartitionReassignment(topic="t", partition=0, replicas=None))
+    return response.error_code
 
 
 def sets(world: World) -> tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...], tuple[int, ...]]:

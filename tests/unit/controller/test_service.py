@@ -53,8 +53,8 @@ class Caller:
             client=ZERO_UUID, sequence=0, settled_below=0, command=registration(broker_id), timeout_ms=1000
         )
         net = FakeNet(self._hub, f"broker-{caller or broker_id}")
-        answer = await net.call(VOTERS[node_id], SUBMIT, codec(SubmitRequest).encode(request), 5000)
-        return codec(SubmitResponse).decode(answer).outcome
+        response = await net.call(VOTERS[node_id], SUBMIT, codec(SubmitRequest).encode(request), 5000)
+        return codec(SubmitResponse).decode(response).outcome
 
     async def status(self, node_id: int) -> StatusResponse:
         data = codec(StatusRequest).encode(StatusRequest())

@@ -108,10 +108,10 @@ class World:
     def apply(self, envelope: CommandEnvelope) -> AppliedCommand:
         before = self.image
         self.index += 1
-        answer = self.machine.apply(self.index, 1, codec(CommandEnvelope).encode(envelope))
+        response = self.machine.apply(self.index, 1, codec(CommandEnvelope).encode(envelope))
         check_image(self.image)
         check_step(before, self.image)
-        return codec(AppliedCommand).decode(answer)
+        return codec(AppliedCommand).decode(response)
 
     def disable_newer_features(self):
         """Set the features to 0 that would keep a broker with `feature_level_max` 3 from registering."""

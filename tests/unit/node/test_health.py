@@ -15,14 +15,14 @@ from node.health import main
 def broker() -> Iterator[str]:
     """Yield the address of a server that responds to DescribeCluster with brokers 1 and 3."""
     brokers = [DescribeClusterBroker(broker_id=number, host="localhost", port=9092) for number in (1, 3)]
-    answer = b"".join(encode_response(DescribeClusterResponse(cluster_id="c", brokers=brokers), 0, 1))
+    response = b"".join(encode_response(DescribeClusterResponse(cluster_id="c", brokers=brokers), 0, 1))
     with socket.create_server(("127.0.0.1", 0)) as server:
 
         def serve() -> None:
             connection, _ = server.accept()
             with connection:
                 connection.recv(1000)
-                connection.sendall(answer)
+                connection.sendall(response)
 
         thread = threading.Thread(target=serve)
         thread.start()

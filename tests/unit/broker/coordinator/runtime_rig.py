@@ -46,8 +46,8 @@ COMMIT_TIMEOUT_MS = 5000
 
 
 class CoordinatorReplicas(Replicas):
-    def __init__(self, folder: Path, controller: ScriptedController) -> None:
-        super().__init__(folder, controller)
+    def __init__(self, directory: Path, controller: ScriptedController) -> None:
+        super().__init__(directory, controller)
         #: The error code with which appends fail, or None if they succeed.
         self.refusal: ErrorCode | None = None
 
@@ -67,7 +67,7 @@ class Rig:
     """One broker that by default leads the only partition of the offsets topic."""
 
     def __init__(
-        self, folder: Path, *, replicas: tuple[int, ...] = (1, 2, 3), config: GroupConfig | None = None
+        self, directory: Path, *, replicas: tuple[int, ...] = (1, 2, 3), config: GroupConfig | None = None
     ) -> None:
         self.clock = StillClock()
         self.spawner = LoopSpawner()
@@ -76,7 +76,7 @@ class Rig:
             "orders": [partition_image()] * 2,
         }
         self.controller = ScriptedController(cluster_image(self.topics))
-        self.replicas = CoordinatorReplicas(folder, self.controller)
+        self.replicas = CoordinatorReplicas(directory, self.controller)
         log_config = LogConfig(cleanup_policy=frozenset((CleanupPolicy.COMPACT,)), max_message_bytes=2000)
         self.partition = self.replicas.add(OFFSETS, 0, log_config, min_isr=min(len(replicas), 2))
         self.context = GroupContext(config or GroupConfig(initial_rebalance_delay_ms=0), SimRng(0))
@@ -151,14 +151,14 @@ class Rig:
 
     def ask(self, request: Request[Any], version: int) -> Any:
         """Return the response of a handler that responds immediately."""
-        answer = self.call(request, version)
-        assert isinstance(answer, Response)
-        return answer
+        response = self.call(request, version)
+        assert isinstance(response, Response)
+        return response
 
     def ask_later(self, request: Request[Any], version: int) -> Awaited:
-        answer = self.call(request, version)
-        assert isinstance(answer, DeferredResponse)
-        return Awaited(answer)
+        response = self.call(request, version)
+        assert isinstance(response, DeferredResponse)
+        return Awaited(response)
 
 
 def commit_of(

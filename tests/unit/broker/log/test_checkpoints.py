@@ -105,8 +105,8 @@ def test_the_partition_number_follows_the_last_dash_of_a_directory_name() -> Non
 
 
 def test_a_deleted_directory_name_fits_255_bytes_and_is_not_a_partition() -> None:
-    folder = names.deleted_directory(TopicPartition("t" * 249, 11), UUID)
-    assert len(folder) == 255
-    assert folder.endswith("-11.000102030405060708090a0b0c0d0e0f-delete")
-    assert names.is_deleted_directory(folder)
-    assert names.parse_partition_directory(folder) is None
+    directory = names.deleted_directory(TopicPartition("t" * 249, 11), UUID)
+    assert len(directory) == 255
+    assert directory.endswith("-11.000102030405060708090a0b0c0d0e0f-delete")
+    assert names.is_deleted_directory(directory)
+    assert names.parse_partition_directory(directory) is None

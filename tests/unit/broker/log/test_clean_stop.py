@@ -61,8 +61,8 @@ def start(root: Path) -> tuple[LogDir, CountingDisk]:
 
 def within(disk: CountingDisk, partitions: Sequence[TopicPartition]) -> int:
     """Return the number of syncs within the directories of `partitions`."""
-    folders = {str(partition) for partition in partitions}
-    return sum(count for path, count in disk.syncs.items() if path.partition("/")[0] in folders)
+    directories = {str(partition) for partition in partitions}
+    return sum(count for path, count in disk.syncs.items() if path.partition("/")[0] in directories)
 
 
 def test_empty_logs_are_not_synced_at_a_stop(tmp_path: Path) -> None:

@@ -19,12 +19,12 @@ def epochs_of(log: list[int]) -> LeaderEpochs:
 
 @given(log=logs, asked=st.integers(0, 8))
 def test_an_epoch_ends_after_its_last_record(log: list[int], asked: int) -> None:
-    answer = epochs_of(log).end_offset_for(asked, len(log))
+    response = epochs_of(log).end_offset_for(asked, len(log))
     if not log or asked > log[-1]:
-        assert answer == EpochEnd(-1, -1)
+        assert response == EpochEnd(-1, -1)
     else:
         below = [epoch for epoch in log if epoch <= asked]
-        assert answer == EpochEnd(below[-1] if below else asked, len(below))
+        assert response == EpochEnd(below[-1] if below else asked, len(below))
 
 
 @given(log=logs, end=st.integers(0, 30))
@@ -76,10 +76,10 @@ def test_repeated_epoch_queries_truncate_exactly_the_records_that_the_leader_lac
     follower = epochs_of([epoch for epoch, _ in follower_log])
     end = len(follower_log)
     for _ in range(len(rounds) + 1):
-        answer = leader.end_offset_for(follower.latest, len(leader_log))
-        if not end or (answer.epoch == follower.latest and answer.end_offset >= end):
+        response = leader.end_offset_for(follower.latest, len(leader_log))
+        if not end or (response.epoch == follower.latest and response.end_offset >= end):
             break
-        end = min(answer.end_offset, follower.end_offset_for(answer.epoch, end).end_offset)
+        end = min(response.end_offset, follower.end_offset_for(response.epoch, end).end_offset)
         follower.truncate_from_end(end)
     assert end == history.common_prefix()
 

@@ -35,7 +35,7 @@ def broker(tmp_path: Path) -> Broker:
 
 def found_by_time(broker: Broker) -> list[int]:
     found = [broker.log.offset_for_timestamp(NOW + 60_000 * minute - 1) for minute in range(40)]
-    return [answer.offset if answer is not None else -1 for answer in found]
+    return [response.offset if response is not None else -1 for response in found]
 
 
 def test_every_record_is_found_by_its_time(broker: Broker) -> None:

@@ -65,8 +65,8 @@ def test_only_the_last_five_batches_are_detected_as_duplicates() -> None:
     log = Log()
     for sequence in range(8):
         log.append(header(sequence))
-    answers = [log.append(header(sequence)) for sequence in range(8)]
-    assert answers == ["OUT_OF_ORDER_SEQUENCE_NUMBER"] * (8 - WINDOW) + ["duplicate"] * WINDOW
+    responses = [log.append(header(sequence)) for sequence in range(8)]
+    assert responses == ["OUT_OF_ORDER_SEQUENCE_NUMBER"] * (8 - WINDOW) + ["duplicate"] * WINDOW
 
 
 def test_a_batch_with_the_same_start_and_another_length_is_no_duplicate() -> None:

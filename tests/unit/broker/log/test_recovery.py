@@ -123,8 +123,8 @@ def test_a_log_that_lost_a_byte_below_the_recovery_point_is_refused(tmp_path: Pa
 
 
 def flip(name: str, position: int, mask: int) -> Callable[[Path], None]:
-    def damage(folder: Path) -> None:
-        with (folder / name).open("r+b") as file:
+    def damage(directory: Path) -> None:
+        with (directory / name).open("r+b") as file:
             file.seek(position)
             byte = file.read(1)[0]
             file.seek(position)

@@ -187,8 +187,8 @@ def test_timestamps_out_of_range_are_named_one_by_one() -> None:
 @pytest.mark.parametrize("config", [DEFAULT, COMPACTED])
 def test_max_timestamp_is_recomputed_from_the_records(config: LogConfig, codec: CompressionType) -> None:
     records = [NewRecord(b"k", b"v", NOW + delta) for delta in (0, 70, -5)]
-    for said in (-1, NOW, NOW + 99_999_999):
-        data = with_header(build_batch(records, compression=codec), max_timestamp=said)
+    for reported in (-1, NOW, NOW + 99_999_999):
+        data = with_header(build_batch(records, compression=codec), max_timestamp=reported)
         checked = check_batches(data, config, NOW, AppendOrigin.CLIENT)
         header = checked.batches[0][1]
         assert header.max_timestamp == NOW + 70
@@ -198,9 +198,9 @@ def test_max_timestamp_is_recomputed_from_the_records(config: LogConfig, codec: 
 
 def test_a_record_too_far_in_the_future_is_reported_regardless_of_the_header() -> None:
     records = [NewRecord(None, b"v", NOW), NewRecord(None, b"v", NOW + 7_200_000)]
-    for said in (NOW, NOW + 7_200_000):
+    for reported in (NOW, NOW + 7_200_000):
         with pytest.raises(RecordsRejected) as caught:
-            check_batches(with_header(build_batch(records), max_timestamp=said), DEFAULT, NOW, AppendOrigin.CLIENT)
+            check_batches(with_header(build_batch(records), max_timestamp=reported), DEFAULT, NOW, AppendOrigin.CLIENT)
         assert caught.value.code is ErrorCode.INVALID_TIMESTAMP
         assert [error.batch_index for error in caught.value.record_errors] == [1]
 

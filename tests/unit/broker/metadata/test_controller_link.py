@@ -460,8 +460,8 @@ def test_a_shutdown_does_not_wait_for_controllers_that_are_gone() -> None:
 def test_a_node_cannot_act_for_another_broker() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
-        stranger = FakeNet(controllers.hub, "broker-2")
-        stream = await stranger.open(VOTERS[100], SESSION, 100)
+        outsider = FakeNet(controllers.hub, "broker-2")
+        stream = await outsider.open(VOTERS[100], SESSION, 100)
         heartbeat = Heartbeat(
             broker_id=1,
             incarnation_id=controllers.image.brokers[1].incarnation_id,

@@ -44,12 +44,12 @@ class Case:
     async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
         """Send a Metadata request and return the listed broker ids and the leader."""
         context = RequestContext(9, None, "PLAINTEXT", "here")
-        answer = self.api.metadata(MetadataRequest(topics=topics), context)
-        if not isinstance(answer, Encoded):
-            answer = await cast("asyncio.Future[MetadataResponse | Encoded]", answer)
-        response = answer
-        if isinstance(answer, Encoded):
-            response = decode_response(MetadataResponse, 9, bytes(4) + answer.body)
+        reply = self.api.metadata(MetadataRequest(topics=topics), context)
+        if not isinstance(reply, Encoded):
+            reply = await cast("asyncio.Future[MetadataResponse | Encoded]", reply)
+        response = reply
+        if isinstance(reply, Encoded):
+            response = decode_response(MetadataResponse, 9, bytes(4) + reply.body)
         return [broker.node_id for broker in response.brokers], response.topics[0].partitions[0].leader_id
 
 
@@ -112,9 +112,9 @@ def test_a_lone_broker_answers_a_new_client_at_once() -> None:
     async def main() -> None:
         case = Case()
         case.metadata.image = cluster_image({"t": [partition_image(leader=1)]}, brokers=[broker_image(1)])
-        began = asyncio.get_running_loop().time()
+        started = asyncio.get_running_loop().time()
         assert await case.ask() == ([1], 1)
-        assert asyncio.get_running_loop().time() == began
+        assert asyncio.get_running_loop().time() == started
 
     run(main)
 
@@ -139,10 +139,10 @@ def test_a_frequently_polling_client_is_delayed_only_occasionally() -> None:
         loop = asyncio.get_running_loop()
         await asyncio.gather(case.ask(), asyncio.sleep(1))
         for _ in range(3):
-            began = loop.time()
+            started = loop.time()
             for _ in range(10):
                 assert await case.ask() == ([1, 2, 3], 2)
-            assert loop.time() - began == pytest.approx(DETECTION_MS / 1000)
+            assert loop.time() - started == pytest.approx(DETECTION_MS / 1000)
             await asyncio.sleep(DELAY_INTERVAL_MS / 1000)
 
     run(main)

@@ -227,9 +227,9 @@ async def test_malformed_input_closes_the_connection_with_one_log_line(data: byt
     client = Client()
     client.send(data)
     assert client.transport.closed
-    (complaint,) = client.owner.complaints
-    assert said in complaint
-    assert "10.0.0.9:50000" in complaint
+    (error_text,) = client.owner.complaints
+    assert said in error_text
+    assert "10.0.0.9:50000" in error_text
 
 
 @on_loop
@@ -247,9 +247,9 @@ async def test_a_newer_api_versions_is_answered_in_version_0() -> None:
     frame = sent(ApiVersionsRequest(client_software_name="x", client_software_version="1"), 4, 5)
     client.send(frame[:6] + (99).to_bytes(2, "big") + frame[8:])
     (response,) = frames(client.received)
-    answer = decode_response(ApiVersionsResponse, 0, response)
-    assert answer.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert [(key.api_key, key.min_version, key.max_version) for key in answer.api_keys] == [(18, 0, 4)]
+    reply = decode_response(ApiVersionsResponse, 0, response)
+    assert reply.error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert [(key.api_key, key.min_version, key.max_version) for key in reply.api_keys] == [(18, 0, 4)]
     assert not client.transport.closed
 
 
@@ -361,8 +361,8 @@ async def test_a_client_over_its_fetch_quota_gets_its_response_and_is_then_muted
     _limit(client, consumer_byte_rate=1000)
     client.handlers.fetched = bytes(5200)
     client.send(fetch(1) + heartbeat(2))
-    (answer,) = frames(client.received)
-    assert decode_response(FetchResponse, 12, answer).throttle_time_ms == 5000
+    (response,) = frames(client.received)
+    assert decode_response(FetchResponse, 12, response).throttle_time_ms == 5000
     assert client.handlers.seen == ["fetch"]
     assert not client.transport.reading
     client.clock.advance(4999)
@@ -452,8 +452,8 @@ async def test_a_failure_in_the_middle_of_a_response_closes_the_connection() -> 
     client.send(fetch(1) + heartbeat(2))
     assert client.transport.aborted
     assert len(client.received) < 1_000_000
-    (complaint,) = client.owner.complaints
-    assert "in the middle of a response: the disk failed" in complaint
+    (error_text,) = client.owner.complaints
+    assert "in the middle of a response: the disk failed" in error_text
 
 
 @on_loop

@@ -85,9 +85,9 @@ async def test_other_requests_are_rejected_before_authentication() -> None:
         guest.send(before + heartbeat(3) + shake() + prove())
         assert guest.transport.closed
         assert guest.handlers.seen == []
-        (complaint,) = guest.owner.complaints
-        assert "Heartbeat is rejected because the client has not logged in" in complaint
-        assert "security.protocol=SASL_PLAINTEXT" in complaint
+        (error_text,) = guest.owner.complaints
+        assert "Heartbeat is rejected because the client has not logged in" in error_text
+        assert "security.protocol=SASL_PLAINTEXT" in error_text
 
 
 @on_loop
@@ -113,8 +113,8 @@ async def test_a_failure_response_is_delayed_and_closes_the_connection() -> None
     await guest.after(FAILURE_MS - 1)
     assert guest.answered == [1]
     await guest.after(1)
-    told = guest.last(SaslAuthenticateResponse, 1)
-    assert (told.error_code, told.error_message) == (
+    response = guest.last(SaslAuthenticateResponse, 1)
+    assert (response.error_code, response.error_message) == (
         ErrorCode.SASL_AUTHENTICATION_FAILED, "Authentication failed: Invalid username or password",
     )  # fmt: skip
     assert guest.transport.closed
@@ -138,8 +138,8 @@ async def test_an_unknown_mechanism_is_rejected_with_the_enabled_mechanisms() ->
     guest = Guest()
     guest.send(shake(mechanism="GSSAPI"))
     await guest.after(FAILURE_MS)
-    told = guest.last(SaslHandshakeResponse, 1)
-    assert (told.error_code, told.mechanisms) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, ["PLAIN"])
+    response = guest.last(SaslHandshakeResponse, 1)
+    assert (response.error_code, response.mechanisms) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, ["PLAIN"])
     assert guest.transport.closed
 
 
@@ -256,6 +256,6 @@ async def test_sasl_requests_are_rejected_on_a_listener_without_sasl() -> None:
         ErrorCode.ILLEGAL_SASL_STATE
     )
     client.send(prove())
-    told = decode_response(SaslAuthenticateResponse, 1, frames(client.received)[1])
-    assert told.error_code == ErrorCode.ILLEGAL_SASL_STATE
-    assert "PLAINTEXT or SSL" in str(told.error_message)
+    response = decode_response(SaslAuthenticateResponse, 1, frames(client.received)[1])
+    assert response.error_code == ErrorCode.ILLEGAL_SASL_STATE
+    assert "PLAINTEXT or SSL" in str(response.error_message)

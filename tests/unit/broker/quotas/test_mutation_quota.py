@@ -28,9 +28,9 @@ EXCEEDED = ErrorCode.THROTTLING_QUOTA_EXCEEDED
 CLIENT = QuotaEntity(parts=(QuotaPart(kind="client-id", name="test"),))
 
 
-def _limited(folder) -> Broker:
+def _limited(directory) -> Broker:
     """Return a broker that allows one partition per second with a burst of ten. Topic `a` has 15 partitions."""
-    broker = Broker(folder, cluster_image({"a": [partition_image()] * 15}))
+    broker = Broker(directory, cluster_image({"a": [partition_image()] * 15}))
     broker.client_quotas.follow({CLIENT: {"controller_mutation_rate": 1.0}})
     return broker
 
@@ -84,8 +84,8 @@ async def test_auto_creation_respects_the_quota(tmp_path):
     broker = _limited(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(CreatedTopic(name="t0"),))]
     await broker.await_answer(_new(11), 7)
-    question = MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True)
-    assert broker.call(question, 12) is not None
+    request = MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True)
+    assert broker.call(request, 12) is not None
     assert len(broker.controller.commands) == 1
 
 

@@ -61,9 +61,9 @@ class Reader(Writer):
         if self.throttle.throttle_time_ms(now_ms) or self.throttle.has_to_wait(FETCH.key, now_ms):
             return
         request = FetchRequest(max_bytes=self.size)
-        answer = self.throttle.on_request(request, 100, allowance, now_ms) or _records(request.max_bytes)
-        self.throttle.on_response(answer, allowance, now_ms)
-        self.done += sum(len(part.records) for topic in answer.responses for part in topic.partitions)
+        response = self.throttle.on_request(request, 100, allowance, now_ms) or _records(request.max_bytes)
+        self.throttle.on_response(response, allowance, now_ms)
+        self.done += sum(len(part.records) for topic in response.responses for part in topic.partitions)
 
 
 @pytest.mark.parametrize("connections", [1, 20])
@@ -93,9 +93,9 @@ def test_a_response_reports_the_throttle_time():
     throttle = RequestThrottle(_limited(producer_byte_rate=RATE))
     allowance = throttle.of(_context(), 0)
     throttle.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
-    answer = ProduceResponse()
-    throttle.on_response(answer, allowance, 500)
-    assert (answer.throttle_time_ms, throttle.throttle_time_ms(500)) == (2300, 2300)
+    response = ProduceResponse()
+    throttle.on_response(response, allowance, 500)
+    assert (response.throttle_time_ms, throttle.throttle_time_ms(500)) == (2300, 2300)
 
 
 def test_a_clients_quota_does_not_throttle_other_clients():
@@ -104,10 +104,10 @@ def test_a_clients_quota_does_not_throttle_other_clients():
     greedy.on_request(ProduceRequest(), 10**6, greedy.of(_context(), 0), 0)
     allowance = other.of(_context("bob"), 0)
     assert not other.has_to_wait(PRODUCE.key, 0)
-    answer = MetadataResponse()
+    response = MetadataResponse()
     assert other.on_request(MetadataRequest(), 100, allowance, 0) is None
-    other.on_response(answer, allowance, 0)
-    assert answer.throttle_time_ms == 0
+    other.on_response(response, allowance, 0)
+    assert response.throttle_time_ms == 0
 
 
 def test_a_produce_waits_for_its_quota_for_a_bounded_time():
@@ -129,9 +129,9 @@ def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
     allowance = throttle.of(_context(), 0)
     assert throttle.on_request(FetchRequest(), 100, allowance, 0) is None
     allowance.fetch.use(5 * RATE, 0)
-    answer = _records(1000)
-    throttle.on_response(answer, allowance, 0)
-    assert (answer.responses, answer.throttle_time_ms) == ([], 4800)
+    response = _records(1000)
+    throttle.on_response(response, allowance, 0)
+    assert (response.responses, response.throttle_time_ms) == ([], 4800)
 
 
 def test_event_loop_time_counts_toward_the_request_quota():

@@ -35,8 +35,8 @@ class Asking:
             isr=(IsrMember(broker_id=1, broker_epoch=101),),
         )
 
-    def on_isr_response(self, proposal, answer):
-        self.answers.append(answer.error_code)
+    def on_isr_response(self, proposal, response):
+        self.answers.append(response.error_code)
 
 
 class Controller:

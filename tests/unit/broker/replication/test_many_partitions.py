@@ -29,8 +29,8 @@ def topic(count, topic_id=TOPIC, replicas=(1, 2)):
     )
 
 
-def folders(folder):
-    return [path.name for path in folder.iterdir() if path.name.startswith("t-")]
+def folders(directory):
+    return [path.name for path in directory.iterdir() if path.name.startswith("t-")]
 
 
 def test_most_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path) -> None:

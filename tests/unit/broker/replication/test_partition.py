@@ -32,8 +32,8 @@ def everybody(broker_id: int, broker_epoch: int) -> bool:
     return True
 
 
-def leader(folder: Path, *, min_insync_replicas: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Partition:
-    partition = replica(folder, 1, min_insync_replicas=min_insync_replicas)
+def leader(directory: Path, *, min_insync_replicas: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Partition:
+    partition = replica(directory, 1, min_insync_replicas=min_insync_replicas)
     partition.on_image(image(1, 4, isr), now_ms=0)
     return partition
 
@@ -44,9 +44,9 @@ def role_of(partition: Partition) -> LeaderRole:
 
 
 def wait(partition: Partition, end_offset: int, deadline_ms: int = 1000) -> list[ErrorCode]:
-    answers: list[ErrorCode] = []
-    partition.wait_for(end_offset, deadline_ms, answers.append)
-    return answers
+    responses: list[ErrorCode] = []
+    partition.wait_for(end_offset, deadline_ms, responses.append)
+    return responses
 
 
 def accepted(proposal: PartitionAlteration) -> AlteredPartition:
@@ -63,13 +63,13 @@ def accepted(proposal: PartitionAlteration) -> AlteredPartition:
 def test_acks_all_is_answered_when_the_whole_isr_has_it(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a", "b"), ACKS_ALL, WALL_MS)
-    answers = wait(partition, 2)
+    responses = wait(partition, 2)
     partition.on_follower_end_offset(2, 102, 2, now_ms=1)
-    assert (answers, partition.high_watermark) == ([], 0)
+    assert (responses, partition.high_watermark) == ([], 0)
     partition.on_follower_end_offset(3, 103, 1, now_ms=1)
-    assert (answers, partition.high_watermark) == ([], 1)
+    assert (responses, partition.high_watermark) == ([], 1)
     partition.on_follower_end_offset(3, 103, 2, now_ms=2)
-    assert (answers, partition.high_watermark) == ([ErrorCode.NONE], 2)
+    assert (responses, partition.high_watermark) == ([ErrorCode.NONE], 2)
 
 
 def test_a_write_below_min_insync_replicas_is_rejected_and_not_appended(tmp_path: Path) -> None:
@@ -106,9 +106,9 @@ def test_disconnected_isr_members_do_not_count_toward_min_insync_replicas(tmp_pa
 def test_a_deposed_leader_fails_pending_writes_and_rejects_new_ones(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
-    answers = wait(partition, 1)
+    responses = wait(partition, 1)
     partition.on_image(image(2, 5, partition_epoch=1), now_ms=1)
-    assert answers == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert responses == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
     partition.on_follower_end_offset(2, 102, 1, now_ms=2)
     partition.on_follower_end_offset(3, 103, 1, now_ms=2)
     assert partition.high_watermark == 0
@@ -341,12 +341,12 @@ def test_a_rejected_isr_expansion_advances_the_high_watermark(tmp_path: Path) ->
     proposal = partition.decide_isr(2, everybody, EPOCHS)
     assert proposal is not None
     partition.append(records("a"), ACKS_ALL, WALL_MS)
-    answers = wait(partition, 1)
+    responses = wait(partition, 1)
     partition.on_follower_end_offset(2, 102, 1, now_ms=3)
-    assert answers == []
+    assert responses == []
     refusal = AlteredPartition(topic_id=proposal.topic_id, partition=0, error_code=ErrorCode.INELIGIBLE_REPLICA)
     partition.on_isr_response(proposal, refusal)
-    assert (answers, partition.high_watermark) == ([ErrorCode.NONE], 1)
+    assert (responses, partition.high_watermark) == ([ErrorCode.NONE], 1)
 
 
 def test_an_earlier_life_of_a_follower_does_not_speak_for_the_later(tmp_path: Path) -> None:
@@ -405,9 +405,9 @@ def test_records_below_the_high_watermark_can_be_deleted_and_no_others(tmp_path:
 def test_an_offline_replica_rejects_requests_and_stays_offline(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     partition.append(records("a"), ACKS_ALL, WALL_MS)
-    answers = wait(partition, 1)
+    responses = wait(partition, 1)
     partition.go_offline("the disk failed")
-    assert answers == [ErrorCode.KAFKA_STORAGE_ERROR]
+    assert responses == [ErrorCode.KAFKA_STORAGE_ERROR]
     partition.on_image(image(1, 9, partition_epoch=5), now_ms=1)
     with pytest.raises(KafkaError) as error:
         partition.leader_role()

@@ -18,8 +18,8 @@ from tests.unit.broker.log.cleaner.compacted import config as compacted
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, content, image, records, replica
 
 
-def pair(folder: Path, *, leader_epoch: int = 1) -> tuple[Partition, Partition]:
-    leader, follower = replica(folder, 1), replica(folder, 2)
+def pair(directory: Path, *, leader_epoch: int = 1) -> tuple[Partition, Partition]:
+    leader, follower = replica(directory, 1), replica(directory, 2)
     for partition in (leader, follower):
         partition.on_image(image(1, leader_epoch, isr=(1, 2)), now_ms=0)
     return leader, follower

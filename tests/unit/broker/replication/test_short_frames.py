@@ -79,9 +79,9 @@ def test_short_frames_are_sent_only_if_both_sides_support_them(tmp_path, both_kn
     leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
     sent = stream.leader_frame()
     stream.follower_session.on_frame(sent)
-    answer = stream.follower_session.next_frame()
-    stream.leader_session.receive(answer, now_ms=1)
+    response = stream.follower_session.next_frame()
+    stream.leader_session.receive(response, now_ms=1)
 
-    assert frames.is_short(sent) == frames.is_short(answer) == both_know_them
+    assert frames.is_short(sent) == frames.is_short(response) == both_know_them
     assert leader.high_watermark == 2
     assert content(follower) == content(leader)

@@ -119,7 +119,7 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
             last_ms = asyncio.get_running_loop().time() * 1000
             await asyncio.sleep(OFFSETS_DELAY_MS * 0.8 / 1000)
         await asyncio.sleep(1)
-        assert [heard[1:] for heard in stream.heard] == [*((offset, True) for offset in range(10)), (10, False)]
+        assert [received[1:] for received in stream.heard] == [*((offset, True) for offset in range(10)), (10, False)]
         assert OFFSETS_DELAY_MS <= stream.heard[-1][0] - last_ms <= 2 * OFFSETS_DELAY_MS
         await spawner.cancel_all()
 
@@ -132,10 +132,10 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
     async def scene() -> None:
         hub, spawner = Hub(), Spawner()
         leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")
-        heard: asyncio.Queue[int] = asyncio.Queue()
+        received: asyncio.Queue[int] = asyncio.Queue()
 
         async def serve(peer: str, stream: Stream) -> None:
-            heard.put_nowait(decode_follower_frame(await stream.recv()).hello.broker_epoch)
+            received.put_nowait(decode_follower_frame(await stream.recv()).hello.broker_epoch)
             await stream.recv()
 
         leader.serve_stream(FOLLOW_METHOD, serve)
@@ -154,10 +154,10 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
         partition = replica(tmp_path, 2)
         partition.on_image(image(1, 1), now_ms=0)
         streams.follow(partition)
-        assert await heard.get() == 102
+        assert await received.get() == 102
         broker_epoch = 202
         streams.reopen()
-        assert await heard.get() == 202
+        assert await received.get() == 202
         await spawner.cancel_all()
         await leader.stop()
         assert spawner.failures == []

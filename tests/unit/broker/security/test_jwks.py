@@ -101,13 +101,13 @@ async def test_failed_fetches_are_retried_with_backoff(
     await turn()
     assert "OAUTHBEARER logins are not possible yet: no route" in caplog.text
     for pause_ms in (100, 200, 400, 400):
-        asked = issuer.asked
+        requested = issuer.asked
         clock.advance(pause_ms - 1)
         await turn()
-        assert issuer.asked == asked
+        assert issuer.asked == requested
         clock.advance(1)
         await turn()
-        assert issuer.asked == asked + 1
+        assert issuer.asked == requested + 1
     issuer.names = ("key",)
     clock.advance(400)
     await turn()

@@ -22,8 +22,8 @@ def asked(credentials: MetadataCredentials, user: str, mechanism: ScramMechanism
     """Return the salt size and the iteration count that a client receives."""
     step = ScramExchange(mechanism, credentials, lambda: "server").on_token(f"n,,n={user},r=client".encode(), 0)
     assert isinstance(step, Challenge)
-    told = dict(field.split("=", 1) for field in step.data.decode().split(","))
-    return len(base64.b64decode(told["s"])), int(told["i"])
+    reported = dict(field.split("=", 1) for field in step.data.decode().split(","))
+    return len(base64.b64decode(reported["s"])), int(reported["i"])
 
 
 def test_an_unknown_user_gets_the_most_common_salt_size_and_iterations() -> None:

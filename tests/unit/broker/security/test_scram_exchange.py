@@ -45,8 +45,8 @@ def last(first: str, challenge: bytes, password: str, mechanism: ScramMechanism 
     salted = salted_password(mechanism, password, base64.b64decode(fields["s"]), int(fields["i"]))
     unproven = f"c={base64.b64encode(header.encode()).decode()},r={fields['r']}"
     key = hmac_digest(mechanism, salted, b"Client Key")
-    said = f"{first.removeprefix(header)},{challenge.decode()},{unproven}".encode()
-    signature = hmac_digest(mechanism, hashlib.new(mechanism.hash_name, key).digest(), said)
+    reported = f"{first.removeprefix(header)},{challenge.decode()},{unproven}".encode()
+    signature = hmac_digest(mechanism, hashlib.new(mechanism.hash_name, key).digest(), reported)
     proof = bytes(a ^ b for a, b in zip(key, signature, strict=True))
     return f"{unproven},p={base64.b64encode(proof).decode()}"
 

@@ -189,12 +189,12 @@ def test_list_offsets_queries_every_leader_and_reports_errors_per_partition() ->
         wanted = {TopicPartition("orders", 0): LATEST, TopicPartition("orders", 1): EARLIEST}
         wanted |= {TopicPartition("orders", 9): LATEST, TopicPartition("absent", 0): LATEST}
         results = await admin.list_offsets(wanted)
-        told = {
+        reported = {
             str(partition): result.code.name if isinstance(result, KafkaError) else result.offset
             for partition, result in results.items()
         }
         absent = "UNKNOWN_TOPIC_OR_PARTITION"
-        assert told == {"orders-0": 2, "orders-1": 7, "orders-9": absent, "absent-0": absent}
+        assert reported == {"orders-0": 2, "orders-1": 7, "orders-9": absent, "absent-0": absent}
         (found,) = (await admin.list_offsets({TopicPartition("orders", 0): 101})).values()
         assert not isinstance(found, KafkaError)
         assert (found.offset, found.timestamp) == (1, 200)
@@ -267,7 +267,7 @@ def test_producers_are_described_by_the_partition_leader() -> None:
         assert (producer.producer_id, producer.last_sequence, producer.transaction_start) == (9, 4, None)
         assert found[second] == ()
         assert isinstance(found[absent], KafkaError)
-        asked = [(node, request) for node, request in fake.requests if request.api is DESCRIBE_PRODUCERS]
-        assert [node for node, _ in asked] == [1, 2]
+        requested = [(node, request) for node, request in fake.requests if request.api is DESCRIBE_PRODUCERS]
+        assert [node for node, _ in requested] == [1, 2]
 
     run(scenario)

@@ -82,8 +82,8 @@ def test_an_unparseable_acl_is_not_silently_omitted() -> None:
     """Omitting the ACL could make the caller conclude that nothing is denied."""
 
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
-        told = AclDescription(principal="User:alice", host="*", operation=99, permission_type=2)
-        resource = DescribeAclsResource(resource_type=2, resource_name="orders", pattern_type=3, acls=[told])
+        reported = AclDescription(principal="User:alice", host="*", operation=99, permission_type=2)
+        resource = DescribeAclsResource(resource_type=2, resource_name="orders", pattern_type=3, acls=[reported])
         fake.script(DESCRIBE_ACLS, lambda broker, request: DescribeAclsResponse(resources=[resource]))
         with pytest.raises(KafkaError, match="an entry for User:alice that this client cannot read"):
             await admin.describe_acls()

@@ -99,24 +99,24 @@ def test_only_the_active_controller_is_marked_as_the_controller(fake: FakeCluste
     assert marked == ["2"]
     fake.controllers = {7: 0, 6: 0, 8: 0}
     assert "(controller)" not in run("cluster", "status").stdout
-    code, told = status(run)
-    assert (code, told["controller"], [each["id"] for each in told["controllers"]]) == (0, 7, [6, 7, 8])
+    code, reported = status(run)
+    assert (code, reported["controller"], [each["id"] for each in reported["controllers"]]) == (0, 7, [6, 7, 8])
 
 
 def test_a_leader_without_its_majority_is_the_first_problem(fake: FakeCluster, run: Run) -> None:
     fake.controllers = {6: 0, 7: 5000, 8: 5000}
-    code, told = status(run)
-    assert (code, told["problems"][1:]) == (10, ["controller 7 is down", "controller 8 is down"])
-    assert told["problems"][0].startswith("1 of 3 controllers are no majority")
+    code, reported = status(run)
+    assert (code, reported["problems"][1:]) == (10, ["controller 7 is down", "controller 8 is down"])
+    assert reported["problems"][0].startswith("1 of 3 controllers are no majority")
 
 
 def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, run: Run) -> None:
     refusal = DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message="only 8 is there")
     fake.script(DESCRIBE_QUORUM, lambda *_: refusal)
-    code, told = status(run)
-    assert (code, told["controller"]) == (10, -1)
-    assert "no active controller" in told["problems"][0]
-    assert "only 8 is there" in told["problems"][0]
+    code, reported = status(run)
+    assert (code, reported["controller"]) == (10, -1)
+    assert "no active controller" in reported["problems"][0]
+    assert "only 8 is there" in reported["problems"][0]
 
 
 def test_unauthorized_checks_are_listed_as_skipped_not_as_problems(fake: FakeCluster, run: Run) -> None:
@@ -132,30 +132,30 @@ def test_unauthorized_checks_are_listed_as_skipped_not_as_problems(fake: FakeClu
 
 def test_an_old_cluster_is_checked_using_only_metadata(fake: FakeCluster, run: Run) -> None:
     fake.versions |= {DESCRIBE_QUORUM: range(0), DESCRIBE_CLUSTER: range(0)}
-    code, told = status(run)
-    assert (code, told["controller"], len(told["brokers"]), len(told["unchecked"])) == (0, 1, 3, 1)
+    code, reported = status(run)
+    assert (code, reported["controller"], len(reported["brokers"]), len(reported["unchecked"])) == (0, 1, 3, 1)
 
 
 def test_json_output_has_free_space_and_partition_counts(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", 2, rf=2)
-    _, told = status(run)
-    assert (told["topics"], told["partitions"]) == (1, 2)
-    rows = [(each["leads"], each["holds"], each["free_bytes"]) for each in told["brokers"]]
+    _, reported = status(run)
+    assert (reported["topics"], reported["partitions"]) == (1, 2)
+    rows = [(each["leads"], each["holds"], each["free_bytes"]) for each in reported["brokers"]]
     assert rows == [(1, 1, 2**31), (1, 2, 2**31), (0, 1, 2**31)]
 
 
 def test_wait_reports_the_problems_on_timeout(fake: FakeCluster, run: Run) -> None:
     fake.controllers = {1: 0, 2: 0, 3: 5000}
-    code, told = status(run, "--wait", "--timeout", "1s")
-    assert (code, told["problems"]) == (10, ["controller 3 is down"])
+    code, reported = status(run, "--wait", "--timeout", "1s")
+    assert (code, reported["problems"]) == (10, ["controller 3 is down"])
     assert len(fake.asked(DESCRIBE_QUORUM)) > 1
 
 
 def test_a_broker_without_replicas_that_is_down_is_shown_and_can_be_unregistered(fake: FakeCluster, run: Run) -> None:
     fake.fenced.add(3)
-    code, told = status(run)
-    assert (code, told["missing"]) == (10, [3])
-    assert told["problems"][0].endswith("blumfeld cluster unregister 3")
+    code, reported = status(run)
+    assert (code, reported["missing"]) == (10, [3])
+    assert reported["problems"][0].endswith("blumfeld cluster unregister 3")
     assert run("cluster", "unregister", "3").stdout == "unregistered broker 3\n"
     assert [request.broker_id for request in fake.asked(UNREGISTER_BROKER)] == [3]
 

@@ -11,9 +11,9 @@ from node.main import main
 )
 def test_non_utf8_names_are_rejected_with_a_clear_error(fake, run, arguments) -> None:
     fake.add_topic("orders")
-    told = CliRunner().invoke(main, [*arguments, "gr\udcfcn"])
-    assert told.exit_code == 2
-    assert "a name or value is not UTF-8" in told.stderr
+    reported = CliRunner().invoke(main, [*arguments, "gr\udcfcn"])
+    assert reported.exit_code == 2
+    assert "a name or value is not UTF-8" in reported.stderr
 
 
 def test_keys_may_be_any_bytes(fake, run) -> None:

@@ -24,11 +24,11 @@ def test_a_feature_level_is_upgraded_or_downgraded_as_requested(run: Run, fake: 
     fake.script(UPDATE_FEATURES, *[lambda *_: UpdateFeaturesResponse()] * 3)
     assert run("feature", "update", "transaction.version", "2").output == "transaction.version is at level 2\n"
     assert run("feature", "update", "transaction.version", "1", "--downgrade").exit_code == 0
-    told = run("feature", "update", "transaction.version", "1", "--downgrade", "--dry-run").output
-    assert told == "transaction.version could be at level 1\n"
-    asked = fake.asked(UPDATE_FEATURES)
-    assert [request.validate_only for request in asked] == [False, False, True]
-    assert [request.feature_updates for request in asked] == [
+    output = run("feature", "update", "transaction.version", "1", "--downgrade", "--dry-run").output
+    assert output == "transaction.version could be at level 1\n"
+    requested = fake.asked(UPDATE_FEATURES)
+    assert [request.validate_only for request in requested] == [False, False, True]
+    assert [request.feature_updates for request in requested] == [
         [FeatureUpdateKey(feature="transaction.version", max_version_level=level, upgrade_type=kind)]
         for level, kind in ((2, 1), (1, 2), (1, 2))
     ]
@@ -37,7 +37,7 @@ def test_a_feature_level_is_upgraded_or_downgraded_as_requested(run: Run, fake: 
 def test_a_rejected_update_is_reported_with_a_hint(run: Run, fake: FakeCluster) -> None:
     refusal = UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message="It is at 2.")
     fake.script(UPDATE_FEATURES, lambda *_: refusal)
-    told = run("feature", "update", "transaction.version", "1")
-    assert told.exit_code == 1
-    assert "INVALID_UPDATE_VERSION transaction.version: It is at 2 -> " in told.output
-    assert "--downgrade" in told.output
+    output = run("feature", "update", "transaction.version", "1")
+    assert output.exit_code == 1
+    assert "INVALID_UPDATE_VERSION transaction.version: It is at 2 -> " in output.output
+    assert "--downgrade" in output.output

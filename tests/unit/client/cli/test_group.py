@@ -57,8 +57,8 @@ def group(
 
 
 def test_a_newline_in_a_name_adds_no_line_to_a_description() -> None:
-    told = format_description(replace(group("Stable", member("eve\nroot")), group_id="a\nb"), [], 0)
-    assert not {"root", "b"} & {line.split()[0] for line in told.splitlines()}
+    reported = format_description(replace(group("Stable", member("eve\nroot")), group_id="a\nb"), [], 0)
+    assert not {"root", "b"} & {line.split()[0] for line in reported.splitlines()}
 
 
 def test_groups_are_listed(run: Run, orders: FakeCluster) -> None:
@@ -68,8 +68,8 @@ def test_groups_are_listed(run: Run, orders: FakeCluster) -> None:
 
 
 def test_lag_is_shown_in_records_and_in_time(run: Run, orders: FakeCluster) -> None:
-    told = run("group", "lag", "billing")
-    head, columns, first, second = told.output.splitlines()
+    output = run("group", "lag", "billing")
+    head, columns, first, second = output.output.splitlines()
     assert "TOTAL-LAG 4" in head
     assert "oldest-unread" in head
     assert columns.split()[:6] == ["TOPIC", "P", "CURRENT", "LOG-END", "LAG", "TIME-LAG"]
@@ -115,9 +115,9 @@ def test_groups_are_deleted(run: Run, orders: FakeCluster) -> None:
 
 
 def test_consuming_with_a_group_resumes_and_commits_the_printed_records(run: Run, orders: FakeCluster) -> None:
-    told = run("consume", "orders", "--group", "billing", "-n", "3", "-q")
-    assert told.exit_code == 0, told.output
-    assert len(told.output.split()) == 3
+    output = run("consume", "orders", "--group", "billing", "-n", "3", "-q")
+    assert output.exit_code == 0, output.output
+    assert len(output.output.split()) == 3
     assert sum(offset for offset, _ in orders.groups.groups["billing"].committed.values()) == 5
     rest = run("consume", "orders", "--group", "billing", "-e", "-q")
     assert len(rest.output.split()) == 1
@@ -210,9 +210,9 @@ def test_the_description_explains_which_member_waits_for_which() -> None:
     assert "1 member has nothing to read: there are more members than partitions" in idle
     unread = PartitionLag(partition=B, committed=OffsetAndMetadata(1), end=5, member=None)
     silent = PartitionLag(partition=A, committed=None, end=5, member=member("m1", A))
-    told = format_description(group("Stable", member("m1", A)), [silent, unread], 0)
-    assert "nobody reads orders/1, where records are waiting" in told
-    assert "nothing is committed of orders/0" in told
+    reported = format_description(group("Stable", member("m1", A)), [silent, unread], 0)
+    assert "nobody reads orders/1, where records are waiting" in reported
+    assert "nothing is committed of orders/0" in reported
 
 
 @pytest.mark.parametrize(

@@ -24,8 +24,8 @@ def passwords(fake: FakeCluster, user: str, password: str) -> set[ScramMechanism
 
 @pytest.mark.parametrize("given", ["s3cret", "s3cret\n", "s3cret\r\n", "\ufeffs3cret\n"])
 def test_a_password_is_read_from_stdin(run: Run, fake: FakeCluster, given: str) -> None:
-    told = run("user", "create", "alice", given=given)
-    assert told.output == "created user alice, who logs in with SCRAM-SHA-256 or SCRAM-SHA-512\n"
+    output = run("user", "create", "alice", given=given)
+    assert output.output == "created user alice, who logs in with SCRAM-SHA-256 or SCRAM-SHA-512\n"
     assert passwords(fake, "alice", "s3cret") == BOTH
 
 
@@ -34,8 +34,8 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
     file.write_text(" pä ss \n", "utf-8")
     assert run("user", "create", "alice", "--password-file", str(file)).exit_code == 0
     assert passwords(fake, "alice", " pä ss ") == BOTH
-    told = run("user", "create", "alice", "--password", "new", "--mechanism", "scram-sha-256", "--iterations", "8192")
-    assert told.output == "changed the password of alice, who logs in with SCRAM-SHA-256\n"
+    output = run("user", "create", "alice", "--password", "new", "--mechanism", "scram-sha-256", "--iterations", "8192")
+    assert output.output == "changed the password of alice, who logs in with SCRAM-SHA-256\n"
     assert passwords(fake, "alice", "new") == {ScramMechanism.SCRAM_SHA_256}
     assert passwords(fake, "alice", " pä ss ") == {ScramMechanism.SCRAM_SHA_512}
 
@@ -65,12 +65,12 @@ def test_an_invalid_password_is_rejected(
 
 def test_user_names_are_escaped_in_output_and_quoted_in_suggested_commands(run: Run) -> None:
     name = "eve; reboot\nroot"
-    told = run("user", "create", name, given="a").output
-    told += run("user", "list", "--format", "kafka").output
-    told += run("acl", "add", "--allow-principal", name, "--topic", "orders", "--format", "kafka").output
-    told += run("quota", "set", "producer_byte_rate=1", "--user", name).output
+    output = run("user", "create", name, given="a").output
+    output += run("user", "list", "--format", "kafka").output
+    output += run("acl", "add", "--allow-principal", name, "--topic", "orders", "--format", "kafka").output
+    output += run("quota", "set", "producer_byte_rate=1", "--user", name).output
     gone = run("user", "delete", name, name)
-    assert "\nroot" not in told + gone.stdout + gone.stderr
+    assert "\nroot" not in output + gone.stdout + gone.stderr
     assert "--principal 'eve; reboot\\nroot'" in gone.stderr
 
 
@@ -239,15 +239,15 @@ def test_remove_without_a_filter_is_rejected(run: Run, fake: FakeCluster) -> Non
 def test_a_cluster_without_an_authorizer_says_so(run: Run, fake: FakeCluster) -> None:
     fake.rights.has_authorizer = False
     for arguments in (("list",), ("add", "--allow-principal", "alice", "--producer", "--topic", "orders")):
-        told = run("acl", *arguments)
-        assert told.exit_code == 1
-        assert told.stderr.count("the cluster has no authorizer") == 1
+        output = run("acl", *arguments)
+        assert output.exit_code == 1
+        assert output.stderr.count("the cluster has no authorizer") == 1
 
 
 def test_quotas_are_set_and_listed(run: Run, fake: FakeCluster) -> None:
     assert "no quotas" in run("quota", "list").stderr
-    told = run("quota", "set", "producer_byte_rate=1.5M", "consumer-byte-rate=2Mi", "--user", "alice")
-    assert told.output == "user alice  has  producer_byte_rate=1500000, consumer_byte_rate=2097152\n"
+    output = run("quota", "set", "producer_byte_rate=1.5M", "consumer-byte-rate=2Mi", "--user", "alice")
+    assert output.output == "user alice  has  producer_byte_rate=1500000, consumer_byte_rate=2097152\n"
     assert run("quota", "set", "request_percentage=12.5", "--user", "alice", "--client-defaults").exit_code == 0
     assert run("quota", "set", "connection_creation_rate=5", "--ip", "10.0.0.1").exit_code == 0
     dry = run("quota", "set", "controller_mutation_rate=5", "--user-defaults", "--dry-run").output

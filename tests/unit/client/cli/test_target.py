@@ -24,8 +24,8 @@ def list_topics(*arguments: str, environment: str | None = None) -> tuple[int, s
 
 
 def test_an_unreachable_cluster_is_reported_immediately_with_a_hint() -> None:
-    code, told = list_topics("-b", "127.0.0.1:1")
-    assert (code, told) == (
+    code, reported = list_topics("-b", "127.0.0.1:1")
+    assert (code, reported) == (
         1,
         "NETWORK_EXCEPTION 127.0.0.1:1: cannot connect: Connection refused -> check that a majority of "
         "the nodes is running; choose another cluster: -b HOST:PORT; or start one: blumfeld up\n",
@@ -70,9 +70,9 @@ def test_the_local_cluster_is_found_through_any_of_its_nodes(
 
 
 def test_brokers_may_be_given_one_by_one_or_in_a_list() -> None:
-    _, told = list_topics("-b", "127.0.0.1:1,127.0.0.1:2", "-b", "127.0.0.1:3")
+    _, reported = list_topics("-b", "127.0.0.1:1,127.0.0.1:2", "-b", "127.0.0.1:3")
     for port in (1, 2, 3):
-        assert f"127.0.0.1:{port}" in told.partition(": ")[0]
+        assert f"127.0.0.1:{port}" in reported.partition(": ")[0]
 
 
 def test_a_local_cluster_is_found_by_its_directory(fake: FakeCluster, run: Run, tmp_path: Path) -> None:
@@ -109,8 +109,8 @@ def test_a_directory_without_a_cluster_exits_with_3(tmp_path: Path) -> None:
         f"there is no cluster in {tmp_path} -> create one: blumfeld up --dir {tmp_path}\n",
     )
     (tmp_path / "cluster.json").write_text("{}")
-    code, told = list_topics("--dir", str(tmp_path))
-    assert (code, "cannot be read" in told) == (3, True)
+    code, reported = list_topics("--dir", str(tmp_path))
+    assert (code, "cannot be read" in reported) == (3, True)
 
 
 def test_dir_and_bootstrap_server_are_mutually_exclusive(tmp_path: Path) -> None:
@@ -159,10 +159,10 @@ def test_a_token_endpoint_failure_is_not_blamed_on_the_cluster(fake: FakeCluster
         "sasl.oauthbearer.client.secret": "s3cret",
     }
     arguments = [part for key, value in settings.items() for part in ("-X", f"{key}={value}")]
-    code, told = list_topics("-b", fake.bootstrap_servers, *arguments)
+    code, reported = list_topics("-b", fake.bootstrap_servers, *arguments)
     assert code == 1
-    assert told.startswith("NETWORK_EXCEPTION: cannot get a token from http://127.0.0.1:1/token: ")
-    assert told.endswith("Connection refused -> check that the token server is running and reachable\n")
+    assert reported.startswith("NETWORK_EXCEPTION: cannot get a token from http://127.0.0.1:1/token: ")
+    assert reported.endswith("Connection refused -> check that the token server is running and reachable\n")
 
 
 @pytest.mark.parametrize(
@@ -189,8 +189,8 @@ def test_a_local_cluster_without_a_majority_is_reported(tmp_path, request, runni
 
 @pytest.mark.parametrize("host", ["a..b", "a" * 70])
 def test_an_invalid_host_name_is_rejected_with_a_clear_error(host: str) -> None:
-    code, told = list_topics("-b", f"{host}:1")
-    assert (code, "the host name is not valid" in told) == (1, True)
+    code, reported = list_topics("-b", f"{host}:1")
+    assert (code, "the host name is not valid" in reported) == (1, True)
 
 
 def test_a_cluster_file_with_servers_of_the_wrong_type_is_rejected_with_a_clear_error(tmp_path: Path) -> None:

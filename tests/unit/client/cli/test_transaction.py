@@ -44,11 +44,11 @@ def test_transactions_are_listed_and_filtered(run: Run, busy: FakeCluster) -> No
 
 
 def test_a_transaction_is_described(run: Run, busy: FakeCluster) -> None:
-    told = run("transaction", "describe", "billing-1", "nobody")
-    assert told.exit_code == EXIT_NOT_FOUND
-    assert "state Ongoing  producer 7 epoch 3  coordinator n1" in told.output
-    assert "it blocks read_committed consumers of orders/0" in told.output
-    assert "nobody: the coordinator knows no producer" in told.output
+    output = run("transaction", "describe", "billing-1", "nobody")
+    assert output.exit_code == EXIT_NOT_FOUND
+    assert "state Ongoing  producer 7 epoch 3  coordinator n1" in output.output
+    assert "it blocks read_committed consumers of orders/0" in output.output
+    assert "nobody: the coordinator knows no producer" in output.output
     assert json.loads(run("transaction", "describe", "billing-1", "--format", "json").output)[0]["partitions"] == {
         "orders": [0]
     }
@@ -70,10 +70,10 @@ def test_the_remaining_time_of_an_open_transaction_is_shown() -> None:
 
 
 def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, busy: FakeCluster) -> None:
-    told = run("transaction", "abort", "billing-1", "billing-2", "nobody")
-    assert told.exit_code == EXIT_NOT_FOUND
-    assert "billing-1 is aborted; its producer is fenced" in told.output
-    assert "billing-2 has no open transaction: CompleteCommit" in told.output
+    output = run("transaction", "abort", "billing-1", "billing-2", "nobody")
+    assert output.exit_code == EXIT_NOT_FOUND
+    assert "billing-1 is aborted; its producer is fenced" in output.output
+    assert "billing-2 has no open transaction: CompleteCommit" in output.output
     assert [ended.is_committed for ended in busy.transactions.ended] == [False]
     assert busy.transactions.known["billing-1"].epoch == 4
     assert busy.transactions.known["billing-2"].epoch == 0
@@ -84,9 +84,9 @@ def test_abort_ends_open_transactions_and_creates_no_transactional_id(run: Run, 
     "arguments", [(), ("billing-1", "-t", "orders"), ("-t", "orders", "-p", "0"), ("--start-offset", "1")]
 )
 def test_abort_requires_ids_or_the_location_of_a_transaction(run: Run, fake: FakeCluster, arguments: list[str]) -> None:
-    told = run("transaction", "abort", *arguments)
-    assert told.exit_code == EXIT_USAGE
-    assert "specify either ids or all three" in told.output
+    output = run("transaction", "abort", *arguments)
+    assert output.exit_code == EXIT_USAGE
+    assert "specify either ids or all three" in output.output
 
 
 def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, busy: FakeCluster) -> None:
@@ -108,8 +108,8 @@ def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, b
 
 def test_the_whole_input_is_one_transaction(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
-    told = run("produce", "orders", "--transactional-id", "t", given="a\nb\nc\n")
-    assert told.output == "3 records to orders: 3 committed\n"
+    output = run("produce", "orders", "--transactional-id", "t", given="a\nb\nc\n")
+    assert output.output == "3 records to orders: 3 committed\n"
     assert [ended.is_committed for ended in fake.transactions.ended] == [True]
     assert values(fake) == [b"a", b"b", b"c"]
 
@@ -124,19 +124,19 @@ def test_commit_every_commits_after_each_n_records(run: Run, fake: FakeCluster) 
 def test_an_invalid_line_aborts_its_transaction(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
     arguments = ("produce", "orders", "--transactional-id", "t", "--commit-every", "2", "-k", ":")
-    told = run(*arguments, given="k:a\nk:b\nk:c\nd\n")
-    assert told.exit_code == EXIT_FAILED
-    assert "failed: 3 records to orders: 2 committed, 1 not" in told.output
+    output = run(*arguments, given="k:a\nk:b\nk:c\nd\n")
+    assert output.exit_code == EXIT_FAILED
+    assert "failed: 3 records to orders: 2 committed, 1 not" in output.output
     assert True not in [ended.is_committed for ended in fake.transactions.ended[1:]]
 
 
 def test_a_rejected_record_is_reported_with_its_cause(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("orders")
     fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD), answer_produce)
-    told = run("produce", "orders", "--transactional-id", "t", given="a\n")
-    assert told.exit_code == EXIT_FAILED
-    assert "failed: 1 record to orders: 0 committed, 1 not" in told.output
-    assert "INVALID_RECORD orders/0: the topic does not accept a record" in told.output
+    output = run("produce", "orders", "--transactional-id", "t", given="a\n")
+    assert output.exit_code == EXIT_FAILED
+    assert "failed: 1 record to orders: 0 committed, 1 not" in output.output
+    assert "INVALID_RECORD orders/0: the topic does not accept a record" in output.output
     assert True not in [ended.is_committed for ended in fake.transactions.ended]
 
 

@@ -55,9 +55,9 @@ def test_the_guarantee_mentions_the_controllers_even_if_they_are_unknown() -> No
 
 
 def test_unclean_elections_void_the_guarantee() -> None:
-    told = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).describe()
-    assert "nothing acknowledged is lost" not in told
-    assert "An unclean election may lose acknowledged records" in told
+    reported = Durability(replication_factor=3, min_insync_replicas=2, unclean_elections=True).describe()
+    assert "nothing acknowledged is lost" not in reported
+    assert "An unclean election may lose acknowledged records" in reported
 
 
 def test_the_guarantee_states_the_effect_of_power_loss() -> None:

@@ -115,8 +115,8 @@ def test_the_next_fetch_starts_after_the_prefetched_records() -> None:
     first = ask(made)
     assert made.fetchable(0) == [], "one question at a time"
     made.on_response(first, answer(A, batch(5, "a", "b", epoch=2)), 0)
-    (question,) = ask(made).request.topics[0].partitions
-    assert (question.fetch_offset, question.last_fetched_epoch, question.current_leader_epoch) == (7, 2, 3)
+    (query,) = ask(made).request.topics[0].partitions
+    assert (query.fetch_offset, query.last_fetched_epoch, query.current_leader_epoch) == (7, 2, 3)
     assert made.position(A) == 5
 
 

@@ -150,9 +150,9 @@ def test_offsets_are_committed_manually_and_read_back() -> None:
             consumer.assign([A])
             await consumer.commit({A: 2, B: OffsetAndMetadata(1, "note")})
             assert await consumer.committed([A, B]) == {A: OffsetAndMetadata(2), B: OffsetAndMetadata(1, "note")}
-            told: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
-            consumer.commit_async({A: 3}, lambda offsets, error: told.set_result(error))
-            assert await told is None
+            reported: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
+            consumer.commit_async({A: 3}, lambda offsets, error: reported.set_result(error))
+            assert await reported is None
             assert await consumer.committed([TopicPartition("orders", 7)]) == {TopicPartition("orders", 7): None}
 
     run(scenario)

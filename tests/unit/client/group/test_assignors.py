@@ -221,8 +221,13 @@ def test_a_partition_claimed_by_a_zombie_is_not_withheld_from_its_owner() -> Non
 def test_a_subscription_round_trips(
     topics: frozenset[str], owned: frozenset[TopicPartition], generation: int, rack: str
 ) -> None:
-    told = decode_subscription("m", "i", encode_subscription(topics, owned, generation, rack, None), "range")
-    assert (told.topics, told.owned, told.generation, told.rack) == (topics, owned, generation, rack or None)
+    reported = decode_subscription("m", "i", encode_subscription(topics, owned, generation, rack, None), "range")
+    assert (reported.topics, reported.owned, reported.generation, reported.rack) == (
+        topics,
+        owned,
+        generation,
+        rack or None,
+    )
     assert decode_assignment(encode_assignment(owned)) == owned
 
 
@@ -235,8 +240,8 @@ def test_the_sticky_assignor_reads_both_user_data_versions() -> None:
     assert decode_sticky_user_data(data[:-4]) == (frozenset(parts("a", 0, 1)), -1)
     assert decode_sticky_user_data(b"nonsense") == (frozenset(), -1)
     assert encode_message(StickyUserData(), 0) == bytes(4)
-    told = decode_subscription("m", None, encode_subscription({"a"}, (), -1, "", data), "sticky")
-    assert (told.owned, told.generation) == (frozenset(parts("a", 0, 1)), 7)
+    reported = decode_subscription("m", None, encode_subscription({"a"}, (), -1, "", data), "sticky")
+    assert (reported.owned, reported.generation) == (frozenset(parts("a", 0, 1)), 7)
 
 
 def test_empty_bytes_decode_as_an_empty_assignment() -> None:

@@ -178,8 +178,8 @@ def test_an_eager_member_revokes_everything_before_rejoining() -> None:
     assert member.is_silent()
     assert member.hear() == [Revoked(frozenset({A0}))]
     join = member.says(JoinGroupRequest)
-    told = decode_subscription("me", None, join.protocols[0].metadata, "range")
-    assert (join.member_id, join.reason, told.owned) == ("me", "the group is rebalancing", frozenset())
+    reported = decode_subscription("me", None, join.protocols[0].metadata, "range")
+    assert (join.member_id, join.reason, reported.owned) == ("me", "the group is rebalancing", frozenset())
 
 
 def test_heartbeats_continue_during_the_revoke_callback() -> None:
@@ -201,9 +201,9 @@ def test_a_cooperative_member_revokes_only_reassigned_partitions() -> None:
     member.hear()
     member.rebalance()
     join = member.says(JoinGroupRequest)
-    told = decode_subscription("me", None, join.protocols[0].metadata, "cooperative-sticky")
-    assert told.owned == member.it.owned == {A0, A1}
-    assert told.generation == 1
+    reported = decode_subscription("me", None, join.protocols[0].metadata, "cooperative-sticky")
+    assert reported.owned == member.it.owned == {A0, A1}
+    assert reported.generation == 1
     member.answer(JoinGroupResponse(generation_id=2, protocol_name="cooperative-sticky", leader="boss", member_id="me"))
     member.says(SyncGroupRequest)
     member.answer(SyncGroupResponse(assignment=encode_assignment([A0, A2])))
@@ -228,9 +228,9 @@ def test_the_sticky_assignor_remembers_what_was_revoked() -> None:
     member.rebalance()
     member.hear()
     join = member.says(JoinGroupRequest)
-    told = decode_subscription("me", None, join.protocols[0].metadata, "sticky")
-    assert told.owned == {A1}
-    assert told.generation == 5
+    reported = decode_subscription("me", None, join.protocols[0].metadata, "sticky")
+    assert reported.owned == {A1}
+    assert reported.generation == 5
 
 
 @pytest.mark.parametrize(

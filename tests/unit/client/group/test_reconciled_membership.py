@@ -54,11 +54,11 @@ class Member:
         return self.it.next_request(self.now_ms) is None
 
     def hear(self) -> list[object]:
-        heard: list[object] = []
+        received: list[object] = []
         while (callback := self.it.next_callback()) is not None:
-            heard.append(callback)
+            received.append(callback)
             self.it.on_callback_done(callback)
-        return heard
+        return received
 
     def told(self, epoch: int, target: Mapping[Uuid, list[int]] | None = None) -> None:
         assignment = None

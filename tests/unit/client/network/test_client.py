@@ -138,8 +138,8 @@ def test_a_broker_with_stale_metadata_is_not_the_only_one_queried() -> None:
         fake.add_topic("orders")
         for _ in range(4):
             await cluster.refresh(cluster.deadline())
-        asked = [node_id for node_id, request in fake.requests if isinstance(request, MetadataRequest)]
-        assert all(one != following for one, following in itertools.pairwise(asked[1:]))
+        requested = [node_id for node_id, request in fake.requests if isinstance(request, MetadataRequest)]
+        assert all(one != following for one, following in itertools.pairwise(requested[1:]))
 
     run(scenario)
 
@@ -204,13 +204,13 @@ def test_metadata_without_brokers_is_ignored() -> None:
 
 def test_background_refreshes_survive_failures_and_notify_listeners() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
-        heard = asyncio.Event()
-        cluster.subscribe(heard.set)
+        received = asyncio.Event()
+        cluster.subscribe(received.set)
         fake.script(METADATA, Mishap.CLOSE, Mishap.CLOSE)
         cluster.request_refresh()
         while not cluster.metadata.brokers:
-            await heard.wait()
-            heard.clear()
+            await received.wait()
+            received.clear()
         assert len(fake.asked(METADATA)) == 3
 
     run(scenario)

@@ -74,9 +74,9 @@ def test_api_versions_is_retried_at_an_older_version(highest: int) -> None:
 def test_pipelined_requests_each_get_their_own_response() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         names = [f"topic-{number}" for number in range(20)]
-        answers = [connection.start(MetadataRequest(topics=[MetadataRequestTopic(name=name)])) for name in names]
+        responses = [connection.start(MetadataRequest(topics=[MetadataRequestTopic(name=name)])) for name in names]
         assert connection.in_flight == 20
-        assert [(await answer).topics[0].name for answer in answers] == names
+        assert [(await response).topics[0].name for response in responses] == names
         assert connection.in_flight == 0
 
     run(scenario)
@@ -89,8 +89,10 @@ def test_responses_larger_than_the_shared_buffer_and_their_successors_arrive_int
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         sizes = [0, 30, 200, 1, 65, 64, 64, 0, 300, 10]
         fake.script(METADATA, *[answer] * len(sizes))
-        answers = [connection.start(MetadataRequest(topics=[MetadataRequestTopic(name="t")] * size)) for size in sizes]
-        assert [len((await answer).cluster_id or "") for answer in answers] == [size * 1000 for size in sizes]
+        responses = [
+            connection.start(MetadataRequest(topics=[MetadataRequestTopic(name="t")] * size)) for size in sizes
+        ]
+        assert [len((await answer).cluster_id or "") for answer in responses] == [size * 1000 for size in sizes]
 
     run(scenario)
 
@@ -117,9 +119,9 @@ def test_a_closed_connection_fails_every_in_flight_request_with_a_clear_error() 
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         fake.script(METADATA, Mishap.CLOSE)
         first, second = connection.start(MetadataRequest()), connection.start(FetchRequest())
-        for answer, name in ((first, "Metadata"), (second, "Fetch")):
+        for response, name in ((first, "Metadata"), (second, "Fetch")):
             with pytest.raises(ClientError, match=f"closed the connection; {name} v") as raised:
-                await answer
+                await response
             assert raised.value.code is ErrorCode.NETWORK_EXCEPTION
 
     run(scenario)
@@ -128,8 +130,8 @@ def test_a_closed_connection_fails_every_in_flight_request_with_a_clear_error() 
 def test_a_cancelled_request_leaves_the_connection_usable() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         connection.start(MetadataRequest(topics=None)).cancel()
-        answer = await connection.call(MetadataRequest(topics=[MetadataRequestTopic(name="t")]))
-        assert answer.topics[0].name == "t"
+        response = await connection.call(MetadataRequest(topics=[MetadataRequestTopic(name="t")]))
+        assert response.topics[0].name == "t"
 
     run(scenario)
 

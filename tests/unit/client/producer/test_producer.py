@@ -116,8 +116,8 @@ def test_keyed_records_are_partitioned_by_key_hash() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders", 5)
         for key in (b"a", b"b", b"c", b"a"):
-            told = await producer.send_and_wait("orders", b"v", key=key)
-            assert told.partition == partition_for_key(key, 5)
+            reported = await producer.send_and_wait("orders", b"v", key=key)
+            assert reported.partition == partition_for_key(key, 5)
 
     run(scenario)
 

@@ -197,13 +197,13 @@ def test_end_txn_waits_for_the_last_record(version: int) -> None:
 def test_an_empty_transaction_ends_without_a_request(version: int) -> None:
     producer = Producer(version)
     producer.begin()
-    asked = len(producer.asked)
+    requested = len(producer.asked)
     for end in (producer.it.commit, producer.it.abort):
         end()
         producer.settle()
         assert producer.it.phase is Phase.IDLE
         producer.begin()
-    assert len(producer.asked) == asked
+    assert len(producer.asked) == requested
 
 
 @BOTH
@@ -347,9 +347,9 @@ def test_offset_commits_are_retried_only_for_failed_partitions() -> None:
     producer.begin()
     producer.send_offsets(a=1, b=2)
     request = producer.ask()
-    answer: Any = refused(request, ErrorCode.NONE)
-    answer.topics[1].partitions[0].error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    producer.it.on_response(answer, producer.now_ms)
+    response: Any = refused(request, ErrorCode.NONE)
+    response.topics[1].partitions[0].error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    producer.it.on_response(response, producer.now_ms)
     assert [topic.name for topic in producer.ask().topics] == ["b"]
 
 

@@ -194,8 +194,8 @@ def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
         after = [connection.start(question(f"after-{number}")) for number in range(5)]
         assert connection.in_flight == 8
         assert not connection.is_writable
-        answers = [(await answer).topics[0].name for answer in (*before, *after)]
-        assert answers == [*(f"before-{number}" for number in range(3)), *(f"after-{number}" for number in range(5))]
+        responses = [(await response).topics[0].name for response in (*before, *after)]
+        assert responses == [*(f"before-{number}" for number in range(3)), *(f"after-{number}" for number in range(5))]
         assert connection.is_writable
         sent = [request.api for _, request in fake.requests]
         assert sent[-10:] == [*[METADATA] * 2, SASL_HANDSHAKE, *[SASL_AUTHENTICATE] * 2, *[METADATA] * 5]
@@ -244,10 +244,10 @@ def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
         assert fake.logins is not None
         fake.logins.passwords = {"alice": "changed"}
         clock.now += LIFETIME_MS
-        answers = [connection.start(question("a")), connection.start(question("b"))]
-        for answer in answers:
+        responses = [connection.start(question("a")), connection.start(question("b"))]
+        for response in responses:
             with pytest.raises(AuthenticationError, match="re-authentication failed: the broker did not accept"):
-                await answer
+                await response
         assert not connection.is_open
         with pytest.raises(AuthenticationError):
             connection.start(question("c"))

@@ -78,8 +78,8 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
 @pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
 @pytest.mark.parametrize("number", range(len(REFUSALS)))
 def test_a_failed_tls_handshake_is_not_retried(number: int, loop: Any) -> None:
-    tls, settings, told = REFUSALS[number]
-    with pytest.raises(AuthenticationError, match=told) as refused:
+    tls, settings, reported = REFUSALS[number]
+    with pytest.raises(AuthenticationError, match=reported) as refused:
         ask(tls(), settings, loop=loop)
     assert refused.value.code is ErrorCode.INVALID_CONFIG
 

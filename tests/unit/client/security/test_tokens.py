@@ -27,8 +27,8 @@ Answer = tuple[int, dict[str, str], bytes]
 class Issuer:
     """A fake authorization server. `answers` are (status, headers, body); the last one repeats."""
 
-    def __init__(self, *answers: Answer) -> None:
-        self.answers = list(answers)
+    def __init__(self, *responses: Answer) -> None:
+        self.answers = list(responses)
         #: (head, body) of each request.
         self.asked: list[tuple[str, str]] = []
         self.port = 0

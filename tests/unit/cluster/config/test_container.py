@@ -43,9 +43,9 @@ BITNAMI = {
 
 def node(*volumes: str, **environment: str) -> NodeConfig:
     """Return the config of a container with these environment variables and volumes."""
-    told = read_environment(environment)
+    reported = read_environment(environment)
     added = container_settings(environment, {}, hostname="c0ffee", volumes=volumes)
-    return node_config(BrokerProperties.of({**told.values, **added.values}))
+    return node_config(BrokerProperties.of({**reported.values, **added.values}))
 
 
 def listeners(config: NodeConfig) -> list[str]:
@@ -184,14 +184,14 @@ _VARIABLES = st.sampled_from(
 def test_added_defaults_do_not_override_given_values(environment: dict[str, str]) -> None:
     """Only an empty host is replaced; all other values are unchanged."""
     try:
-        told = read_environment(environment).values
+        reported = read_environment(environment).values
         added = container_settings(environment, {}, hostname="h", volumes=()).values
     except ConfigError:
         return
     assert added.keys() <= BROKER_KEYS.keys()
-    for key in added.keys() & {key for key, value in told.items() if value.strip()}:
+    for key in added.keys() & {key for key, value in reported.items() if value.strip()}:
         assert key == "advertised.listeners"
-        assert added[key].replace("://h:", "://:") == told[key].replace("://h:", "://:")
+        assert added[key].replace("://h:", "://:") == reported[key].replace("://h:", "://:")
 
 
 @given(st.lists(st.tuples(st.sampled_from(["a", "b-1", "c_2", "d.e"]), st.integers(1, 99), st.integers(1, 9)),

@@ -54,9 +54,9 @@ CERTIFICATES = "/bitnami/kafka/config/certs"
 
 def node(environment: dict[str, str], files: dict[str, bytes] | None = None) -> NodeConfig:
     """Return the config of a container with these environment variables and files."""
-    told = read_environment({name: value for name, value in environment.items() if not is_security_variable(name)})
+    reported = read_environment({name: value for name, value in environment.items() if not is_security_variable(name)})
     added = container_settings(environment, {}, hostname="c0ffee", volumes=(), files=files)
-    return node_config(BrokerProperties.of({**told.values, **added.values, **added.secrets}))
+    return node_config(BrokerProperties.of({**reported.values, **added.values, **added.secrets}))
 
 
 def plain_users(config: NodeConfig, listener: str) -> dict[str, str]:

@@ -11,14 +11,14 @@ from cluster.net.identity import NodeCertificates
 from node.local.certificate_authority import make_certificates
 
 
-def files_of(folder: Path, *node_ids: int) -> dict[int, CertificateStores]:
+def files_of(directory: Path, *node_ids: int) -> dict[int, CertificateStores]:
     """Create certificate files for nodes at 127.0.0.1 that trust each other, and return the stores by node id."""
-    key_stores = {node_id: folder / f"{node_id}.pem" for node_id in node_ids}
-    make_certificates(folder / "ca.pem", key_stores, "127.0.0.1")
+    key_stores = {node_id: directory / f"{node_id}.pem" for node_id in node_ids}
+    make_certificates(directory / "ca.pem", key_stores, "127.0.0.1")
     return {
         node_id: CertificateStores(
             key_store=Store(key="ssl.keystore.location", path=str(file)),
-            trust_store=Store(key="ssl.truststore.location", path=str(folder / "ca.pem")),
+            trust_store=Store(key="ssl.truststore.location", path=str(directory / "ca.pem")),
         )
         for node_id, file in key_stores.items()
     }
@@ -34,6 +34,6 @@ def trust_file(stores: CertificateStores) -> Path:
 
 @contextmanager
 def certificates(*node_ids: int) -> Iterator[dict[int, NodeCertificates]]:
-    with tempfile.TemporaryDirectory() as folder:
-        files = files_of(Path(folder), *node_ids)
+    with tempfile.TemporaryDirectory() as directory:
+        files = files_of(Path(directory), *node_ids)
         yield {node_id: load_certificates(files[node_id], node_id) for node_id in node_ids}

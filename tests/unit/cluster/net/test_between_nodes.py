@@ -196,11 +196,11 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
     async def main() -> None:
         server, client = (GrpcNet(f"broker-{node}", RenewableCertificates(files[node], node)) for node in (1, 2))
         stranger_files = files_of(tmp_path / "new", 1, 2)
-        stranger = GrpcNet("broker-2", RenewableCertificates(stranger_files[2], 2))
+        outsider = GrpcNet("broker-2", RenewableCertificates(stranger_files[2], 2))
         async with serving(server) as endpoint:
             stream = await client.open(endpoint, "t.T/Hold", CALL_TIMEOUT_MS)
             with pytest.raises(Unavailable):
-                await stranger.call(endpoint, "t.T/Echo", b"x", 1000)
+                await outsider.call(endpoint, "t.T/Echo", b"x", 1000)
             for name in ("1.pem", "2.pem", "ca.pem"):
                 shutil.move(tmp_path / "new" / name, tmp_path / name)
             assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
@@ -213,7 +213,7 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
             await asyncio.sleep(0.1)
             assert not client._channels._replaced
             await client.stop()
-            await stranger.stop()
+            await outsider.stop()
 
     (tmp_path / "new").mkdir()
     asyncio.run(main())
@@ -324,9 +324,9 @@ def test_an_expiring_certificate_is_logged_by_name_once_a_day(tmp_path: Path, ca
         source.current()
         now += timedelta(hours=23)
         source.current()
-        told = [record.getMessage() for record in caplog.records]
-        assert len(told) == 2, "the node's and the authority's"
-        assert f"the certificate of node-7, localhost in {tmp_path}/7.pem {words}" in told[0]
+        reported = [record.getMessage() for record in caplog.records]
+        assert len(reported) == 2, "the node's and the authority's"
+        assert f"the certificate of node-7, localhost in {tmp_path}/7.pem {words}" in reported[0]
         now += timedelta(hours=2)
         source.current()
         assert len(caplog.records) == 4

@@ -106,22 +106,22 @@ USELESS = [
 
 @pytest.mark.parametrize("number", range(len(USELESS)))
 def test_an_invalid_key_store_is_rejected_with_a_clear_error(number: int) -> None:
-    key, chain, passwords, told = USELESS[number]
+    key, chain, passwords, reported = USELESS[number]
     with pytest.raises(ConfigError) as refused:
         read_key_pair(key, chain, "ssl.keystore.location=x", **passwords)
     assert str(refused.value).startswith("ssl.keystore.location=x")
-    assert told in str(refused.value)
+    assert reported in str(refused.value)
     assert "s3cret" not in str(refused.value)
     assert "wr0ng" not in str(refused.value)
 
 
 def test_a_trust_store_without_a_ca_is_rejected() -> None:
-    for ca_certificates, told in (
+    for ca_certificates, reported in (
         (ALICE.key_pem(), "holds no certificate"),
         (AUTHORITY.pem.replace(b"MI", b"NI", 1), "a certificate that cannot be read"),
         (b"", "is neither PEM nor PKCS#12"),
     ):
-        with pytest.raises(ConfigError, match=f"authorities.*{told}"):
+        with pytest.raises(ConfigError, match=f"authorities.*{reported}"):
             client(None, ca_certificates)
 
 

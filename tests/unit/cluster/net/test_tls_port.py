@@ -80,8 +80,8 @@ class Guests:
 class Door:
     """A local TLS port and a record of its connections."""
 
-    def __init__(self, folder: Path, client_auth: ClientAuth = ClientAuth.NONE, rules: str = "DEFAULT") -> None:
-        self.key_store, self.trust_store = folder / "broker.pem", folder / "trusted.pem"
+    def __init__(self, directory: Path, client_auth: ClientAuth = ClientAuth.NONE, rules: str = "DEFAULT") -> None:
+        self.key_store, self.trust_store = directory / "broker.pem", directory / "trusted.pem"
         self.show(BROKER)
         self.trust_store.write_bytes(AUTHORITY.pem)
         self.guests = Guests()
@@ -110,21 +110,21 @@ class Door:
         finally:
             self.port.stop()
 
-    async def hear(self, context: ssl.SSLContext | None, said: bytes = b"hello\n", lines: int = 2) -> list[bytes]:
-        """Connect, send `said` and return the response lines. Raises OSError."""
+    async def hear(self, context: ssl.SSLContext | None, reported: bytes = b"hello\n", lines: int = 2) -> list[bytes]:
+        """Connect, send `reported` and return the response lines. Raises OSError."""
         reader, writer = await asyncio.open_connection(
             "127.0.0.1", self.number, ssl=context, server_hostname="localhost" if context else None
         )
-        writer.write(said)
+        writer.write(reported)
         try:
             return [await reader.readline() for _ in range(lines)]
         finally:
             writer.close()
 
-    async def refused(self, context: ssl.SSLContext | None, said: bytes = b"hello\n") -> str:
+    async def refused(self, context: ssl.SSLContext | None, reported: bytes = b"hello\n") -> str:
         """Assert that the client is rejected, and return the logged reason."""
         try:
-            assert await self.hear(context, said, 1) in ([b""], [ALERT])
+            assert await self.hear(context, reported, 1) in ([b""], [ALERT])
         except OSError:
             pass
         return await self.guests.complaints.get()
@@ -144,8 +144,8 @@ def client(issued: Issued | None = None, authority: Authority = AUTHORITY, folde
 async def test_a_client_without_a_certificate_is_anonymous(folder: Path) -> None:
     async with Door(folder).open() as door:
         for number in range(20):
-            said = b"%d\n" % number
-            assert await door.hear(client(), said) == [b"User:ANONYMOUS\n", said]
+            reported = b"%d\n" % number
+            assert await door.hear(client(), reported) == [b"User:ANONYMOUS\n", reported]
     assert door.guests.complaints.empty()
 
 
@@ -164,8 +164,8 @@ async def test_the_principal_comes_from_the_client_certificate(folder: Path) -> 
 async def test_invalid_client_certificates_are_rejected_with_a_reason(folder: Path) -> None:
     async with Door(folder, ClientAuth.REQUIRED).open() as door:
         assert "it presented no certificate, but ssl.client.auth=required" in await door.refused(client())
-        stranger = client(STRANGER.issue("alice"), folder=folder)
-        assert "its certificate is not trusted: unable to get local issuer" in await door.refused(stranger)
+        outsider = client(STRANGER.issue("alice"), folder=folder)
+        assert "its certificate is not trusted: unable to get local issuer" in await door.refused(outsider)
         expired = client(AUTHORITY.issue("alice", days=(-3, -1)), folder=folder)
         assert "its certificate is not trusted: certificate has expired" in await door.refused(expired)
 

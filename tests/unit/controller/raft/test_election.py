@@ -212,27 +212,27 @@ def test_a_pre_vote_is_refused_to_a_shorter_log_and_to_a_lower_term() -> None:
     leader = rig.elect()
     rig.propose(leader, b"x")
     rig.run(300)
-    asker, asked = rig.followers()
-    rig.partition({asker, asked})
-    answers: list[PreVoteResponse] = []
+    asker, requested = rig.followers()
+    rig.partition({asker, requested})
+    responses: list[PreVoteResponse] = []
 
     def watch(source: int, _target: int, message: Message) -> bool:
-        if source == asked and message.HasField("pre_vote_response"):
-            answers.append(message.pre_vote_response)
+        if source == requested and message.HasField("pre_vote_response"):
+            responses.append(message.pre_vote_response)
         return False
 
     rig.drop = watch
-    journal = rig.voter(asked)._journal
+    journal = rig.voter(requested)._journal
     term, index = journal.term, journal.last.index
-    for question in (
+    for query in (
         PreVote(term=term, last_log_index=index - 1, last_log_term=term),
         PreVote(term=term, last_log_index=index + 9, last_log_term=term - 1),
         PreVote(term=term - 1, last_log_index=index, last_log_term=term),
         PreVote(term=term, last_log_index=index, last_log_term=term),
     ):
-        rig.inject(asker, asked, Message(pre_vote=question))
+        rig.inject(asker, requested, Message(pre_vote=query))
     rig.run(1)
-    assert [answer.granted for answer in answers[:4]] == [False, False, False, True]
+    assert [response.granted for response in responses[:4]] == [False, False, False, True]
 
 
 def test_an_observer_grants_no_vote() -> None:

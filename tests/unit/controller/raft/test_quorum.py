@@ -233,9 +233,9 @@ def test_empty_voters_beside_a_survivor_log_why_there_is_no_leader(caplog):
         assert not any(process.quorum.is_leader for process in cluster.processes.values())
 
     scenario(3, story)
-    told = [text for text in caplog.messages if "may not vote" in text]
-    assert len(told) == 2
-    assert all("no leader among the controllers" in text and "blumfeld salvage" in text for text in told)
+    reported = [text for text in caplog.messages if "may not vote" in text]
+    assert len(reported) == 2
+    assert all("no leader among the controllers" in text and "blumfeld salvage" in text for text in reported)
 
 
 def test_a_lone_voter_keeps_what_it_acknowledged() -> None:
@@ -437,14 +437,14 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
         for transport in transports.values():
             transport.start()
         await asyncio.sleep(0.5)
-        said = {2: [Message(timeout_now=TimeoutNow(term=1))]}
-        transports[1].send(said)
+        reported = {2: [Message(timeout_now=TimeoutNow(term=1))]}
+        transports[1].send(reported)
         assert transports[1].take_events() == [Connected(2)]
         await asyncio.sleep(0.1)
         assert transports[2].take_events() == [Connected(1)]
-        transports[1].send(said)
+        transports[1].send(reported)
         await asyncio.sleep(0.1)
-        assert transports[2].take_events() == [Received(1, said[2])]
+        assert transports[2].take_events() == [Received(1, reported[2])]
         transports[2].stop()
         await asyncio.sleep(0.1)
         events = transports[1].take_events()

@@ -464,11 +464,11 @@ def test_a_corrupt_snapshot_is_never_acknowledged() -> None:
     leader = rig.elect()
     follower = rig.followers()[0]
     term = rig.voter(leader).role.term
-    answers: list[NextNodeIdx] = []
+    responses: list[NextNodeIdx] = []
 
     def watch(source: int, _target: int, message: Message) -> bool:
         if source == follower and message.HasField("next_node_idx"):
-            answers.append(message.next_node_idx)
+            responses.append(message.next_node_idx)
         return False
 
     rig.drop = watch
@@ -476,9 +476,9 @@ def test_a_corrupt_snapshot_is_never_acknowledged() -> None:
     chunk = SnapshotChunk(term=term, commit_index=500, last_index=500, last_term=term, size=7, data=b"garbage")
     rig.inject(leader, follower, Message(snapshot_chunk=chunk))
     rig.run(1)
-    assert answers
-    assert not any(answer.success for answer in answers if answer.next_index > before[-1][0] + 1)
-    assert answers[0].restart_snapshot
+    assert responses
+    assert not any(response.success for response in responses if response.next_index > before[-1][0] + 1)
+    assert responses[0].restart_snapshot
     assert rig.log(follower) == before
 
 

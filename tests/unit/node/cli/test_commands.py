@@ -25,8 +25,8 @@ def test_file_names_need_not_be_valid_utf8(tmp_path: Path) -> None:
 
 
 def test_run_accepts_arguments_that_are_not_valid_utf8() -> None:
-    told = CliRunner().invoke(main, ["run", "--", "no-such-program", "gr\udcfcn"])
-    assert told.exit_code == 127
+    reported = CliRunner().invoke(main, ["run", "--", "no-such-program", "gr\udcfcn"])
+    assert reported.exit_code == 127
 
 
 def test_salvage_names_a_file_that_it_cannot_read(tmp_path: Path) -> None:

@@ -93,10 +93,10 @@ def test_the_health_check_sends_a_valid_describe_cluster_request() -> None:
 def test_the_health_check_parses_a_broker_response() -> None:
     ids = [0, 7, 2**31 - 1, *range(8, 200)]
     alive = [DescribeClusterBroker(broker_id=each, host="h" * 200, port=1, rack="r" * (each % 2)) for each in ids]
-    answer = b"".join(encode_response(DescribeClusterResponse(cluster_id="c" * 22, brokers=alive), 0, 1))
-    assert health.brokers(answer[4:]) == ids
+    response = b"".join(encode_response(DescribeClusterResponse(cluster_id="c" * 22, brokers=alive), 0, 1))
+    assert health.brokers(response[4:]) == ids
     with pytest.raises(IndexError):
-        health.brokers(answer[4:-20])
+        health.brokers(response[4:-20])
 
 
 @pytest.mark.parametrize(

@@ -45,10 +45,10 @@ def environment(index: int) -> dict[str, str]:
 
 
 def config(index: int) -> NodeConfig:
-    told = read_environment(environment(index))
-    assert not told.warnings
+    reported = read_environment(environment(index))
+    assert not reported.warnings
     added = container_settings(environment(index), {}, hostname="pod", volumes=())
-    return node_config(BrokerProperties.of({**told.values, **added.values}))
+    return node_config(BrokerProperties.of({**reported.values, **added.values}))
 
 
 def test_every_pod_is_a_node_of_the_same_cluster() -> None:

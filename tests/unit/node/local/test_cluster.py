@@ -27,8 +27,8 @@ def log_dirs(cluster):
     return [node.config().log_dir for node in cluster.nodes]
 
 
-def texts(folder):
-    return [path.read_text() for path in folder.rglob("*") if path.suffix in (".json", ".properties")]
+def texts(directory):
+    return [path.read_text() for path in directory.rglob("*") if path.suffix in (".json", ".properties")]
 
 
 def test_cluster_files_do_not_contain_the_cluster_path(tmp_path):

@@ -65,12 +65,12 @@ def test_all_client_config_formats_agree_after_the_cluster_is_moved(lab):
     password = password_of(lab)
     moved = lab.directory.rename(lab.directory.with_name("moved"))
     java = client_config(read_client_file(moved / "client.properties"))
-    told = rewrite_client_files(load(moved))
+    reported = rewrite_client_files(load(moved))
     lines = dict(line.split("=", 1) for line in (moved / "librdkafka.conf").read_text().splitlines())
-    assert lines == json.loads((moved / "client.json").read_text()) == told
-    assert told["ssl.ca.location"] == str(moved / "ca.pem")
-    assert told["sasl.password"] == password
-    for config in (java, client_config(told)):
+    assert lines == json.loads((moved / "client.json").read_text()) == reported
+    assert reported["ssl.ca.location"] == str(moved / "ca.pem")
+    assert reported["sasl.password"] == password
+    for config in (java, client_config(reported)):
         assert credentials_of(config, 1000, SystemClock()).mechanism == "SCRAM-SHA-512"
         assert ClientTls(config).context().get_ca_certs()
 
@@ -99,10 +99,10 @@ def test_commands_read_the_client_config_from_the_cluster_directory(lab):
 
 
 def test_a_temporary_cluster_is_found_by_its_address_while_it_runs(lab, tmp_path, request):
-    folder = lab.directory.rename(tmp_path / "blumfeld-abc")
+    directory = lab.directory.rename(tmp_path / "blumfeld-abc")
     assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) is None
-    lock = node_lock.take(folder / "node-1/data")
+    lock = node_lock.take(directory / "node-1/data")
     request.addfinalizer(lambda: os.close(lock))
-    assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == folder
+    assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid()) == directory
     assert find_temporary_cluster("127.0.0.1:19094", tmp_path, os.getuid()) is None
     assert find_temporary_cluster("127.0.0.1:19092", tmp_path, os.getuid() + 1) is None, "it is somebody else's"

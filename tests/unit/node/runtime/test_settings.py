@@ -11,8 +11,8 @@ from node.runtime.serving import Settings, read_settings
 FILE = "node.id=1\nbroker.rack=a\nnum.partitions=1\n"
 
 
-def settings(folder: Path, text: str = FILE, *assignments: str, **environment: str) -> Settings:
-    file = folder / "server.properties"
+def settings(directory: Path, text: str = FILE, *assignments: str, **environment: str) -> Settings:
+    file = directory / "server.properties"
     file.write_text(text)
     return read_settings(file, assignments, environment)
 

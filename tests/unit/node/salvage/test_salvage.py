@@ -12,5 +12,5 @@ def test_a_directory_may_have_more_segments_than_the_open_file_limit(tmp_path):
     # Use a subprocess, because the number of files open in this process depends on earlier tests.
     limited = ["sh", "-c", 'ulimit -n 50 && exec "$@"', "limited"]
     show = [sys.executable, "-P", "-m", "node.main", "salvage", "show", str(tmp_path)]
-    told = subprocess.run([*limited, *show], capture_output=True, text=True, check=True).stdout
-    assert "orders-0  500 bytes" in told
+    output = subprocess.run([*limited, *show], capture_output=True, text=True, check=True).stdout
+    assert "orders-0  500 bytes" in output

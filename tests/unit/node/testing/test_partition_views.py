@@ -6,8 +6,10 @@ from node.testing.partition_views import leader_in, out_of_sync
 
 
 def view(leader, epoch, isr=(1, 2, 3)):
-    told = MetadataResponsePartition(leader_id=leader, leader_epoch=epoch, replica_nodes=[1, 2, 3], isr_nodes=list(isr))
-    return {TopicPartition("orders", 0): told}
+    response = MetadataResponsePartition(
+        leader_id=leader, leader_epoch=epoch, replica_nodes=[1, 2, 3], isr_nodes=list(isr)
+    )
+    return {TopicPartition("orders", 0): response}
 
 
 def test_the_view_with_the_latest_epoch_determines_the_leader():

@@ -73,7 +73,7 @@ def synonyms(result: DescribeConfigsResourceResult) -> list[tuple[str, str | Non
 
 
 def broker_with(
-    folder: Path,
+    directory: Path,
     topic: dict[str, str] | None = None,
     *,
     own: dict[str, str] | None = None,
@@ -85,7 +85,7 @@ def broker_with(
         topic_configs={"t": topic} if topic else {},
         broker_configs={name: values for name, values in (("1", own), ("", everybody)) if values},
     )
-    return Broker(folder, image, settings)
+    return Broker(directory, image, settings)
 
 
 # Describing topics.
@@ -206,13 +206,13 @@ def test_topics_that_do_not_exist_have_no_configuration(tmp_path: Path, name: st
 def test_a_broker_describes_its_own_config(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, own={"message.max.bytes": "2"}, settings={"num.partitions": "4"})
     result = described(broker, BROKER, "1")
-    told = {config.name: (config.value, config.config_source, config.read_only) for config in result.configs}
-    assert set(told) == set(BROKER_KEYS)
-    assert told["message.max.bytes"] == ("2", 2, False)
-    assert told["num.partitions"] == ("4", 4, False)
-    assert told["node.id"] == ("1", 5, True)
-    assert told["broker.rack"] == (None, 5, True)
-    assert told["inter.broker.protocol.version"] == ("3.9", 5, True)
+    reported = {config.name: (config.value, config.config_source, config.read_only) for config in result.configs}
+    assert set(reported) == set(BROKER_KEYS)
+    assert reported["message.max.bytes"] == ("2", 2, False)
+    assert reported["num.partitions"] == ("4", 4, False)
+    assert reported["node.id"] == ("1", 5, True)
+    assert reported["broker.rack"] == (None, 5, True)
+    assert reported["inter.broker.protocol.version"] == ("3.9", 5, True)
 
 
 def test_the_cluster_default_lists_only_keys_that_are_set(tmp_path: Path) -> None:
@@ -310,7 +310,7 @@ async def test_unknown_resource_types_and_operations_are_rejected_individually(t
         ]
     )
     response = await broker.await_answer(request, 1)
-    codes = [answer.error_code for answer in response.responses]
+    codes = [reply.error_code for reply in response.responses]
     assert codes == [ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST, ErrorCode.NONE]
 
 
@@ -341,8 +341,8 @@ async def test_a_limit_above_the_largest_batch_is_accepted(tmp_path: Path, whole
                 for name, value in values.items()
             ]
         )
-    (answer,) = (await broker.await_answer(request, 1)).responses
-    assert answer.error_code == ErrorCode.NONE
+    (response,) = (await broker.await_answer(request, 1)).responses
+    assert response.error_code == ErrorCode.NONE
     (command,) = broker.controller.commands
     assert [resource.resource_name for resource in command.resources] == ["t"]
 
@@ -394,10 +394,10 @@ def changed(kind: int, name: str, *changes: tuple[str, str]) -> IncrementalAlter
 async def test_file_only_secrets_are_not_sent_to_the_controller(tmp_path: Path, key: str) -> None:
     """Every command stays in the controller's log, even a rejected command."""
     broker = broker_with(tmp_path)
-    (answer,) = (await broker.await_answer(changed(BROKER, "1", (key, "s3cret")), 1)).responses
-    assert (answer.error_code, broker.controller.commands) == (ErrorCode.INVALID_REQUEST, [])
-    assert "cannot be changed" in answer.error_message
-    assert "s3cret" not in answer.error_message
+    (response,) = (await broker.await_answer(changed(BROKER, "1", (key, "s3cret")), 1)).responses
+    assert (response.error_code, broker.controller.commands) == (ErrorCode.INVALID_REQUEST, [])
+    assert "cannot be changed" in response.error_message
+    assert "s3cret" not in response.error_message
 
 
 @on_loop
@@ -428,8 +428,8 @@ async def test_setting_an_unchanged_store_path_announces_a_certificate_renewal(t
     assert "listener.name" not in repr(command)
 
 
-def with_group(folder: Path, **settings: str) -> Broker:
-    broker = broker_with(folder, settings={key.replace("_", "."): value for key, value in settings.items()})
+def with_group(directory: Path, **settings: str) -> Broker:
+    broker = broker_with(directory, settings={key.replace("_", "."): value for key, value in settings.items()})
     image = broker.controller.image
     configs = {(GROUP, "readers"): {"consumer.session.timeout.ms": "50000"}, (METRICS, "all"): {"interval.ms": "1000"}}
     broker.controller.image = replace(image, configs={**image.configs, **configs})
@@ -486,13 +486,13 @@ async def test_logger_levels_can_be_changed_at_runtime(tmp_path: Path) -> None:
     broker, name = broker_with(tmp_path), "tests.levels"
     logger = logging.getLogger(name)
     try:
-        answer = await broker.await_answer(changed(BROKER_LOGGER, "1", (name, "ERROR")), 1)
-        assert answer.responses[0].error_code == ErrorCode.NONE
+        response = await broker.await_answer(changed(BROKER_LOGGER, "1", (name, "ERROR")), 1)
+        assert response.responses[0].error_code == ErrorCode.NONE
         assert logger.level == logging.ERROR
         assert entry(broker, BROKER_LOGGER, "1", name).value == "ERROR"
         for bad in ((name, "LOUD"), ("tests.nobody", "INFO")):
-            answer = await broker.await_answer(changed(BROKER_LOGGER, "1", (name, "INFO"), bad), 1)
-            assert answer.responses[0].error_code == ErrorCode.INVALID_CONFIG
+            response = await broker.await_answer(changed(BROKER_LOGGER, "1", (name, "INFO"), bad), 1)
+            assert response.responses[0].error_code == ErrorCode.INVALID_CONFIG
         assert logger.level == logging.ERROR, "all changes hold, or none"
         logger.setLevel(logging.NOTSET)
         await broker.await_answer(changed(BROKER_LOGGER, "1", ("tests", "FATAL")), 1)

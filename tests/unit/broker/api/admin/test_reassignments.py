@@ -21,11 +21,11 @@ MOVING = replace(partition_image(), adding_replicas=(3,), removing_replicas=(1,)
 TOPICS = {"a": [partition_image(), MOVING], "b": [partition_image()], "c": [MOVING]}
 
 
-def listed(folder: Path, wanted: dict[str, list[int]] | None) -> dict[str, list[int]]:
+def listed(directory: Path, wanted: dict[str, list[int]] | None) -> dict[str, list[int]]:
     topics = None
     if wanted is not None:
         topics = [ListPartitionReassignmentsTopics(name=name, partition_indexes=wanted[name]) for name in wanted]
-    response = Broker(folder, cluster_image(TOPICS)).ask(ListPartitionReassignmentsRequest(topics=topics), 0)
+    response = Broker(directory, cluster_image(TOPICS)).ask(ListPartitionReassignmentsRequest(topics=topics), 0)
     return {topic.name: [partition.partition_index for partition in topic.partitions] for topic in response.topics}
 
 

@@ -107,9 +107,9 @@ async def test_the_resulting_config_is_returned_from_version_5(tmp_path: Path) -
     broker = Broker(tmp_path, image)
     broker.controller.script = [TopicsCreated(topics=(created("a"),)), TopicsCreated(topics=(created("a"),))]
     (topic,) = (await broker.await_answer(new("a"), 5)).topics
-    told = {config.name: (config.value, config.config_source, config.read_only) for config in topic.configs}
-    assert told["retention.ms"] == ("5", 1, False)
-    assert told["cleanup.policy"] == ("delete", 5, False)
+    reported = {config.name: (config.value, config.config_source, config.read_only) for config in topic.configs}
+    assert reported["retention.ms"] == ("5", 1, False)
+    assert reported["cleanup.policy"] == ("delete", 5, False)
     (older,) = (await broker.await_answer(new("a"), 4)).topics
     assert older.configs == ()
 
@@ -314,12 +314,12 @@ def deleting(broker: Broker, offset: int, topic: str = "t") -> tuple[int, int]:
     """Send DeleteRecords and return (error code, low watermark)."""
     item = DeleteRecordsPartition(partition_index=0, offset=offset)
     request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=[item])], timeout_ms=1000)
-    (answer,) = broker.ask(request, 2).topics[0].partitions
-    return answer.error_code, answer.low_watermark
+    (response,) = broker.ask(request, 2).topics[0].partitions
+    return response.error_code, response.low_watermark
 
 
-def with_records(folder: Path, topic: str = "t", config: LogConfig | None = None) -> Broker:
-    broker = Broker(folder, cluster_image({topic: [partition_image()]}))
+def with_records(directory: Path, topic: str = "t", config: LogConfig | None = None) -> Broker:
+    broker = Broker(directory, cluster_image({topic: [partition_image()]}))
     partition = broker.replicas.add(topic, 0, config)
     for value in (b"a", b"b", b"c", b"not committed"):
         commit(partition)

@@ -40,8 +40,8 @@ def answer(broker: Broker, request: MetadataRequest, version: int, listener: str
     return decode_response(MetadataResponse, version, bytes(4) + encoded.body)
 
 
-def broker_with(folder: Path, image: MetadataImage) -> Broker:
-    return Broker(folder, image, NO_CREATION)
+def broker_with(directory: Path, image: MetadataImage) -> Broker:
+    return Broker(directory, image, NO_CREATION)
 
 
 def two_topics() -> MetadataImage:
@@ -187,9 +187,9 @@ def test_authorized_operations_are_returned_on_request(tmp_path: Path) -> None:
     """KIP-430."""
     broker = broker_with(tmp_path, two_topics())
     asking = asked("a", include_cluster_authorized_operations=True, include_topic_authorized_operations=True)
-    told, quiet = answer(broker, asking, 8), answer(broker, asked("a"), 8)
-    assert told.cluster_authorized_operations == 0b1111110100000
-    assert told.topics[0].topic_authorized_operations == 0b110111111000
+    reported, quiet = answer(broker, asking, 8), answer(broker, asked("a"), 8)
+    assert reported.cluster_authorized_operations == 0b1111110100000
+    assert reported.topics[0].topic_authorized_operations == 0b110111111000
     assert quiet.cluster_authorized_operations == quiet.topics[0].topic_authorized_operations == -(1 << 31)
 
 

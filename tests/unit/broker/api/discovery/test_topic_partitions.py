@@ -18,14 +18,14 @@ TOPICS = {"a": [partition_image()] * 2, "b": [partition_image()] * 3}
 
 
 def describe(
-    folder: Path, *names: str, limit: int = 2000, cursor: tuple[str, int] | None = None, limit_of_broker: int = 2000
+    directory: Path, *names: str, limit: int = 2000, cursor: tuple[str, int] | None = None, limit_of_broker: int = 2000
 ) -> DescribeTopicPartitionsResponse:
     request = DescribeTopicPartitionsRequest(
         topics=[TopicRequest(name=name) for name in names],
         response_partition_limit=limit,
         cursor=None if cursor is None else Cursor(topic_name=cursor[0], partition_index=cursor[1]),
     )
-    broker = Broker(folder, cluster_image(TOPICS), {"max.request.partition.size.limit": str(limit_of_broker)})
+    broker = Broker(directory, cluster_image(TOPICS), {"max.request.partition.size.limit": str(limit_of_broker)})
     response = broker.ask(request, 0)
     assert isinstance(response, DescribeTopicPartitionsResponse)
     return response

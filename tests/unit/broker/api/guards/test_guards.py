@@ -56,23 +56,23 @@ from tests.unit.broker.api.rig import Awaited, topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
 
 
-def codes(answer: Any) -> Iterator[ErrorCode]:
+def codes(response: Any) -> Iterator[ErrorCode]:
     """Yield every error code in a response, at any depth."""
-    if isinstance(answer, Struct):
-        for name in answer.rows:
-            value = getattr(answer, name)
+    if isinstance(response, Struct):
+        for name in response.rows:
+            value = getattr(response, name)
             if name.endswith("error_code"):
                 yield ErrorCode(value)
             else:
                 yield from codes(value)
-    elif isinstance(answer, list | tuple):
-        for item in answer:
+    elif isinstance(response, list | tuple):
+        for item in response:
             yield from codes(item)
 
 
 def test_there_is_a_sample_request_for_every_api() -> None:
     # The two SASL APIs are handled before the client has a principal.
-    assert {question.request.api for question in questions(topic_id(TOPIC))} == GUARDS.keys() - {
+    assert {query.request.api for query in questions(topic_id(TOPIC))} == GUARDS.keys() - {
         SASL_HANDSHAKE,
         SASL_AUTHENTICATE,
     }
@@ -85,16 +85,16 @@ async def test_every_api_denies_the_same_users_as_apache_kafka(tmp_path: Path, w
     await broker.start()
     broker.allow(*(entry(name, *right) for name, rights in RIGHTS.items() for right in rights))
     wrong = []
-    for question in questions(topic_id(TOPIC)):
-        answer = await broker.answer(who, question.request, question.version)
-        expected = {question.refused[who]} if who in question.refused else set()
-        if REFUSALS.intersection(codes(answer)) != expected:
-            wrong.append(f"{question.request} v{question.version}: {answer}")
+    for query in questions(topic_id(TOPIC)):
+        response = await broker.answer(who, query.request, query.version)
+        expected = {query.refused[who]} if who in query.refused else set()
+        if REFUSALS.intersection(codes(response)) != expected:
+            wrong.append(f"{query.request} v{query.version}: {response}")
     assert not wrong, "\n".join(wrong)
 
 
-async def guarded(folder: Path, *acls: Acl, topics: Sequence[str] = (TOPIC, SECRET)) -> GuardedBroker:
-    broker = GuardedBroker(folder, topics)
+async def guarded(directory: Path, *acls: Acl, topics: Sequence[str] = (TOPIC, SECRET)) -> GuardedBroker:
+    broker = GuardedBroker(directory, topics)
     await broker.start()
     broker.allow(*acls)
     return broker
@@ -112,8 +112,8 @@ async def test_errors_do_not_reveal_which_resources_exist(tmp_path: Path) -> Non
     # Topic ids cannot be guessed, so their existence need not be hidden.
     nobodys = Uuid(b"\7" * 16)
     for one, other in zip(questions(nobodys), questions(nobodys), strict=True):
-        heard = await full.answer(NOTHING, one.request, one.version)
-        assert heard == await empty.answer(NOTHING, other.request, other.version)
+        received = await full.answer(NOTHING, one.request, one.version)
+        assert received == await empty.answer(NOTHING, other.request, other.version)
 
 
 @on_loop
@@ -123,9 +123,9 @@ async def test_listing_all_topics_returns_only_authorized_topics(tmp_path: Path)
     for version in (0, 1, 12):
         for who, expected in (("alice", [TOPIC]), ("bob", [])):
             everything = MetadataRequest(topics=None if version else [])
-            answer = await broker.answer(who, everything, version)
-            assert (names_of(answer.topics), len(answer.brokers)) == (expected, 3)
-            assert set(codes(answer)) <= {ErrorCode.NONE}
+            response = await broker.answer(who, everything, version)
+            assert (names_of(response.topics), len(response.brokers)) == (expected, 3)
+            assert set(codes(response)) <= {ErrorCode.NONE}
     page = await broker.answer("alice", DescribeTopicPartitionsRequest(), 0)
     assert names_of(page.topics) == [TOPIC]
     whole = await broker.answer("admin", MetadataRequest(topics=None), 12)
@@ -144,8 +144,8 @@ async def test_a_delayed_topic_list_hides_topics_created_meanwhile(tmp_path: Pat
         return MetadataResponse(topics=[MetadataResponseTopic(name=name) for name in (*known, "new")])
 
     context = RequestContext(12, "test", "PLAINTEXT", "here", principal=user("alice"))
-    answer = await await_response(metadata.topics(broker.access, answer_later, MetadataRequest(topics=None), context))
-    assert sorted(names_of(answer.topics)) == sorted(known)
+    response = await await_response(metadata.topics(broker.access, answer_later, MetadataRequest(topics=None), context))
+    assert sorted(names_of(response.topics)) == sorted(known)
 
 
 @on_loop
@@ -160,9 +160,9 @@ async def test_paging_continues_after_a_cursor_topic_that_is_now_hidden(tmp_path
         return await broker.answer("alice", request, 0)
 
     for names, cursor, expected in (((), "b", ["c"]), ((), "d", []), (("a", "b", "c"), "b", ["c", "b"])):
-        answer = await page(*names, cursor=cursor)
-        assert names_of(answer.topics) == expected
-        assert answer.next_cursor is None
+        response = await page(*names, cursor=cursor)
+        assert names_of(response.topics) == expected
+        assert response.next_cursor is None
     # An invalid cursor is rejected regardless of ACLs.
     assert set(codes(await page("a", "c", cursor="b"))) == {ErrorCode.INVALID_REQUEST}
 
@@ -180,9 +180,9 @@ async def test_authorized_operations_reflect_the_acls(tmp_path: Path) -> None:
     )
     by_name = MetadataRequestTopic(name=TOPIC)
     everything = {"include_topic_authorized_operations": True, "include_cluster_authorized_operations": True}
-    answer = await broker.answer("alice", MetadataRequest(topics=[by_name], **everything), 9)
+    response = await broker.answer("alice", MetadataRequest(topics=[by_name], **everything), 9)
     expected = bits_of((AclOperation.WRITE, AclOperation.DESCRIBE))
-    assert (answer.topics[0].topic_authorized_operations, answer.cluster_authorized_operations) == (expected, 0)
+    assert (response.topics[0].topic_authorized_operations, response.cluster_authorized_operations) == (expected, 0)
     page = await broker.answer("alice", DescribeTopicPartitionsRequest(), 0)
     assert page.topics[0].topic_authorized_operations == expected
     refused = await broker.answer("bob", MetadataRequest(topics=[by_name], **everything), 9)
@@ -218,8 +218,8 @@ def produce(*topics: str, acks: int = 1) -> ProduceRequest:
 @on_loop
 async def test_produce_writes_authorized_topics_and_denies_the_rest(tmp_path: Path) -> None:
     broker = await guarded(tmp_path, entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC))
-    answer = await broker.answer("alice", produce(SECRET, TOPIC), 11)
-    outcome = {item.name: item.partition_responses[0].error_code for item in answer.responses}
+    response = await broker.answer("alice", produce(SECRET, TOPIC), 11)
+    outcome = {item.name: item.partition_responses[0].error_code for item in response.responses}
     assert outcome == {TOPIC: ErrorCode.NONE, SECRET: ErrorCode.TOPIC_AUTHORIZATION_FAILED}
     assert [broker.end_of(name) for name in (TOPIC, SECRET)] == [1, 0]
     # With acks=0 there is no response, so the broker closes the connection to signal the error.
@@ -261,8 +261,8 @@ async def test_only_authorized_topics_are_auto_created(tmp_path: Path) -> None:
     )
     # The topic id is ignored if the request also has a name.
     topics = [MetadataRequestTopic(name=name, topic_id=topic_id(SECRET)) for name in ("new-1", "new-2", SECRET)]
-    answer = await broker.answer("alice", MetadataRequest(topics=topics), 12)
-    assert {item.name: item.error_code for item in answer.topics} == {
+    response = await broker.answer("alice", MetadataRequest(topics=topics), 12)
+    assert {item.name: item.error_code for item in response.topics} == {
         "new-1": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         "new-2": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
         SECRET: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -281,9 +281,9 @@ async def test_create_topics_hides_configs_from_users_who_may_not_describe_them(
     ):
         broker.controller.script.append(TopicsCreated(topics=(created,)))
         request = CreateTopicsRequest(topics=[CreatableTopic(name="new", num_partitions=-1, replication_factor=-1)])
-        (answer,) = (await broker.answer(who, request, 7)).topics
-        assert (answer.error_code, answer.num_partitions, answer.topic_config_error_code) == (0, partitions, code)
-        assert bool(answer.configs) is (who == "admin")
+        (response,) = (await broker.answer(who, request, 7)).topics
+        assert (response.error_code, response.num_partitions, response.topic_config_error_code) == (0, partitions, code)
+        assert bool(response.configs) is (who == "admin")
 
 
 @on_loop
@@ -309,8 +309,8 @@ async def test_delete_topics_is_authorized_by_name_and_by_id(tmp_path: Path) -> 
         ({"name": None, "topic_id": topic_id(SECRET)}, (None, refused)),
     ):
         request = DeleteTopicsRequest(topics=[DeleteTopicState(**state)])
-        (answer,) = (await broker.answer("alice", request, 6)).responses
-        assert (answer.name, answer.error_code) == expected, state
+        (response,) = (await broker.answer("alice", request, 6)).responses
+        assert (response.name, response.error_code) == expected, state
     twice = DeleteTopicsRequest(topics=[DeleteTopicState(name=SECRET)] * 2)
     assert set(codes(await broker.answer("alice", twice, 6))) == {ErrorCode.INVALID_REQUEST}
 
@@ -332,8 +332,8 @@ async def test_add_partitions_to_txn_reports_other_errors_along_with_denials(tmp
 @on_loop
 async def test_a_group_that_is_named_twice_is_refused_once(tmp_path: Path) -> None:
     broker = await guarded(tmp_path)
-    answer = await broker.answer("alice", DeleteGroupsRequest(groups_names=[GROUP, GROUP]), 2)
-    assert list(codes(answer)) == [ErrorCode.GROUP_AUTHORIZATION_FAILED]
+    response = await broker.answer("alice", DeleteGroupsRequest(groups_names=[GROUP, GROUP]), 2)
+    assert list(codes(response)) == [ErrorCode.GROUP_AUTHORIZATION_FAILED]
 
 
 @on_loop
@@ -342,8 +342,8 @@ async def test_acls_take_effect_as_soon_as_they_are_in_the_metadata(tmp_path: Pa
     right = entry("alice", AclOperation.WRITE, AclResourceType.TOPIC, TOPIC)
     for entries, expected in (((), False), ((right,), True), ((), False)):
         broker.allow(*entries)
-        answer = await broker.answer("alice", produce(TOPIC), 11)
-        assert (ErrorCode.TOPIC_AUTHORIZATION_FAILED not in codes(answer)) is expected
+        response = await broker.answer("alice", produce(TOPIC), 11)
+        assert (ErrorCode.TOPIC_AUTHORIZATION_FAILED not in codes(response)) is expected
 
 
 @on_loop
@@ -355,8 +355,8 @@ async def test_brokers_need_no_acls(tmp_path: Path) -> None:
         producer_id=1, producer_epoch=0, topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])]
     )
     request = WriteTxnMarkersRequest(markers=[marker])
-    answer = await await_response(broker.table[request.api.key].handle(request, context))
-    assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED not in codes(answer)
+    response = await await_response(broker.table[request.api.key].handle(request, context))
+    assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED not in codes(response)
 
 
 def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
@@ -367,8 +367,8 @@ def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
 async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
     committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
     named = [OffsetCommitRequestTopic(name=name, partitions=[committed]) for name in topics]
-    answer = await broker.answer("admin", OffsetCommitRequest(group_id=group, topics=named), 8)
-    assert set(codes(answer)) == {ErrorCode.NONE}
+    response = await broker.answer("admin", OffsetCommitRequest(group_id=group, topics=named), 8)
+    assert set(codes(response)) == {ErrorCode.NONE}
 
 
 @on_loop
@@ -382,9 +382,9 @@ async def test_list_groups_returns_only_authorized_groups(tmp_path: Path) -> Non
     for group in (GROUP, "other"):
         await commit_offsets(broker, group, TOPIC)
     for who, expected in (("alice", {GROUP}), ("bob", {GROUP, "other"}), ("carol", set())):
-        answer = await broker.answer(who, ListGroupsRequest(), 4)
-        assert {item.group_id for item in answer.groups} == expected
-        assert answer.error_code == ErrorCode.NONE
+        response = await broker.answer(who, ListGroupsRequest(), 4)
+        assert {item.group_id for item in response.groups} == expected
+        assert response.error_code == ErrorCode.NONE
 
 
 @on_loop
@@ -402,14 +402,14 @@ async def test_offsets_of_topics_that_are_hidden_are_hidden_too(tmp_path: Path) 
     ):
         topics = [OffsetFetchRequestTopics(name=name, partition_indexes=[0]) for name in names or ()]
         group = OffsetFetchRequestGroup(group_id=GROUP, topics=None if names is None else topics)
-        (answer,) = (await broker.answer("alice", OffsetFetchRequest(groups=[group]), 8)).groups
-        told = {item.name: item.partitions[0] for item in answer.topics}
-        assert {name: (item.committed_offset, item.error_code) for name, item in told.items()} == expected
+        (response,) = (await broker.answer("alice", OffsetFetchRequest(groups=[group]), 8)).groups
+        reported = {item.name: item.partitions[0] for item in response.topics}
+        assert {name: (item.committed_offset, item.error_code) for name, item in reported.items()} == expected
         older = [OffsetFetchRequestTopic(name=name, partition_indexes=[0]) for name in names or ()]
         request = OffsetFetchRequest(group_id=GROUP, topics=None if names is None else older)
-        answer = await broker.answer("alice", request, 7)
-        told = {item.name: item.partitions[0] for item in answer.topics}
-        assert {name: (item.committed_offset, item.error_code) for name, item in told.items()} == expected
+        response = await broker.answer("alice", request, 7)
+        reported = {item.name: item.partitions[0] for item in response.topics}
+        assert {name: (item.committed_offset, item.error_code) for name, item in reported.items()} == expected
 
 
 @on_loop

@@ -82,12 +82,12 @@ def mixtures(struct):
 
 def in_every_version(broker):
     """Yield each sample request in every supported version, as the broker would decode it."""
-    for question in questions(topic_id(TOPIC)):
-        for version in broker.table[question.request.api.key].versions:
-            if is_by_id_too_early(question.request, version):
+    for query in questions(topic_id(TOPIC)):
+        for version in broker.table[query.request.api.key].versions:
+            if is_by_id_too_early(query.request, version):
                 continue
             try:
-                yield question, version, over_the_wire(question.request, version)
+                yield query, version, over_the_wire(query.request, version)
             except ValueError:
                 # The request has a field or a null that this version cannot encode.
                 continue
@@ -135,8 +135,8 @@ async def through_the_guards(broker, request, version):
         return request.api.response()
 
     context = RequestContext(version, "test", "PLAINTEXT", f"{HOST}:5000", principal=user("alice"), host=HOST)
-    answer = guarded(broker.access, GUARDS[request.api], handler)(request, context)
-    response = await await_response(map_response(answer, lambda _: None, request, version))
+    reply = guarded(broker.access, GUARDS[request.api], handler)(request, context)
+    response = await await_response(map_response(reply, lambda _: None, request, version))
     return seen, REFUSALS.intersection(codes(over_the_wire(response, version)))
 
 
@@ -146,9 +146,9 @@ async def test_the_handler_gets_the_allowed_part_of_a_request_and_the_rest_is_de
     await broker.start()
     broker.allow(*ALICE)
     tried, wrong = {}, []
-    for question, version, request in in_every_version(broker):
+    for query, version, request in in_every_version(broker):
         alone, audit_log = await through_the_guards(broker, deepcopy(request), version)
-        if audit_log or not alone or ALL in question.refused or request.api in WITH_TOPICS_BY_GROUP:
+        if audit_log or not alone or ALL in query.refused or request.api in WITH_TOPICS_BY_GROUP:
             continue
         for mixed in mixtures(request):
             tried.setdefault(request.api, set()).add(version)
@@ -196,8 +196,8 @@ async def test_no_api_version_bypasses_its_guard(tmp_path):
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET))
     await broker.start()
     refused = {}
-    for question, version, request in in_every_version(broker):
-        if NOTHING in question.refused:
+    for query, version, request in in_every_version(broker):
+        if NOTHING in query.refused:
             seen, audit_log = await through_the_guards(broker, request, version)
             # Metadata still needs its handler for the list of brokers.
             is_refused = not seen or (isinstance(request, MetadataRequest) and audit_log)
@@ -224,10 +224,10 @@ async def test_host_specific_acls_apply_only_to_that_host_in_every_api(tmp_path,
     broker.allow(*(entry(*right, host=allowed_from) for right in rights), *denied)
     for who in RIGHTS.keys() - {NOTHING}:
         judged_as = who if counts else NOTHING
-        for question in questions(topic_id(TOPIC)):
-            answer = await broker.answer(who, question.request, question.version)
-            expected = {question.refused[judged_as]} if judged_as in question.refused else set()
-            assert REFUSALS.intersection(codes(answer)) == expected, (who, question)
+        for query in questions(topic_id(TOPIC)):
+            response = await broker.answer(who, query.request, query.version)
+            expected = {query.refused[judged_as]} if judged_as in query.refused else set()
+            assert REFUSALS.intersection(codes(response)) == expected, (who, query)
         # Subscription patterns are matched later, using the principal and host that the coordinator stored.
         member = caller_of(RequestContext(1, "test", "PLAINTEXT", f"{HOST}:5000", principal=user(who), host=HOST))
         assert broker.access.may_describe_topic(member, TOPIC) is counts

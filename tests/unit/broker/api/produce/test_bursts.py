@@ -57,8 +57,10 @@ class Leader:
     partition.
     """
 
-    def __init__(self, folder, config=None, limits=LIMITS):
-        broker = Broker(folder, cluster_image({"t": [partition_image(), partition_image(), partition_image(leader=2)]}))
+    def __init__(self, directory, config=None, limits=LIMITS):
+        broker = Broker(
+            directory, cluster_image({"t": [partition_image(), partition_image(), partition_image(leader=2)]})
+        )
         self.partitions = [broker.replicas.add("t", number, config) for number in (0, 1)]
         self.client = Client(limits, table=broker.table)
         self.appends = 0
@@ -257,19 +259,19 @@ def pipelines(draw):
     return requests
 
 
-def stored(folder, *logs):
+def stored(directory, *logs):
     """Close the logs and return the contents of their segments, indexes and producer snapshots."""
     for log in logs:
         log.finish()
         log.close()
-    return {path.relative_to(folder): path.read_bytes() for path in Path(folder).rglob("0000*")}
+    return {path.relative_to(directory): path.read_bytes() for path in Path(directory).rglob("0000*")}
 
 
 async def outcome(pieces, config=None, others=None):
     """Send `pieces` and return everything that a client can observe, plus the stored files."""
     others = others or {name: values[0] for name, values in OTHER_SETTINGS.items()}
-    with tempfile.TemporaryDirectory() as folder:
-        leader = Leader(Path(folder), config, others["limits"])
+    with tempfile.TemporaryDirectory() as directory:
+        leader = Leader(Path(directory), config, others["limits"])
         client, partition = leader.client, leader.partitions[0]
         group_commit = partition.log.config.flush_messages == 1
         minimum = others["min_insync_replicas"]
@@ -292,7 +294,12 @@ async def outcome(pieces, config=None, others=None):
             client.send(unread)
             unread = client.unread
         producers = partition.log.producers.entries
-        return client.received, client.transport.closed, producers, stored(folder, *(p.log for p in leader.partitions))
+        return (
+            client.received,
+            client.transport.closed,
+            producers,
+            stored(directory, *(p.log for p in leader.partitions)),
+        )
 
 
 @settings(max_examples=max(200, settings.default.max_examples))
@@ -338,11 +345,11 @@ def test_a_follower_stores_the_same_whether_batches_come_together_or_alone(reque
     alone = [whole[position : position + header.size] for position, header in iterate_batches(whole)]
 
     def followed(pieces):
-        with tempfile.TemporaryDirectory() as folder:
-            broker = Broker(Path(folder), cluster_image({"t": [partition_image(leader=2)]}))
+        with tempfile.TemporaryDirectory() as directory:
+            broker = Broker(Path(directory), cluster_image({"t": [partition_image(leader=2)]}))
             log = broker.replicas.add("t", 0, config).log
             for piece in filter(None, pieces):
                 log.append_as_follower(piece)
-            return stored(folder, log)
+            return stored(directory, log)
 
     assert followed([b"".join(alone[:1]), b"".join(alone[1:])]) == followed([whole]) == followed(alone)

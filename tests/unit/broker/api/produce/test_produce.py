@@ -43,16 +43,16 @@ def only(response: ProduceResponse) -> PartitionProduceResponse:
     return partition
 
 
-def alone(folder: Path, config: LogConfig | None = None, **settings: Any) -> Broker:
+def alone(directory: Path, config: LogConfig | None = None, **settings: Any) -> Broker:
     """Return a broker that leads t-0 and is its only replica."""
-    broker = Broker(folder, cluster_image({"t": [partition_image(replicas=(1,))]}))
+    broker = Broker(directory, cluster_image({"t": [partition_image(replicas=(1,))]}))
     broker.replicas.add("t", 0, config, **settings)
     return broker
 
 
-def replicated(folder: Path, *, min_isr: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Broker:
+def replicated(directory: Path, *, min_isr: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Broker:
     """Return a broker that leads t-0 and t-1, with followers."""
-    broker = Broker(folder, cluster_image({"t": [partition_image(isr=isr), partition_image(isr=isr)]}))
+    broker = Broker(directory, cluster_image({"t": [partition_image(isr=isr), partition_image(isr=isr)]}))
     for number in (0, 1):
         broker.replicas.add("t", number, min_isr=min_isr)
     return broker
@@ -64,8 +64,13 @@ def replicated(folder: Path, *, min_isr: int = 1, isr: tuple[int, ...] = (1, 2, 
 def test_acks_1_is_answered_at_once_with_the_offset(tmp_path: Path) -> None:
     broker = replicated(tmp_path)
     broker.ask(one(batch("a", "b")), 7)
-    answer = only(broker.ask(one(batch("c")), 7))
-    assert (answer.error_code, answer.base_offset, answer.log_append_time_ms, answer.log_start_offset) == (0, 2, -1, 0)
+    response = only(broker.ask(one(batch("c")), 7))
+    assert (response.error_code, response.base_offset, response.log_append_time_ms, response.log_start_offset) == (
+        0,
+        2,
+        -1,
+        0,
+    )
 
 
 def test_acks_1_waits_for_a_flush_if_the_topic_requires_it(tmp_path: Path) -> None:
@@ -112,7 +117,7 @@ def test_acks_all_of_many_partitions_is_answered_when_all_are_committed(tmp_path
     commit(broker.replicas.partition("t", 1))
     assert waiting.responses == []
     commit(broker.replicas.partition("t", 0))
-    codes = [answer.error_code for answer in waiting.response.responses[0].partition_responses]
+    codes = [response.error_code for response in waiting.response.responses[0].partition_responses]
     assert codes == [ErrorCode.NONE, ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
@@ -126,8 +131,8 @@ def test_acks_all_times_out_with_its_offset(tmp_path: Path) -> None:
     broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 999)
     assert waiting.responses == []
     broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 1000)
-    answer = only(waiting.response)
-    assert (answer.error_code, answer.base_offset) == (ErrorCode.REQUEST_TIMED_OUT, 0)
+    response = only(waiting.response)
+    assert (response.error_code, response.base_offset) == (ErrorCode.REQUEST_TIMED_OUT, 0)
 
 
 def test_acks_all_needs_min_insync_replicas_before_anything_is_written(tmp_path: Path) -> None:
@@ -152,8 +157,8 @@ def test_a_failed_acks_0_closes_the_connection(tmp_path: Path) -> None:
 @pytest.mark.parametrize("acks", [2, -2, 300])
 def test_other_acks_are_refused(tmp_path: Path, acks: int) -> None:
     broker = alone(tmp_path)
-    answer = only(broker.ask(one(batch("a"), acks=acks), 9))
-    assert (answer.error_code, answer.base_offset) == (ErrorCode.INVALID_REQUIRED_ACKS, -1)
+    response = only(broker.ask(one(batch("a"), acks=acks), 9))
+    assert (response.error_code, response.base_offset) == (ErrorCode.INVALID_REQUIRED_ACKS, -1)
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
 
@@ -188,8 +193,8 @@ def test_a_duplicate_is_answered_with_the_offset_of_the_original(tmp_path: Path)
 def test_a_gap_in_the_sequence_is_refused(tmp_path: Path) -> None:
     broker = alone(tmp_path)
     broker.ask(one(batch("a", producer_id=5, producer_epoch=0, base_sequence=0)), 9)
-    answer = only(broker.ask(one(batch("c", producer_id=5, producer_epoch=0, base_sequence=2)), 9))
-    assert answer.error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+    response = only(broker.ask(one(batch("c", producer_id=5, producer_epoch=0, base_sequence=2)), 9))
+    assert response.error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
 def _numbered(sequence: int, *, producer_epoch: int = 0) -> ProduceRequest:
@@ -270,24 +275,24 @@ def test_batches_are_validated_as_in_kafka(
     tmp_path: Path, records: bytes | None, version: int, code: ErrorCode
 ) -> None:
     data = None if records is None else bytearray(records)
-    answer = only(alone(tmp_path).ask(one(data), version))
-    assert answer.error_code == code
-    assert (answer.base_offset == -1) == (code is not ErrorCode.NONE)
+    response = only(alone(tmp_path).ask(one(data), version))
+    assert response.error_code == code
+    assert (response.base_offset == -1) == (code is not ErrorCode.NONE)
 
 
 def test_a_batch_above_max_message_bytes_is_too_large(tmp_path: Path) -> None:
-    answer = only(alone(tmp_path, LogConfig(max_message_bytes=100)).ask(one(batch("x" * 100)), 9))
-    assert answer.error_code == ErrorCode.MESSAGE_TOO_LARGE
-    assert answer.error_message is not None
+    response = only(alone(tmp_path, LogConfig(max_message_bytes=100)).ask(one(batch("x" * 100)), 9))
+    assert response.error_code == ErrorCode.MESSAGE_TOO_LARGE
+    assert response.error_message is not None
 
 
 def test_records_without_key_are_named_on_a_compacted_topic(tmp_path: Path) -> None:
     """KIP-467: the response identifies the invalid records."""
     broker = alone(tmp_path, LogConfig(cleanup_policy=frozenset((CleanupPolicy.COMPACT,))))
     records = build_batch([NewRecord(b"k", b"v", WALL_MS), NewRecord(None, b"v", WALL_MS)])
-    answer = only(broker.ask(one(records), 9))
-    assert answer.error_code == ErrorCode.INVALID_RECORD
-    assert [error.batch_index for error in answer.record_errors] == [1]
+    response = only(broker.ask(one(records), 9))
+    assert response.error_code == ErrorCode.INVALID_RECORD
+    assert [error.batch_index for error in response.record_errors] == [1]
 
 
 def test_log_append_time_is_returned_if_the_topic_uses_it(tmp_path: Path) -> None:
@@ -364,10 +369,10 @@ def test_a_resigning_leader_names_its_successor_in_pending_responses(tmp_path: P
     waiting = broker.ask_later(one(batch("a"), acks=-1), 10)
     broker.controller.image = cluster_image({"t": [partition_image(leader=3, epoch=6)]})
     broker.replicas.partition("t", 0).on_image(partition_image(leader=3, epoch=6), 0)
-    answer = only(waiting.response)
-    assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert answer.current_leader is not None
-    assert answer.current_leader.leader_id == 3
+    response = only(waiting.response)
+    assert response.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert response.current_leader is not None
+    assert response.current_leader.leader_id == 3
 
 
 def test_versions_below_3_are_advertised_and_not_served(tmp_path: Path) -> None:

@@ -39,8 +39,8 @@ def only(response) -> PartitionProduceResponse:
     return response.responses[0].partition_responses[0]
 
 
-def codes(*answers: Awaited) -> list[ErrorCode]:
-    return [ErrorCode(only(answer.response).error_code) for answer in answers]
+def codes(*responses: Awaited) -> list[ErrorCode]:
+    return [ErrorCode(only(response.response).error_code) for response in responses]
 
 
 def mark(broker: Broker, epoch: int = 0) -> None:
@@ -63,11 +63,11 @@ def broker(tmp_path: Path) -> Broker:
 def test_verification_happens_once_per_transaction_and_partition(broker: Broker, version: int, join: bool) -> None:
     first = broker.ask_later(request(0), version)
     assert not first.responses
-    question = broker.txn_verifier.answer()
-    assert (question.producer, question.partition, question.join) == (PRODUCER, TopicPartition("t", 0), join)
+    query = broker.txn_verifier.answer()
+    assert (query.producer, query.partition, query.join) == (PRODUCER, TopicPartition("t", 0), join)
     assert codes(first) == [ErrorCode.NONE]
-    answer = only(broker.ask(request(1), version))
-    assert (answer.error_code, answer.base_offset) == (0, 1)
+    response = only(broker.ask(request(1), version))
+    assert (response.error_code, response.base_offset) == (0, 1)
     assert not broker.txn_verifier.questions
 
 
@@ -95,9 +95,9 @@ def test_only_the_same_producers_batches_queue_behind_a_verification(broker: Bro
 
 
 def test_a_queued_batch_survives_reuse_of_the_receive_buffer(broker: Broker) -> None:
-    asked = request(0)
-    waiting = broker.ask_later(asked, 12)
-    records = asked.topic_data[0].partition_data[0].records
+    requested = request(0)
+    waiting = broker.ask_later(requested, 12)
+    records = requested.topic_data[0].partition_data[0].records
     records[:] = bytes(len(records))
     broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
@@ -174,8 +174,8 @@ def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> Non
     waiting = broker.ask_later(request(0), 12)
     broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
     broker.txn_verifier.answer()
-    answer = only(waiting.response)
-    assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    response = only(waiting.response)
+    assert response.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 @pytest.mark.parametrize(

@@ -137,8 +137,8 @@ async def test_stored_scram_credentials_are_derived_on_the_broker():
         ("alice", 0),
     ]
     assert controller.image.scram_credentials == {("alice", sha): credential(sha, salted, b"salt", 4096)}
-    asked = [UserName(name=name) for name in ("alice", "bob", "carol", "carol")]
-    for users in (None, asked):
+    requested = [UserName(name=name) for name in ("alice", "bob", "carol", "carol")]
+    for users in (None, requested):
         described = api.describe_credentials(DescribeUserScramCredentialsRequest(users=users), CONTEXT)
         assert [info.iterations for info in described.results[0].credential_infos] == [4096]
     assert [item.error_code for item in described.results] == [

@@ -20,8 +20,8 @@ def block(first: int, count: int = 1000) -> ProducerIdBlock:
 
 
 async def new_id(broker: Broker) -> InitProducerIdResponse:
-    answer: Any = broker.call(InitProducerIdRequest(), 4)
-    response = answer if isinstance(answer, InitProducerIdResponse) else await answer
+    reply: Any = broker.call(InitProducerIdRequest(), 4)
+    response = reply if isinstance(reply, InitProducerIdResponse) else await reply
     assert isinstance(response, InitProducerIdResponse)
     return response
 
@@ -30,8 +30,8 @@ async def new_id(broker: Broker) -> InitProducerIdResponse:
 async def test_every_producer_gets_an_id_of_its_own_and_epoch_0(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [block(5000)]
-    answers = [await new_id(broker) for _ in range(3)]
-    assert [(each.error_code, each.producer_id, each.producer_epoch) for each in answers] == [
+    responses = [await new_id(broker) for _ in range(3)]
+    assert [(each.error_code, each.producer_id, each.producer_epoch) for each in responses] == [
         (0, 5000, 0),
         (0, 5001, 0),
         (0, 5002, 0),
@@ -44,8 +44,8 @@ async def test_concurrent_requests_share_one_block_allocation(tmp_path: Path) ->
     """KIP-730."""
     broker = Broker(tmp_path)
     broker.controller.script = [block(0)]
-    answers = await asyncio.gather(*(new_id(broker) for _ in range(20)))
-    assert sorted(each.producer_id for each in answers) == list(range(20))
+    responses = await asyncio.gather(*(new_id(broker) for _ in range(20)))
+    assert sorted(each.producer_id for each in responses) == list(range(20))
     assert len(broker.controller.commands) == 1
 
 
@@ -57,11 +57,11 @@ async def test_the_next_block_is_prefetched(tmp_path: Path) -> None:
     assert len(broker.controller.commands) == 1
     waits = 0
     for _ in range(PREFETCH_AT + 5):
-        answer: Any = broker.call(InitProducerIdRequest(), 4)
-        if not isinstance(answer, InitProducerIdResponse):
+        response: Any = broker.call(InitProducerIdRequest(), 4)
+        if not isinstance(response, InitProducerIdResponse):
             waits += 1
-            answer = await answer
-        taken.append(answer.producer_id)
+            response = await response
+        taken.append(response.producer_id)
         await asyncio.sleep(0)
     assert waits == 0
     assert taken == [*range(1000), *range(7000, 7005)]
@@ -71,8 +71,8 @@ async def test_the_next_block_is_prefetched(tmp_path: Path) -> None:
 async def test_without_a_controller_the_client_gets_a_retriable_error(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.refuse(ErrorCode.REQUEST_TIMED_OUT)
-    answer = await new_id(broker)
-    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (
+    response = await new_id(broker)
+    assert (response.error_code, response.producer_id, response.producer_epoch) == (
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
         -1,
         -1,
@@ -91,6 +91,6 @@ async def test_without_a_controller_the_client_gets_a_retriable_error(tmp_path: 
 )
 def test_rejected_requests_allocate_no_id(tmp_path: Path, request_: InitProducerIdRequest, code: ErrorCode) -> None:
     broker = Broker(tmp_path)
-    answer = broker.ask(request_, 4)
-    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (code, -1, -1)
+    response = broker.ask(request_, 4)
+    assert (response.error_code, response.producer_id, response.producer_epoch) == (code, -1, -1)
     assert broker.controller.commands == []

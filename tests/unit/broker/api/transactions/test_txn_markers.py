@@ -62,8 +62,8 @@ def codes(response: WriteTxnMarkersResponse) -> list[list[ErrorCode]]:
 
 
 def test_markers_are_answered_when_all_are_committed(broker: Broker) -> None:
-    asked = WriteTxnMarkersRequest(markers=[marker(7, 0, 1), marker(8, 0), marker(7, 0, topic="__consumer_offsets")])
-    waiting = broker.ask_later(asked, 2)
+    request = WriteTxnMarkersRequest(markers=[marker(7, 0, 1), marker(8, 0), marker(7, 0, topic="__consumer_offsets")])
+    waiting = broker.ask_later(request, 2)
     data, offsets = broker.replicas.partition("t", 0), broker.replicas.partition("__consumer_offsets", 0)
     commit(data)
     assert not waiting.responses
@@ -97,8 +97,8 @@ def test_a_late_marker_is_rejected_and_the_other_markers_are_written(broker: Bro
 
 
 def test_markers_of_one_producer_are_validated_in_order(broker: Broker) -> None:
-    asked = [marker(7, 0, epoch=2, coordinator=5), marker(7, 0, epoch=1), marker(7, 0, epoch=3, coordinator=4)]
-    waiting = broker.ask_later(WriteTxnMarkersRequest(markers=asked), 2)
+    requested = [marker(7, 0, epoch=2, coordinator=5), marker(7, 0, epoch=1), marker(7, 0, epoch=3, coordinator=4)]
+    waiting = broker.ask_later(WriteTxnMarkersRequest(markers=requested), 2)
     commit(broker.replicas.partition("t", 0))
     assert codes(waiting.response) == [
         [ErrorCode.NONE],
@@ -108,8 +108,8 @@ def test_markers_of_one_producer_are_validated_in_order(broker: Broker) -> None:
 
 
 def test_unwritable_partitions_fail_immediately(broker: Broker) -> None:
-    answer = broker.ask(WriteTxnMarkersRequest(markers=[marker(7, 1, 2, 9)]), 2)
-    assert codes(answer) == [[ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]]
+    response = broker.ask(WriteTxnMarkersRequest(markers=[marker(7, 1, 2, 9)]), 2)
+    assert codes(response) == [[ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]]
     assert broker.ask(WriteTxnMarkersRequest(), 2).markers == []
 
 
@@ -129,8 +129,8 @@ def test_markers_that_are_not_committed_in_time_time_out(broker: Broker) -> None
 def test_more_markers_than_a_segment_holds_are_several_appends(tmp_path: Path) -> None:
     broker = Broker(tmp_path, cluster_image({"t": [partition_image(replicas=(1,))]}))
     broker.replicas.add("t", 0, LogConfig(segment_bytes=400))
-    answer = broker.ask(WriteTxnMarkersRequest(markers=[marker(number, 0) for number in range(20)]), 2)
-    assert codes(answer) == [[ErrorCode.NONE]] * 20
+    response = broker.ask(WriteTxnMarkersRequest(markers=[marker(number, 0) for number in range(20)]), 2)
+    assert codes(response) == [[ErrorCode.NONE]] * 20
 
 
 # DescribeProducers (KIP-664).
@@ -138,7 +138,7 @@ def test_more_markers_than_a_segment_holds_are_several_appends(tmp_path: Path) -
 
 def test_the_producers_of_a_partition_are_described(broker: Broker) -> None:
     broker.ask_later(WriteTxnMarkersRequest(markers=[marker(8, 0)]), 2)
-    answer = broker.ask(
+    response = broker.ask(
         DescribeProducersRequest(
             topics=[
                 DescribeProducersTopic(name="t", partition_indexes=[0, 1, 9]),
@@ -147,7 +147,7 @@ def test_the_producers_of_a_partition_are_described(broker: Broker) -> None:
         ),
         0,
     )
-    described, empty, unknown = answer.topics[0].partitions
+    described, empty, unknown = response.topics[0].partitions
     clock_ms = broker.clock.wall_ms()
     assert described.active_producers == [
         ProducerState(
@@ -169,4 +169,4 @@ def test_the_producers_of_a_partition_are_described(broker: Broker) -> None:
     ]
     assert (empty.error_code, empty.active_producers) == (0, [])
     assert unknown.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    assert answer.topics[1].partitions[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    assert response.topics[1].partitions[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION

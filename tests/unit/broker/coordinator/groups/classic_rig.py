@@ -114,12 +114,12 @@ class ShardTalk:
         return Now(self.now_ms, WALL_MS + self.now_ms)
 
     def send(self, request: Request[Any], version: int) -> Box:
-        box = Box(request)
+        waiter = Box(request)
         try:
-            self._run(iter([self._hand_over(request, version, box)]))
+            self._run(iter([self._hand_over(request, version, waiter)]))
         except KafkaError as error:
-            box.fail(error.code)
-        return box
+            waiter.fail(error.code)
+        return waiter
 
     def pass_time(self, duration_ms: int) -> None:
         """Advance the time by `duration_ms`, waking the shard at each of its deadlines."""

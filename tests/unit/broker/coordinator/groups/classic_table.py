@@ -193,9 +193,9 @@ def stable(talk: Talk, group_id: str) -> Scene:
     for member_id in (scene.leader, scene.follower, scene.static):
         instance_id = INSTANCE if member_id == scene.static else None
         request = sync(group_id, member_id, scene.generation, instance_id=instance_id, assignments=parts)
-        answer = talk.send(request, 5).answer()
-        assert code_of(answer) == NONE
-        assert answer.assignment == parts[member_id]  # type: ignore[attr-defined]
+        response = talk.send(request, 5).answer()
+        assert code_of(response) == NONE
+        assert response.assignment == parts[member_id]  # type: ignore[attr-defined]
     return scene
 
 

@@ -198,12 +198,12 @@ class Rig:
         )
 
     def sync_classic(
-        self, member_id: str, generation: int, told: Mapping[str, Assignment] | None = None, **more: Any
+        self, member_id: str, generation: int, reported: Mapping[str, Assignment] | None = None, **more: Any
     ) -> Assignment:
-        """Send SyncGroup and return the member's assignment. A leader passes all assignments in `told`. Raises
+        """Send SyncGroup and return the member's assignment. A leader passes all assignments in `reported`. Raises
         KafkaError.
         """
-        request = self.classic_sync_request(member_id, generation, told, **more)
+        request = self.classic_sync_request(member_id, generation, reported, **more)
         response = self._ask(self.shard.classic.sync_group, request, 5)
         if isinstance(response, ErrorCode):
             raise KafkaError(response)
@@ -215,7 +215,7 @@ class Rig:
         self,
         member_id: str,
         generation: int,
-        told: Mapping[str, Assignment] | None = None,
+        reported: Mapping[str, Assignment] | None = None,
         *,
         protocol: str = "range",
         user_data: bytes | None = None,
@@ -229,7 +229,7 @@ class Rig:
             protocol_name=protocol,
             assignments=[
                 SyncGroupRequestAssignment(member_id=member, assignment=_assignment_bytes(assignment, names, user_data))
-                for member, assignment in (told or {}).items()
+                for member, assignment in (reported or {}).items()
             ],
         )
 
@@ -250,17 +250,17 @@ class Rig:
 
     def _ask(self, event: Any, request: Any, version: int) -> Any:
         """Return the response, or the error code if the request was rejected."""
-        box = self.send(event, request, version)
-        assert box.response is not None, "it was answered at once"
-        return box.response
+        waiter = self.send(event, request, version)
+        assert waiter.response is not None, "it was answered at once"
+        return waiter.response
 
     def send(self, event: Any, request: Any, version: int) -> Box:
-        box = Box()
+        waiter = Box()
         try:
-            self._run([event(self.now, Caller("client", "/127.0.0.1", version), request, box)])
+            self._run([event(self.now, Caller("client", "/127.0.0.1", version), request, waiter)])
         except KafkaError as error:
-            box.fail(error.code)
-        return box
+            waiter.fail(error.code)
+        return waiter
 
     def _run(self, steps: Any) -> None:
         for effects in steps:
@@ -323,9 +323,9 @@ class Client:
             self.epoch, self.owned, self.told = 0, {}, {}
         elif code is ErrorCode.NONE:
             self.epoch = response.member_epoch
-            told = assigned(response)
-            if told is not None:
-                self.told = told
+            reported = assigned(response)
+            if reported is not None:
+                self.told = reported
         return code
 
     def apply_heartbeat(self) -> None:

@@ -75,14 +75,14 @@ class Bench:
 
     def carry_out(self, *steps: Effects) -> Any:
         """Write the records, deliver the replies and return the last response."""
-        answer: Any = None
+        response: Any = None
         for effects in steps:
             self.records += effects.records
             self.log += [(record, effects.transaction) for record in effects.records]
             for reply in effects.replies:
                 reply.waiter.respond(reply.response)
-                answer = reply.response
-        return answer
+                response = reply.response
+        return response
 
     def pass_time(self, by_ms: int) -> None:
         self.now_ms += by_ms
@@ -113,8 +113,8 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        answer = self.carry_out(self.shard.offsets.commit_offsets(self.now, caller, request, Kept()))
-        return ErrorCode(answer.topics[0].partitions[0].error_code)
+        response = self.carry_out(self.shard.offsets.commit_offsets(self.now, caller, request, Kept()))
+        return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def commit_in_transaction(
         self,
@@ -138,8 +138,8 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        answer = self.carry_out(self.shard.offsets.commit_in_transaction(self.now, caller, request, Kept()))
-        return ErrorCode(answer.topics[0].partitions[0].error_code)
+        response = self.carry_out(self.shard.offsets.commit_in_transaction(self.now, caller, request, Kept()))
+        return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def end_transaction(self, *, committed: bool, producer: Producer = PRODUCER) -> None:
         self.log.append((producer, committed))
@@ -160,8 +160,8 @@ class Bench:
                 )
             ],
         )
-        answer = self.carry_out(self.shard.offsets.delete_offsets(request, Kept()))
-        return ErrorCode(answer.topics[0].partitions[0].error_code)
+        response = self.carry_out(self.shard.offsets.delete_offsets(request, Kept()))
+        return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def delete_group(self, group_id: str) -> Any:
         return self.carry_out(*self.shard.delete_group(group_id, Kept()))
@@ -180,8 +180,8 @@ class Bench:
     def _fetched(self, group_id: str, topic: str, partitions: tuple[int, ...], *, require_stable: bool = False) -> Any:
         wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=partitions)]
         request = OffsetFetchRequestGroup(group_id=group_id, topics=wanted)
-        answer = self.carry_out(self.shard.offsets.fetch_offsets(request, Kept(), require_stable=require_stable))
-        return answer.topics[0].partitions
+        response = self.carry_out(self.shard.offsets.fetch_offsets(request, Kept(), require_stable=require_stable))
+        return response.topics[0].partitions
 
     def replayed(self) -> GroupShard:
         """Return the shard that another broker would load from the log."""
@@ -205,7 +205,7 @@ def facts(shard: GroupShard) -> Any:
     offsets = []
     for group_id in groups:
         request = OffsetFetchRequestGroup(group_id=group_id, topics=None)
-        answer = shard.offsets.fetch_offsets(request, kept, require_stable=True).replies[0].response
+        response = shard.offsets.fetch_offsets(request, kept, require_stable=True).replies[0].response
         offsets += sorted(
             (
                 group_id,
@@ -216,7 +216,7 @@ def facts(shard: GroupShard) -> Any:
                 each.metadata,
                 each.error_code,
             )
-            for topic in answer.topics
+            for topic in response.topics
             for each in topic.partitions
         )
     return listed, offsets, shard.offset_count

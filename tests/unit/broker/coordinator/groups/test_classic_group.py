@@ -124,8 +124,8 @@ def test_whatever_a_member_says_is_a_sign_of_life(request_of: Callable[..., Requ
     scene = stable(talk, GROUP)
     talk.pass_time(SESSION_TIMEOUT_MS - 1)
     beat(talk, scene, scene.leader, scene.static)
-    answer = talk.send(request_of(GROUP, scene.follower, scene.generation), version).answer()
-    assert code_of(answer) == ErrorCode.NONE
+    response = talk.send(request_of(GROUP, scene.follower, scene.generation), version).answer()
+    assert code_of(response) == ErrorCode.NONE
     talk.pass_time(SESSION_TIMEOUT_MS - 1)
     assert state_of(talk, GROUP) == "Stable"
 
@@ -319,8 +319,8 @@ def test_a_common_protocol_is_chosen_and_only_the_leader_gets_its_metadata() -> 
     follower, second = joined(talk, GROUP, names=("roundrobin",), metadata=b"second")
     response = generation_of(talk.send(join(GROUP, leader, metadata=b"first"), 9))
     assert response.protocol_name == generation_of(second).protocol_name == "roundrobin"
-    told = {item.member_id: item.metadata for item in response.members}
-    assert told == {leader: b"first", follower: b"second"}
+    reported = {item.member_id: item.metadata for item in response.members}
+    assert reported == {leader: b"first", follower: b"second"}
     assert generation_of(second).members == ()
 
 
@@ -373,9 +373,9 @@ def test_a_batch_leave_has_a_result_per_member() -> None:
         MemberIdentity(member_id=scene.follower),
         MemberIdentity(member_id=pending_id),
     ]
-    answer = talk.send(LeaveGroupRequest(group_id=GROUP, members=leaving), 5).answer()
-    assert [item.error_code for item in answer.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID, 0, 0]
-    assert [item.group_instance_id for item in answer.members] == [INSTANCE, None, None, None]
+    response = talk.send(LeaveGroupRequest(group_id=GROUP, members=leaving), 5).answer()
+    assert [item.error_code for item in response.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID, 0, 0]
+    assert [item.group_instance_id for item in response.members] == [INSTANCE, None, None, None]
     assert history(talk)[-2:] == [
         f"member {scene.static} ({INSTANCE}) was removed: by hand",
         f"member {scene.follower} left",

@@ -114,11 +114,11 @@ class ClassicGroups(RuleBasedStateMachine):
         completing = self.group.state == "CompletingRebalance"
         parts = {name: f"{generation} {name} {len(self.boxes)}".encode() for name in self.ids}
         request = classic_table.sync(GROUP, member_id, generation, protocol_name=None, assignments=parts)
-        box = self.box(request)
+        waiter = self.box(request)
         try:
-            effects = self.group.sync_group(self.now, Caller("c", "/h", 4), request, box)
+            effects = self.group.sync_group(self.now, Caller("c", "/h", 4), request, waiter)
         except KafkaError as error:
-            box.fail(error.code)
+            waiter.fail(error.code)
             return
         if leads and completing:
             self.assigned[self.life, generation] = parts
@@ -130,20 +130,20 @@ class ClassicGroups(RuleBasedStateMachine):
 
     def heartbeat(self, member_id: str) -> None:
         request = classic_table.heartbeat(GROUP, member_id, self.group.generation)
-        box = self.box(request)
+        waiter = self.box(request)
         try:
-            self.run(self.group.heartbeat(self.now, Caller("c", "/h", 4), request, box))
+            self.run(self.group.heartbeat(self.now, Caller("c", "/h", 4), request, waiter))
         except KafkaError as error:
-            box.fail(error.code)
-        assert not box.waits(), "heartbeats never wait"
+            waiter.fail(error.code)
+        assert not waiter.waits(), "heartbeats never wait"
 
     @precondition(lambda self: len(self.group.members) > 2)
     @rule(which=st.lists(some_member, max_size=2))
     def members_leave(self, which: list[int]) -> None:
         request = LeaveGroupRequest(group_id=GROUP, members=[MemberIdentity(member_id=self.pick(n)) for n in which])
-        box = self.box(request)
-        self.run(self.group.leave_group(self.now, Caller("c", "/h", 5), request, box))
-        assert not box.waits(), "nobody waits in order to leave"
+        waiter = self.box(request)
+        self.run(self.group.leave_group(self.now, Caller("c", "/h", 5), request, waiter))
+        assert not waiter.waits(), "nobody waits in order to leave"
 
     @precondition(lambda self: self.group.state == "Stable")
     @rule(duration_ms=st.sampled_from([9999, 20_000, 400_000]))
@@ -167,7 +167,7 @@ class ClassicGroups(RuleBasedStateMachine):
     @rule()
     def another_broker_takes_over(self) -> None:
         self.group.unload(ErrorCode.NOT_COORDINATOR)
-        assert not any(box.waits() for box in self.boxes), "a broker that goes answers everybody"
+        assert not any(waiter.waits() for waiter in self.boxes), "a broker that goes answers everybody"
         self.group = self.replayed()
         self.life += 1
         self.run(self.group.on_loaded(self.now))
@@ -183,15 +183,15 @@ class ClassicGroups(RuleBasedStateMachine):
         return box
 
     def join(self, request: object, version: int) -> None:
-        box = self.box(request)
+        waiter = self.box(request)
         try:
-            effects = self.group.join_group(self.now, Caller("c", "/h", version), request, box)  # type: ignore[arg-type]
+            effects = self.group.join_group(self.now, Caller("c", "/h", version), request, waiter)  # type: ignore[arg-type]
         except KafkaError as error:
-            box.fail(error.code)
+            waiter.fail(error.code)
             return
         self.run(effects)
-        if not box.waits() and box.response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-            self.ids.append(box.response.member_id)
+        if not waiter.waits() and waiter.response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+            self.ids.append(waiter.response.member_id)
         self.ids.extend(member.member_id for member in self.group.members if member.member_id not in self.ids)
 
     def set_time(self, monotonic_ms: int) -> None:
@@ -237,7 +237,7 @@ class ClassicGroups(RuleBasedStateMachine):
     def nobody_waits_for_ever(self) -> None:
         deadline_ms = self.group.next_deadline_ms
         assert deadline_ms is None or deadline_ms > self.now.monotonic_ms - 1
-        if any(box.waits() for box in self.boxes):
+        if any(waiter.waits() for waiter in self.boxes):
             assert deadline_ms is not None
             assert deadline_ms <= self.now.monotonic_ms + WAIT_MAX_MS
 
@@ -280,7 +280,7 @@ class ClassicGroups(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         self.group.unload(ErrorCode.NOT_COORDINATOR)
-        assert not any(box.waits() for box in self.boxes), "everybody gets an answer"
+        assert not any(waiter.waits() for waiter in self.boxes), "everybody gets an answer"
 
 
 def facts(group: ClassicGroup) -> list[tuple[object, ...]]:

@@ -180,11 +180,11 @@ def test_a_lost_response_that_revokes_more_partitions_is_tolerated() -> None:
     first.beat()
     first.apply_heartbeat()
     rig.join("m3", "a")
-    epoch, owned, told = first.epoch, first.owned, first.told
+    epoch, owned, reported = first.epoch, first.owned, first.told
     assert first.beat() is ErrorCode.NONE
     assert first.epoch == epoch + 1
     assert len(first.told[topic_id("a")]) == 2
-    first.epoch, first.owned, first.told = epoch, owned, told
+    first.epoch, first.owned, first.told = epoch, owned, reported
     assert first.beat(full=True) is ErrorCode.NONE
     assert first.epoch == epoch + 1
 
@@ -320,8 +320,8 @@ class TestPatterns:
             permission=Permission.ALLOW,
         )
         rig.context.image = replace(rig.context.image, acls=frozenset((right,)))
-        told = rig.beat("m1", joined.member_epoch)
-        assert set(assigned(told) or ()) == {topic_id("log-1"), topic_id("log-2")}
+        reported = rig.beat("m1", joined.member_epoch)
+        assert set(assigned(reported) or ()) == {topic_id("log-1"), topic_id("log-2")}
         # If the last heartbeat went to a previous coordinator, there is no principal whose ACLs could be checked.
         rig.join("m2", pattern="log-.*")
         rig.fail_over()

@@ -85,9 +85,9 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     def an_answer_is_lost(self, data: st.DataObject) -> None:
         """Lose the response to a heartbeat, so that the client retries with its old state."""
         client = self.client(data)
-        epoch, owned, told = client.epoch, client.owned, client.told
+        epoch, owned, reported = client.epoch, client.owned, client.told
         if epoch and client.beat() is ErrorCode.NONE:
-            client.epoch, client.owned, client.told = epoch, owned, told
+            client.epoch, client.owned, client.told = epoch, owned, reported
             assert client.beat(full=True) is ErrorCode.NONE
 
     @precondition(lambda self: self.clients)

@@ -134,8 +134,8 @@ class TestUpgrade:
         second = rig.join_classic("", "a").member_id
         rig.send(rig.shard.classic.join_group, rig.classic_join_request(second, "a"), 9)
         joined = rig.join_classic(first, "a", owned=ALL)
-        told = {first: holding(a=[0, 1]), second: holding(a=[2])}
-        rig.sync_classic(first, joined.generation_id, told)
+        reported = {first: holding(a=[0, 1]), second: holding(a=[2])}
+        rig.sync_classic(first, joined.generation_id, reported)
         rig.join("new", "a")
         ownerships = rig.consumer_group().rebalance.state.ownerships
         assert (ownerships[first].assigned, ownerships[first].revoking) == (holding(a=[0, 1]), holding(a=[3]))
@@ -144,10 +144,10 @@ class TestUpgrade:
     def test_pending_classic_requests_get_rebalance_in_progress(self) -> None:
         rig, _, _ = classic_group()
         other = rig.join_classic("", "a").member_id
-        box = rig.send(rig.shard.classic.join_group, rig.classic_join_request(other, "a"), 9)
-        assert box.response is None
+        waiter = rig.send(rig.shard.classic.join_group, rig.classic_join_request(other, "a"), 9)
+        assert waiter.response is None
         rig.join("new", "a")
-        assert box.response is ErrorCode.REBALANCE_IN_PROGRESS
+        assert waiter.response is ErrorCode.REBALANCE_IN_PROGRESS
 
     def test_a_pending_member_can_join_after_the_upgrade(self) -> None:
         rig = Rig({"a": 4})

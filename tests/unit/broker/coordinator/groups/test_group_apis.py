@@ -42,9 +42,9 @@ NONE = ErrorCode.NONE
 INVALID_GROUP_ID = ErrorCode.INVALID_GROUP_ID
 
 
-async def alone(folder: Path) -> Rig:
+async def alone(directory: Path) -> Rig:
     """Return a started coordinator without followers, so that it responds immediately."""
-    return await Rig(folder, replicas=(1,)).start()
+    return await Rig(directory, replicas=(1,)).start()
 
 
 # FindCoordinator.
@@ -238,8 +238,8 @@ async def test_offsets_are_deleted_one_by_one(tmp_path: Path) -> None:
     rig.ask(commit_of(5), 7)
     partitions = [OffsetDeleteRequestPartition(partition_index=number) for number in (0, 9)]
     topics = [OffsetDeleteRequestTopic(name="orders", partitions=partitions)]
-    answer = rig.ask(OffsetDeleteRequest(group_id="readers", topics=topics), 0)
-    assert [each.error_code for each in answer.topics[0].partitions] == [NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    response = rig.ask(OffsetDeleteRequest(group_id="readers", topics=topics), 0)
+    assert [each.error_code for each in response.topics[0].partitions] == [NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     assert offset_of(rig.ask(fetch_of(), 7)) == -1
     unknown = rig.ask(OffsetDeleteRequest(group_id="nobody", topics=topics), 0)
     assert unknown.error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -335,8 +335,8 @@ async def test_rebalance_reasons_are_logged_and_returned_on_request(
         protocols=[protocol],
     )
     rig.ask(request, 3)
-    (told,) = rig.ask(DescribeGroupsRequest(groups=["readers"], include_history=True), 5).groups
-    (why,) = told.history
+    (reported,) = rig.ask(DescribeGroupsRequest(groups=["readers"], include_history=True), 5).groups
+    (why,) = reported.history
     assert (why.wall_ms, why.generation) == (rig.clock.wall_ms(), 0)
     assert why.text.endswith(" joined")
     line = f"group readers: generation 0, Empty -> PreparingRebalance: {why.text}"

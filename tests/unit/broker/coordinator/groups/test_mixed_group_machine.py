@@ -47,34 +47,34 @@ class ClassicClient:
         else:
             self._on_code(self._rig.beat_classic(self.member_id, self.generation))
 
-    def _on_joined(self, box: Box) -> None:
-        if box.response is None:
+    def _on_joined(self, waiter: Box) -> None:
+        if waiter.response is None:
             return
         self._join = None
-        if isinstance(box.response, ErrorCode) or box.response.error_code:
-            code = box.response if isinstance(box.response, ErrorCode) else ErrorCode(box.response.error_code)
+        if isinstance(waiter.response, ErrorCode) or waiter.response.error_code:
+            code = waiter.response if isinstance(waiter.response, ErrorCode) else ErrorCode(waiter.response.error_code)
             if code is ErrorCode.MEMBER_ID_REQUIRED:
-                self.member_id = box.response.member_id
+                self.member_id = waiter.response.member_id
             else:
                 self._on_code(code)
             return
-        self.member_id, self.generation = box.response.member_id, box.response.generation_id
-        told: dict[str, Assignment] = {}
-        if box.response.leader == self.member_id:
-            told = deal([member.member_id for member in box.response.members])
-        request = self._rig.classic_sync_request(self.member_id, self.generation, told)
+        self.member_id, self.generation = waiter.response.member_id, waiter.response.generation_id
+        reported: dict[str, Assignment] = {}
+        if waiter.response.leader == self.member_id:
+            reported = deal([member.member_id for member in waiter.response.members])
+        request = self._rig.classic_sync_request(self.member_id, self.generation, reported)
         self._sync = self._rig.send(self._rig.shard.classic.sync_group, request, 5)
 
-    def _on_synced(self, box: Box) -> None:
-        if box.response is None:
+    def _on_synced(self, waiter: Box) -> None:
+        if waiter.response is None:
             return
         self._sync = None
-        if isinstance(box.response, ErrorCode):
-            self._on_code(box.response)
-        elif box.response.error_code:
-            self._on_code(ErrorCode(box.response.error_code))
+        if isinstance(waiter.response, ErrorCode):
+            self._on_code(waiter.response)
+        elif waiter.response.error_code:
+            self._on_code(ErrorCode(waiter.response.error_code))
         else:
-            self.owned = self._rig.read(box.response.assignment)
+            self.owned = self._rig.read(waiter.response.assignment)
 
     def _on_code(self, code: ErrorCode) -> None:
         if code is ErrorCode.NONE:

@@ -350,10 +350,10 @@ def test_a_null_topic_list_fetches_all_offsets_of_a_group() -> None:
     bench = Bench()
     bench.commit("readers", 5)
     bench.commit("readers", 6, topic="returns")
-    answer = bench.carry_out(
+    response = bench.carry_out(
         bench.shard.offsets.fetch_offsets(OffsetFetchRequestGroup(group_id="readers", topics=None), Kept())
     )
-    assert [(topic.name, topic.partitions[0].committed_offset) for topic in answer.topics] == [
+    assert [(topic.name, topic.partitions[0].committed_offset) for topic in response.topics] == [
         ("orders", 5),
         ("returns", 6),
     ]

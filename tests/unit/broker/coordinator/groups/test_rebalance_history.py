@@ -76,7 +76,7 @@ def test_client_text_is_sanitized_and_truncated() -> None:
     cause = Cause("left: \x1b[31mbye\n", "one\r\ntwo" + "x" * 10_000)
     happenings = RebalanceHistory()
     happenings.record_cause(NOW, 1, cause)
-    (told,) = happenings
-    for text in (told.text, format_log_line("g\n", "1 -> 2", [cause])):
+    (reported,) = happenings
+    for text in (reported.text, format_log_line("g\n", "1 -> 2", [cause])):
         assert text.isprintable()
         assert len(text) < 1200

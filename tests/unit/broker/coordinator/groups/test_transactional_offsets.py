@@ -46,9 +46,9 @@ def stable(rig: Rig) -> int | ErrorCode:
     return ErrorCode(partition.error_code) if partition.error_code else partition.committed_offset
 
 
-async def alone(folder: Path) -> Rig:
+async def alone(directory: Path) -> Rig:
     """Return a started coordinator without followers, so that it responds immediately."""
-    return await Rig(folder, replicas=(1,)).start()
+    return await Rig(directory, replicas=(1,)).start()
 
 
 @on_loop
@@ -56,8 +56,8 @@ async def test_offsets_are_added_to_the_transaction_once_and_apply_on_commit(tmp
     rig = await alone(tmp_path)
     first = rig.ask_later(commit_of(5), 5)
     assert stable(rig) == -1
-    question = rig.txn_verifier.answer()
-    assert question[:3] == (TransactionalProducer("t", 7, 0), TopicPartition(OFFSETS, 0), True)
+    query = rig.txn_verifier.answer()
+    assert query[:3] == (TransactionalProducer("t", 7, 0), TopicPartition(OFFSETS, 0), True)
     assert code_of(first.response) is NONE
     assert code_of(rig.ask(commit_of(6), 5)) is NONE
     assert stable(rig) is UNSTABLE
@@ -85,9 +85,9 @@ async def test_a_commit_that_fails_verification_is_rejected(
 ) -> None:
     """Before version 5 the transaction coordinator only verifies the partition and does not add it."""
     rig = await alone(tmp_path)
-    asked = rig.ask_later(commit_of(5), version)
+    requested = rig.ask_later(commit_of(5), version)
     assert not rig.txn_verifier.answer(code).join
-    assert code_of(asked.response) is told
+    assert code_of(requested.response) is told
     assert rig.partition.log.log_end_offset == 0
 
 
@@ -125,10 +125,10 @@ async def test_an_open_transaction_survives_a_group_coordinator_failover(
 @on_loop
 async def test_a_coordinator_that_loses_its_partition_during_verification_writes_nothing(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
-    asked = rig.ask_later(commit_of(5), 5)
+    requested = rig.ask_later(commit_of(5), 5)
     rig.lead(leader=2, epoch=6)
     rig.txn_verifier.answer()
-    assert code_of(asked.response) is ErrorCode.NOT_COORDINATOR
+    assert code_of(requested.response) is ErrorCode.NOT_COORDINATOR
     assert code_of(rig.ask(commit_of(5), 5)) is ErrorCode.NOT_COORDINATOR
 
 

@@ -73,10 +73,12 @@ class Brokers:
     async def respond_to_markers(self, codes=None):
         """Respond to all requests in flight, and return the partitions that were sent to each broker."""
         await self.settle()
-        requests, self.in_flight, asked = self.in_flight, [], {}
+        requests, self.in_flight, requested = self.in_flight, [], {}
         for broker_id, request, response in requests:
             (marker,) = request.markers
-            asked[broker_id] = [TopicPartition(t.name, number) for t in marker.topics for number in t.partition_indexes]
+            requested[broker_id] = [
+                TopicPartition(t.name, number) for t in marker.topics for number in t.partition_indexes
+            ]
             if codes == Unavailable:
                 response.set_exception(Unavailable("gone"))
                 continue
@@ -89,12 +91,12 @@ class Brokers:
                         )
                     ],
                 )
-                for each in asked[broker_id]
+                for each in requested[broker_id]
             ]
             result = wire.WritableTxnMarkerResult(producer_id=marker.producer_id, topics=topics)
             response.set_result(wire.WriteTxnMarkersResponse(markers=[result]))
         await self.settle()
-        return asked
+        return requested
 
 
 @pytest.mark.parametrize(("committed", "version"), [(True, 2), (False, 1)])
@@ -165,10 +167,10 @@ async def test_a_broker_that_no_longer_coordinates_in_that_epoch_sends_and_compl
 @pytest.mark.parametrize("join", [False, True])
 @on_loop
 async def test_a_verification_carries_the_producer_and_gets_the_code_of_its_own_partition(join):
-    brokers, told = Brokers(), []
+    brokers, reported = Brokers(), []
     for partition in (A0, A1, B0):
-        brokers.verifier.verify(TransactionalProducer("copier", 7, 3), partition, join=join, done=told.append)
-    brokers.verifier.verify(TransactionalProducer("copier", 7, 4), A0, join=join, done=told.append)
+        brokers.verifier.verify(TransactionalProducer("copier", 7, 3), partition, join=join, done=reported.append)
+    brokers.verifier.verify(TransactionalProducer("copier", 7, 4), A0, join=join, done=reported.append)
     await brokers.settle()
     ((_, request, response),) = brokers.in_flight
     (transaction,) = request.transactions
@@ -183,7 +185,7 @@ async def test_a_verification_carries_the_producer_and_gets_the_code_of_its_own_
     result = wire.AddPartitionsToTxnResult(transactional_id="copier", topic_results=[topic])
     response.set_result(wire.AddPartitionsToTxnResponse(results_by_transaction=[result]))
     await brokers.settle()
-    assert told == [ErrorCode.NONE, ErrorCode.INVALID_TXN_STATE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
+    assert reported == [ErrorCode.NONE, ErrorCode.INVALID_TXN_STATE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
     assert brokers.in_flight[1][1].transactions[0].producer_epoch == 4
 
 

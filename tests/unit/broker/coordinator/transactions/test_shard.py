@@ -247,12 +247,12 @@ EPOCH_REQUESTS = [
 def test_a_producer_that_asks_for_a_new_epoch_is_answered_as_by_kafka(steps, expected, version, reloads):
     log = Log()
     producer_id = [log.begin() for _ in range(3)][-1].producer_id
-    answers = []
+    responses = []
     for step in steps.split():
         verb, _, epoch = step.partition(":")
         producer = Producer(producer_id, int(epoch or -1))
         if verb == "init":
-            answers.append(log.init(**producer._asdict()) if epoch else log.init())
+            responses.append(log.init(**producer._asdict()) if epoch else log.init())
         elif verb == "open":
             assert log.join(producer, PARTITIONS[0], version=version).response == "joined"
         elif verb == "timeout":
@@ -264,7 +264,7 @@ def test_a_producer_that_asks_for_a_new_epoch_is_answered_as_by_kafka(steps, exp
         if reloads:
             log.shard = log.load()
     fenced = ErrorCode.PRODUCER_FENCED
-    assert ["fenced" if each.code is fenced else each.response.producer_epoch for each in answers] == expected
+    assert ["fenced" if each.code is fenced else each.response.producer_epoch for each in responses] == expected
 
 
 @pytest.mark.parametrize("version", [0, 2])
@@ -332,9 +332,9 @@ def test_a_decision_is_resent_until_its_markers_are_written():
     assert len(log.markers.decided) > 1
     assert len(set(log.markers.decided)) == 1
     log.complete()
-    told = len(log.markers.decided)
+    reported = len(log.markers.decided)
     log.advance(TIMEOUT_MS)
-    assert len(log.markers.decided) == told
+    assert len(log.markers.decided) == reported
 
 
 def test_idle_ids_expire_but_open_transactions_do_not():

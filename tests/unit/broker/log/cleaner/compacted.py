@@ -57,8 +57,8 @@ def carry_out(disk: Disk, step: Step) -> None:
         file = disk.open(path)
         file.sync()
         file.close()
-    for folder in step.directories:
-        disk.fsync_dir(folder)
+    for directory in step.directories:
+        disk.fsync_dir(directory)
 
 
 def clean(
