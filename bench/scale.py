@@ -306,20 +306,20 @@ async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: in
     async with Admin(servers) as admin:
         made = 0
         slowest_s = 0.0
-        started = time.monotonic()
+        start = time.monotonic()
         for minute in range(minutes + 1):
             pids = [pid for node in cluster.nodes for pid in processes_of([node.pid or 0])]
             journals = [
                 path for node in cluster.nodes for path in (node.directory / "data/__cluster_metadata").rglob("*")
             ]
             journal_mb = sum(path.stat().st_size for path in journals if path.is_file()) / 2**20 / len(cluster.nodes)
-            directories = sum(len(list((node.directory / "data").iterdir())) for node in cluster.nodes) // len(
+            dir_count = sum(len(list((node.directory / "data").iterdir())) for node in cluster.nodes) // len(
                 cluster.nodes
             )
             tell(
                 f"after {made:6} topics",
                 f"{memory_mb(pids) / len(cluster.nodes):6.1f} MB a node, {open_files(pids):4} files, journal "
-                f"{journal_mb:5.2f} MB, {directories:5} folders, {cpu_s(pids):6.1f} s of CPU, slowest {slowest_s:.2f} s",
+                f"{journal_mb:5.2f} MB, {dir_count:5} dirs, {cpu_s(pids):6.1f} s of CPU, slowest {slowest_s:.2f} s",
             )
             if minute == minutes:
                 return
@@ -333,7 +333,7 @@ async def measure_topics(cluster: nodes.LocalCluster, a_minute: int, minutes: in
                     if error is not None:
                         raise error
                 slowest_s = max(slowest_s, time.perf_counter() - started_s)
-                due_s = started + minute * 60 + (number + 1) * 60 / a_minute
+                due_s = start + minute * 60 + (number + 1) * 60 / a_minute
                 await asyncio.sleep(max(0.0, due_s - time.monotonic()))
 
 

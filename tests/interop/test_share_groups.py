@@ -12,7 +12,7 @@ from tests.e2e.harness import wait_for
 from tests.interop.clients import CLIENTS
 from tests.interop.console import tool
 from tests.interop.interface import TIMEOUT_S
-from tests.interop.machine import TOOLS
+from tests.interop.jvm import TOOLS
 from tests.interop.programs import missing_folder, run_main, run_program
 from tests.interop.runs import need
 

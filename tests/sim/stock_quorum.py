@@ -152,7 +152,7 @@ class StockRig(Rig):
 
     def start(self, node_id: int, settings: RaftSettings | None = None) -> None:
         limits = self.settings
-        self._stock_clock.set(self.clock.at_ms)
+        self._stock_clock.set(self.clock.time_ms)
         options = _library.SyncObjConf(
             autoTick=False,
             appendEntriesPeriod=0.05,
@@ -174,18 +174,18 @@ class StockRig(Rig):
         for peer in self.ids:
             if peer != node_id and peer in self.nodes:
                 self.connect(node_id, peer)
-        self._at(self.clock.at_ms + 1, lambda: self._tick(node_id, node))
+        self._at(self.clock.time_ms + 1, lambda: self._tick(node_id, node))
 
     def _tick(self, node_id: int, node: Any) -> None:
         if not node.is_alive:
             return
-        self._stock_clock.set(self.clock.at_ms)
+        self._stock_clock.set(self.clock.time_ms)
         node.voter.doTick(0)
         if node.voter._isLeader():
             term = node.voter.raftCurrentTerm
             if self.checker.leaders.setdefault(term, node_id) != node_id:
                 raise Violation(f"term {term} is led by {self.checker.leaders[term]} and {node_id}")
-        self._at(self.clock.at_ms + TICK_MS, lambda: self._tick(node_id, node))
+        self._at(self.clock.time_ms + TICK_MS, lambda: self._tick(node_id, node))
 
     def crash(self, node_id: int, *, power: bool = False) -> None:
         for peer in self.ids:
@@ -245,7 +245,7 @@ class StockRig(Rig):
     def _arriving(self, source: int, target: int, frame: bytes) -> None:
         node: Any = self.nodes.get(target)
         if node is not None:
-            self._stock_clock.set(self.clock.at_ms)
+            self._stock_clock.set(self.clock.time_ms)
             node.transport._onMessageReceived(node.transport.peers[source], pickle.loads(frame))
 
     def _send(self, source: int, target: int, messages: list[Message]) -> None:

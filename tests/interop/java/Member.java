@@ -38,7 +38,7 @@ public final class Member {
         watcher.setDaemon(true);
         watcher.start();
         try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(List.of(args[1]), new Teller(consumer));
+            consumer.subscribe(List.of(args[1]), new EventPrinter(consumer));
             while (!closing.get()) {
                 Map<Integer, Long> next = new HashMap<>();
                 for (ConsumerRecord<String, String> record : consumer.poll(POLL)) {
@@ -79,7 +79,7 @@ public final class Member {
         System.out.flush();
     }
 
-    private record Teller(KafkaConsumer<?, ?> consumer) implements ConsumerRebalanceListener {
+    private record EventPrinter(KafkaConsumer<?, ?> consumer) implements ConsumerRebalanceListener {
         @Override
         public void onPartitionsAssigned(Collection<TopicPartition> added) {
             tellOwned(List.of());

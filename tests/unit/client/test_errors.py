@@ -5,7 +5,8 @@ import pytest
 from client.errors import disconnected, failure, timed_out
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from cluster.errors import ErrorCode
-from tests.unit.client.manual_clocks import HalfRng, HandClock
+from tests.fakes.clocks import ManualClock
+from tests.fakes.rng import HalfRng
 
 
 def test_an_error_has_a_code_a_subject_a_reason_and_a_hint() -> None:
@@ -49,9 +50,9 @@ def test_backoff_doubles_up_to_its_limit_and_resets_after_a_success() -> None:
 
 
 def test_a_deadline_covers_all_attempts() -> None:
-    clock = HandClock()
+    clock = ManualClock(time_ms=0, wall_offset_ms=0)
     deadline = Deadline(clock, 1000)
-    clock.now = 400
+    clock.time_ms = 400
     assert (deadline.remaining_ms(), deadline.cap(500), deadline.cap(900)) == (600, 500, 600)
-    clock.now = 2000
+    clock.time_ms = 2000
     assert (deadline.remaining_ms(), deadline.cap(500)) == (0, 1)

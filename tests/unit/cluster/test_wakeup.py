@@ -3,7 +3,7 @@
 import asyncio
 
 from cluster.wakeup import Wakeup
-from tests.unit.controller.fakes import run
+from tests.fakes.virtual_loop import run
 
 
 def test_each_reason_is_delivered_once_regardless_of_timing() -> None:

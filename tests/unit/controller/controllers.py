@@ -8,8 +8,9 @@ from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.seams import StateMachine
 from controller.server import ControllerServer, RunningQuorum
+from tests.fakes.clocks import LoopClock
 from tests.sim.host import SimRng
-from tests.unit.controller.fakes import FakeNet, Group, Hub, LoopClock, Spawner
+from tests.unit.controller.fakes import FakeNet, Group, Hub, Spawner
 from tests.unit.controller.raft.disk import MemoryDisk
 
 VOTERS = {100 + n: Endpoint("controller", 9100 + n) for n in range(3)}

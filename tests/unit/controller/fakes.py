@@ -1,7 +1,7 @@
-"""Small, deterministic in-memory fakes for the controller: virtual time, a network and a quorum."""
+"""Small, deterministic in-memory fakes for the controller: a network and a quorum."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from cluster.ids import Endpoint
@@ -19,50 +19,6 @@ from cluster.seams import (
 )
 
 LATENCY_MS = 1
-
-
-class VirtualLoop(asyncio.SelectorEventLoop):
-    """Time stands still while there is work, and jumps to the next timer when there is none."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._now = 1000.0
-
-    def time(self) -> float:
-        return self._now
-
-    def _run_once(self) -> None:
-        ready: Any = getattr(self, "_ready")  # noqa: B009 - private to asyncio, and unknown to the type checker
-        scheduled: Any = getattr(self, "_scheduled")  # noqa: B009
-        live = [handle.when() for handle in scheduled if not handle.cancelled()]
-        if not ready and live:
-            self._now = max(self._now, min(live))
-        getattr(super(), "_run_once")()  # noqa: B009
-
-
-def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600) -> None:
-    """Run `scenario` in virtual time, and fail if it takes longer than `limit_s` virtual seconds."""
-
-    async def main() -> None:
-        async with asyncio.timeout(limit_s):
-            await scenario()
-
-    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
-        runner.run(main())
-
-
-class LoopClock:
-    def now_ms(self) -> int:
-        return int(asyncio.get_running_loop().time() * 1000)
-
-    def wall_ms(self) -> int:
-        return 1_700_000_000_000 + self.now_ms()
-
-    async def sleep_ms(self, delay_ms: float) -> None:
-        await asyncio.sleep(delay_ms / 1000)
-
-    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        return asyncio.get_running_loop().call_later(delay_ms / 1000, callback)
 
 
 class Spawner:

@@ -12,7 +12,9 @@ from cluster.metadata.updates import image_after
 from cluster.seams import StreamBroken
 from controller import metadata_log
 from controller.metadata_log import MetadataLog
-from tests.unit.controller.fakes import LoopClock, Pipe, run
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
+from tests.unit.controller.fakes import Pipe
 from tests.unit.controller.world import World
 
 

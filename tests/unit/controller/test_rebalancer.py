@@ -9,8 +9,10 @@ from controller.balancing import MOVES_MAX, partitions_to_move
 from controller.machine import ControllerMachine
 from controller.proposals import Proposer, StampDefaults
 from controller.rebalancer import Rebalancer, RebalanceSettings
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
-from tests.unit.controller.fakes import Group, LoopClock, run
+from tests.unit.controller.fakes import Group
 from tests.unit.controller.world import World
 
 

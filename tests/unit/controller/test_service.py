@@ -22,8 +22,9 @@ from cluster.metadata.messages import (
 from cluster.metadata.results import AppliedCommand, BrokerRegistered, CommandFailed
 from cluster.metadata.serde import codec
 from controller.proposals import IN_FLIGHT_MAX
+from tests.fakes.virtual_loop import run
 from tests.unit.controller.controllers import VOTERS, Controllers
-from tests.unit.controller.fakes import FakeNet, run
+from tests.unit.controller.fakes import FakeNet
 from tests.unit.controller.world import registration
 
 

@@ -13,8 +13,8 @@ import (
 
 func main() {
 	bootstrap, topic, group, instance := lines.MemberArgs()
-	teller := &lines.Teller{}
-	revoked := func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { teller.Revoked(gone[topic]) }
+	printer := &lines.EventPrinter{}
+	revoked := func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { printer.Revoked(gone[topic]) }
 	options := []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(bootstrap, ",")...),
 		kgo.ConsumerGroup(group),
@@ -25,7 +25,7 @@ func main() {
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
-			teller.Assigned(added[topic])
+			printer.Assigned(added[topic])
 		}),
 		kgo.OnPartitionsRevoked(revoked),
 		kgo.OnPartitionsLost(revoked),
@@ -47,22 +47,22 @@ func main() {
 	}()
 	for ctx.Err() == nil {
 		fetches := client.PollRecords(ctx, lines.RecordsMax)
-		consume(client, fetches, teller)
+		consume(client, fetches, printer)
 		client.AllowRebalance()
 	}
 	client.CloseAllowingRebalance()
 }
 
-func consume(client *kgo.Client, fetches kgo.Fetches, teller *lines.Teller) {
+func consume(client *kgo.Client, fetches kgo.Fetches, printer *lines.EventPrinter) {
 	records := fetches.Records()
 	for _, record := range records {
-		teller.Record(record.Partition, record.Offset, record.Value)
+		printer.Record(record.Partition, record.Offset, record.Value)
 	}
 	if len(records) == 0 {
 		return
 	}
 	if err := client.CommitRecords(context.Background(), records...); err != nil {
-		teller.Refused(err)
+		printer.Refused(err)
 		return
 	}
 	next := map[int32]int64{}
@@ -70,6 +70,6 @@ func consume(client *kgo.Client, fetches kgo.Fetches, teller *lines.Teller) {
 		next[record.Partition] = record.Offset + 1
 	}
 	for partition, offset := range next {
-		teller.Committed(partition, offset)
+		printer.Committed(partition, offset)
 	}
 }

@@ -16,8 +16,8 @@ const (
 	RecordsMax        = 20
 )
 
-// Teller prints a group member's events and tracks its assignment. See members.py.
-type Teller struct {
+// EventPrinter prints a group member's events and tracks its assignment. See members.py.
+type EventPrinter struct {
 	mutex sync.Mutex
 	owned map[int32]bool
 }
@@ -44,16 +44,16 @@ func WaitForEnd() {
 }
 
 // Assigned reports newly assigned partitions.
-func (t *Teller) Assigned(partitions []int32) {
+func (t *EventPrinter) Assigned(partitions []int32) {
 	t.change(partitions, true)
 }
 
 // Revoked reports revoked partitions.
-func (t *Teller) Revoked(partitions []int32) {
+func (t *EventPrinter) Revoked(partitions []int32) {
 	t.change(partitions, false)
 }
 
-func (t *Teller) change(partitions []int32, owned bool) {
+func (t *EventPrinter) change(partitions []int32, owned bool) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
 	if t.owned == nil {
@@ -75,7 +75,7 @@ func (t *Teller) change(partitions []int32, owned bool) {
 }
 
 // Record reports a record whose value is a number.
-func (t *Teller) Record(partition int32, offset int64, value []byte) {
+func (t *EventPrinter) Record(partition int32, offset int64, value []byte) {
 	number, err := strconv.ParseInt(string(value), 10, 64)
 	if err != nil {
 		panic(err)
@@ -86,14 +86,14 @@ func (t *Teller) Record(partition int32, offset int64, value []byte) {
 }
 
 // Committed reports a committed offset.
-func (t *Teller) Committed(partition int32, offset int64) {
+func (t *EventPrinter) Committed(partition int32, offset int64) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
 	tell(map[string]any{"event": "committed", "partition": partition, "offset": offset})
 }
 
 // Refused reports a failed commit.
-func (t *Teller) Refused(err error) {
+func (t *EventPrinter) Refused(err error) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
 	tell(map[string]any{"event": "refused", "error": err.Error()})

@@ -14,17 +14,17 @@ import (
 )
 
 type handler struct {
-	teller *lines.Teller
+	printer *lines.EventPrinter
 	topic  string
 }
 
 func (h handler) Setup(session sarama.ConsumerGroupSession) error {
-	h.teller.Assigned(session.Claims()[h.topic])
+	h.printer.Assigned(session.Claims()[h.topic])
 	return nil
 }
 
 func (h handler) Cleanup(session sarama.ConsumerGroupSession) error {
-	h.teller.Revoked(session.Claims()[h.topic])
+	h.printer.Revoked(session.Claims()[h.topic])
 	return nil
 }
 
@@ -35,7 +35,7 @@ func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 			if !open {
 				return nil
 			}
-			h.teller.Record(message.Partition, message.Offset, message.Value)
+			h.printer.Record(message.Partition, message.Offset, message.Value)
 			session.MarkMessage(message, "")
 			session.Commit()
 		case <-session.Context().Done():
@@ -62,7 +62,7 @@ func main() {
 		lines.WaitForEnd()
 		cancel()
 	}()
-	consuming := handler{&lines.Teller{}, topic}
+	consuming := handler{&lines.EventPrinter{}, topic}
 	for ctx.Err() == nil {
 		err := member.Consume(ctx, []string{topic}, consuming)
 		if err != nil && !errors.Is(err, context.Canceled) {

@@ -35,57 +35,12 @@ from cluster.net.certificates import read_stores
 from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Task
 from cluster.wire.schema import Request, Response
+from tests.fakes.clocks import WALL_MS, ManualClock
 
 ResultT = TypeVar("ResultT")
 
-WALL_MS = 1_700_000_000_000
 BROKER_ID = 1
 CLUSTER_ID = "abcdefghijklmnopqrstuv"
-
-
-class StillClock:
-    """A clock that advances only when the test advances it."""
-
-    def __init__(self) -> None:
-        self.time_ms = 1000
-        self.timers: list[StillTimer] = []
-
-    def now_ms(self) -> int:
-        return self.time_ms
-
-    def wall_ms(self) -> int:
-        return WALL_MS + self.time_ms
-
-    async def sleep_ms(self, delay_ms: float) -> None:
-        self.time_ms += int(delay_ms)
-        await asyncio.sleep(0)
-
-    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> "StillTimer":
-        timer = StillTimer(self.time_ms + delay_ms, callback)
-        self.timers.append(timer)
-        return timer
-
-    def advance(self, by_ms: int) -> None:
-        """Advance the time and run the timers that are due."""
-        self.time_ms += by_ms
-        for timer in [timer for timer in self.timers if timer.due_ms <= self.time_ms]:
-            self.timers.remove(timer)
-            if not timer.cancelled:
-                timer.callback()
-
-    @property
-    def pending(self) -> int:
-        return sum(not timer.cancelled for timer in self.timers)
-
-
-class StillTimer:
-    def __init__(self, due_ms: float, callback: Callable[[], None]) -> None:
-        self.due_ms = due_ms
-        self.callback = callback
-        self.cancelled = False
-
-    def cancel(self) -> None:
-        self.cancelled = True
 
 
 class LoopSpawner:
@@ -338,7 +293,7 @@ class Broker:
     """A broker built from these test doubles. `ask` dispatches a request as a connection does, without encoding it."""
 
     def __init__(self, folder: Path, image: MetadataImage | None = None, settings: Mapping[str, str] | None = None):
-        self.clock = StillClock()
+        self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.unsent_bytes = 0
         self.txn_verifier = SilentEnlistment()

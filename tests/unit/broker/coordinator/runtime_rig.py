@@ -27,6 +27,7 @@ from cluster.wire.messages.offsets import (
     OffsetFetchRequestTopic,
 )
 from cluster.wire.schema import Request, Response
+from tests.fakes.clocks import ManualClock
 from tests.sim.host import SimRng
 from tests.unit.broker.api.rig import (
     Awaited,
@@ -34,7 +35,6 @@ from tests.unit.broker.api.rig import (
     Replicas,
     ScriptedController,
     SilentEnlistment,
-    StillClock,
     cluster_image,
     commit,
     partition_image,
@@ -69,7 +69,7 @@ class Rig:
     def __init__(
         self, directory: Path, *, replicas: tuple[int, ...] = (1, 2, 3), config: GroupConfig | None = None
     ) -> None:
-        self.clock = StillClock()
+        self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.topics: dict[str, Sequence[PartitionImage]] = {
             OFFSETS: [partition_image(replicas=replicas)],

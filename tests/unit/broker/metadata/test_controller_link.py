@@ -17,9 +17,10 @@ from cluster.metadata.records import NO_LEADER, Listener
 from cluster.metadata.results import TopicsCreated
 from cluster.metadata.serde import codec
 from cluster.seams import StreamBroken
+from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
 from tests.unit.controller.controllers import VOTERS, Controllers
-from tests.unit.controller.fakes import FakeNet, Spawner, run
+from tests.unit.controller.fakes import FakeNet, Spawner
 
 
 class Broker:

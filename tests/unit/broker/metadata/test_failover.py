@@ -14,8 +14,9 @@ from broker.requests.responses import Encoded, RequestContext
 from cluster.metadata.image import MetadataImage
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import broker_image, cluster_image, partition_image
-from tests.unit.controller.fakes import LoopClock, run
 
 
 class Metadata:

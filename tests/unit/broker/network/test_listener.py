@@ -27,7 +27,8 @@ from cluster.rate_limited_log import WARNING_WINDOW_MS, WARNINGS_MAX
 from cluster.seams import Clock
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.fetch import FetchResponse
-from tests.unit.broker.api.rig import LoopSpawner, StillClock
+from tests.fakes.clocks import ManualClock
+from tests.unit.broker.api.rig import LoopSpawner
 from tests.unit.broker.network.wire_rig import Handlers, Transport, fetch, heartbeat, on_loop, sync_group
 
 #: The peer address of the test transports.
@@ -68,7 +69,7 @@ class Opened:
 async def test_a_connection_over_the_limit_is_rejected_and_the_others_stay_open(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock, most=2)
     first, second = Opened(owner, clock), Opened(owner, clock)
     with caplog.at_level(logging.WARNING):
@@ -84,7 +85,7 @@ async def test_a_connection_over_the_limit_is_rejected_and_the_others_stay_open(
 
 @on_loop
 async def test_a_tls_handshake_reserves_the_slot_of_its_connection() -> None:
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock, most=1, max_connection_creation_rate=2)
     assert owner.on_handshake("one", "PLAINTEXT", HOST)
     assert not owner.on_handshake("two", "PLAINTEXT", HOST)
@@ -100,7 +101,7 @@ async def test_a_tls_handshake_reserves_the_slot_of_its_connection() -> None:
 
 @on_loop
 async def test_stalled_handshakes_from_one_address_do_not_block_other_addresses() -> None:
-    owner = connections(StillClock(), most=3, max_connections_per_ip=2)
+    owner = connections(ManualClock(), most=3, max_connections_per_ip=2)
     assert [owner.on_handshake("slow", "SSL", "10.0.0.1") for _ in range(3)] == [True, True, False]
     assert owner.on_handshake("other", "SSL", "10.0.0.2")
 
@@ -108,7 +109,7 @@ async def test_stalled_handshakes_from_one_address_do_not_block_other_addresses(
 @on_loop
 async def test_idle_connections_are_closed_and_waiting_ones_are_not() -> None:
     """connections.max.idle.ms applies only while the client has no pending request."""
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock, idle_ms=1000)
     owner.start()
     idle, waiting, busy = Opened(owner, clock), Opened(owner, clock), Opened(owner, clock)
@@ -123,7 +124,7 @@ async def test_idle_connections_are_closed_and_waiting_ones_are_not() -> None:
 
 @on_loop
 async def test_a_client_that_never_reads_its_responses_is_disconnected() -> None:
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock, idle_ms=1000)
     owner.start()
     stuck = Opened(owner, clock)
@@ -136,7 +137,7 @@ async def test_a_client_that_never_reads_its_responses_is_disconnected() -> None
 
 @on_loop
 async def test_warnings_are_rate_limited_truncated_and_counted(caplog: pytest.LogCaptureFixture) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock)
     with caplog.at_level(logging.WARNING):
         for number in range(WARNINGS_MAX + 5):
@@ -150,7 +151,7 @@ async def test_warnings_are_rate_limited_truncated_and_counted(caplog: pytest.Lo
 
 @on_loop
 async def test_client_input_cannot_forge_a_log_line(caplog: pytest.LogCaptureFixture) -> None:
-    owner = connections(StillClock())
+    owner = connections(ManualClock())
     with caplog.at_level(logging.WARNING):
         owner.warn("topic a\n[ERROR] root \x1b[31m")
     assert caplog.records[0].getMessage() == "topic a?[ERROR] root ?[31m"
@@ -158,7 +159,7 @@ async def test_client_input_cannot_forge_a_log_line(caplog: pytest.LogCaptureFix
 
 @on_loop
 async def test_stopping_waits_for_responses_until_the_grace_period_ends() -> None:
-    clock = StillClock()
+    clock = ManualClock()
     owner = connections(clock)
     owner.start()
     idle, waiting = Opened(owner, clock), Opened(owner, clock)

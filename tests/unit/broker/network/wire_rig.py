@@ -35,7 +35,8 @@ from cluster.wire.messages.produce import (
     TopicProduceData,
 )
 from cluster.wire.schema import Request
-from tests.unit.broker.api.rig import LoopSpawner, StillClock
+from tests.fakes.clocks import ManualClock
+from tests.unit.broker.api.rig import LoopSpawner
 
 P = ParamSpec("P")
 
@@ -207,7 +208,7 @@ class Client:
         self.transport = Transport()
         self.owner = Owner()
         self.owner.full = full
-        self.clock = StillClock()
+        self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.client_quotas = ClientQuotas()
         self.handlers = Handlers()

@@ -17,8 +17,9 @@ from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition, Uuid
 from cluster.seams import Buffer
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records
-from tests.unit.controller.fakes import LoopClock, run
 
 PARTITION = TopicPartition("t", 0)
 

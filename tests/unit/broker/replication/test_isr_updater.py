@@ -11,8 +11,9 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import IsrMember, PartitionAlteration
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
+from tests.fakes.clocks import LoopClock, ManualClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.replication.test_manager import OLD
-from tests.unit.controller.fakes import LoopClock, run
 
 
 class Asking:
@@ -58,8 +59,8 @@ def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
         replicas = SimpleNamespace(
             image=MetadataImage(), active_partitions=SimpleNamespace(partitions=partitions), broker_epoch=101
         )
-        keeper = IsrUpdater(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
-        task = asyncio.ensure_future(keeper.run())
+        updater = IsrUpdater(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
+        task = asyncio.ensure_future(updater.run())
         await asyncio.sleep(1)
         task.cancel()
         assert [each.answers for each in partitions] == [[ErrorCode.NONE]] * len(partitions)
@@ -79,24 +80,19 @@ def test_slow_ticks_run_less_often():
 
         def tick(self, now_ms):
             self.ticks.append(now_ms)
-            clock.now += 100
+            clock.time_ms += 100
 
-    class HandClock:
-        now = 0
-
-        def now_ms(self):
-            return self.now
-
-        async def sleep_ms(self, ms):
-            if self.now > 3000:
+    class LimitedClock(ManualClock):
+        async def sleep_ms(self, delay_ms):
+            if self.time_ms > 3000:
                 raise TimeoutError
-            self.now += ms
+            self.time_ms += delay_ms
 
-    clock = HandClock()
+    clock = LimitedClock(time_ms=0)
     active_partitions = SlowToTick()
-    keeper = IsrUpdater(
+    updater = IsrUpdater(
         broker_id=1, replicas=SimpleNamespace(active_partitions=active_partitions), controller=None, clock=clock
     )
     with pytest.raises(TimeoutError):
-        run(keeper.run_timers)
+        run(updater.run_timers)
     assert active_partitions.ticks == [50, 1050, 2050, 3050]

@@ -22,9 +22,11 @@ from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import PartitionRecord, RemoveTopicRecord, TopicRecord
 from cluster.seams import Buffer
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
-from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 PROPERTIES = BrokerProperties.of(
     {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}

@@ -34,9 +34,11 @@ from cluster.metadata.records import (
 )
 from cluster.metadata.snapshot import image_of, snapshot_of
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image
 from tests.unit.broker.replication.rig import WALL_MS, records
-from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 PARTITION = TopicPartition("t", 0)
 OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)

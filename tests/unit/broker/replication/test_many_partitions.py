@@ -9,9 +9,9 @@ from cluster.host.disk import HostDisk
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.replication.rig import WALL_MS, records
 from tests.unit.broker.replication.test_manager import manager
-from tests.unit.controller.fakes import run
 
 TOPIC = Uuid(b"t" * 16)
 MANY = 200

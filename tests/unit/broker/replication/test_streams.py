@@ -14,8 +14,10 @@ from cluster.ids import Endpoint, TopicIdPartition
 from cluster.records import batch
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, LeaderFrame, Subscribe
 from cluster.seams import Stream, StreamBroken
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica
-from tests.unit.controller.fakes import FakeNet, Hub, LoopClock, Spawner, run
+from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 LEADER = Endpoint("leader", 1)
 

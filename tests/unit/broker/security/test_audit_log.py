@@ -6,7 +6,7 @@ import pytest
 
 from broker.security.audit_log import CLIENT_LINES_MAX, INTERVAL_MS, LINES_MAX, AuditLog
 from cluster.security.acls import AclOperation, AclResourceType
-from tests.unit.broker.api.rig import StillClock
+from tests.fakes.clocks import ManualClock
 
 READ, TOPIC = AclOperation.READ, AclResourceType.TOPIC
 
@@ -22,13 +22,13 @@ def told(caplog: Log) -> Log:
 
 
 def test_a_line_has_principal_host_operation_and_resource(told: Log) -> None:
-    AuditLog(StillClock()).log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
+    AuditLog(ManualClock()).log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
     assert told.messages == ["refused: principal='User:alice' host='10.0.0.9' operation=READ resource=TOPIC:'orders'"]
 
 
 def test_names_are_escaped_and_cannot_forge_a_line(told: Log) -> None:
     name = "x\nrefused: principal='User:bob' \x1b[2J\u202e" + "y" * 10_000
-    AuditLog(StillClock()).log_denial("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
+    AuditLog(ManualClock()).log_denial("User:al'ice", "10.0.0.9", READ, AclResourceType.GROUP, name)
     (line,) = told.messages
     assert line.isprintable()
     assert len(line) < 1000
@@ -36,7 +36,7 @@ def test_names_are_escaped_and_cannot_forge_a_line(told: Log) -> None:
 
 
 def test_repeated_denials_are_logged_once_per_interval(told: Log) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     refusals = AuditLog(clock)
     for _ in range(1000):
         refusals.log_denial("User:alice", "10.0.0.9", READ, TOPIC, "orders")
@@ -47,7 +47,7 @@ def test_repeated_denials_are_logged_once_per_interval(told: Log) -> None:
 
 
 def test_one_client_cannot_suppress_the_denials_of_others(told: Log) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     refusals = AuditLog(clock)
     for number in range(1000):
         refusals.log_denial("User:alice", "10.0.0.9", READ, TOPIC, f"topic-{number}")

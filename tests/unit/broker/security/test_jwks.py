@@ -16,7 +16,8 @@ from broker.security.oauthbearer import OAuthBearerExchange
 from broker.security.tokens import SignedTokens
 from cluster.config.sasl import JwksSettings
 from cluster.wire.messages.sasl import SaslAuthenticateResponse
-from tests.unit.broker.api.rig import StillClock, turn
+from tests.fakes.clocks import BlockingClock
+from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.test_sasl_session import Guest, prove, shake
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
@@ -24,15 +25,6 @@ from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
 SETTINGS = JwksSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
 PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())
 KEY = jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)
-
-
-class HeldClock(StillClock):
-    """A clock whose sleeps end when the test advances the time."""
-
-    async def sleep_ms(self, delay_ms: float) -> None:
-        woken = asyncio.Event()
-        self.call_later_ms(delay_ms, woken.set)
-        await woken.wait()
 
 
 class Issuer:
@@ -56,7 +48,7 @@ def names(keys: KeySet) -> list[str | None]:
 
 @on_loop
 async def test_an_unknown_key_id_triggers_a_rate_limited_refresh() -> None:
-    issuer, clock = Issuer("old"), HeldClock()
+    issuer, clock = Issuer("old"), BlockingClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
     await turn()
@@ -75,7 +67,7 @@ async def test_an_unknown_key_id_triggers_a_rate_limited_refresh() -> None:
 
 @on_loop
 async def test_keys_are_refreshed_periodically() -> None:
-    issuer, clock = Issuer("old"), HeldClock()
+    issuer, clock = Issuer("old"), BlockingClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
     await turn()
@@ -94,7 +86,7 @@ async def test_failed_fetches_are_retried_with_backoff(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     caplog.set_level(logging.INFO)
-    issuer, clock = Issuer("key"), HeldClock()
+    issuer, clock = Issuer("key"), BlockingClock()
     issuer.names = None
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
@@ -122,7 +114,7 @@ async def test_failed_fetches_are_retried_with_backoff(
 
 @on_loop
 async def test_the_wait_for_keys_outlasts_failures_and_an_empty_set():
-    issuer, clock = Issuer(), HeldClock()
+    issuer, clock = Issuer(), BlockingClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task, waiting = asyncio.ensure_future(keys.run()), asyncio.ensure_future(keys.wait_for_keys())
     for published in ((), None, ("key",)):
@@ -140,7 +132,7 @@ async def test_the_wait_for_keys_outlasts_failures_and_an_empty_set():
 )
 @on_loop
 async def test_a_token_with_an_unknown_key_is_validated_only_after_a_refresh(published, outcome):
-    issuer, clock = Issuer("old"), HeldClock()
+    issuer, clock = Issuer("old"), BlockingClock()
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
     await keys.wait_for_keys()

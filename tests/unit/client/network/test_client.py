@@ -14,8 +14,8 @@ from cluster.ids import TopicPartition
 from cluster.seams import Clock
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataResponse
+from tests.fakes.clocks import FastForwardClock
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, Mishap, answer_metadata
-from tests.unit.client.manual_clocks import HeldClock
 
 ORDERS = TopicPartition("orders", 0)
 
@@ -152,7 +152,7 @@ def test_retries_end_at_the_deadline_with_the_last_error() -> None:
             await cluster.retrying(lambda: cluster.leader_connection(ORDERS, deadline), deadline)
         assert len(fake.asked(METADATA)) > 2
 
-    run(scenario, clock=HeldClock())
+    run(scenario, clock=FastForwardClock())
 
 
 def test_a_non_retriable_error_is_raised_immediately() -> None:

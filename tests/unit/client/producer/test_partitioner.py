@@ -6,7 +6,7 @@ import pytest
 from kafka.partitioner.default import murmur2 as kafka_python_murmur2
 
 from client.producer.partitioner import StickyPartition, murmur2, partition_for_key
-from tests.unit.client.manual_clocks import HalfRng
+from tests.fakes.rng import HalfRng
 
 
 @pytest.mark.parametrize(

@@ -27,8 +27,8 @@ from cluster.wire.messages.produce import (
 )
 from cluster.wire.messages.transactions import INIT_PRODUCER_ID
 from cluster.wire.schema import Api
+from tests.fakes.clocks import FastForwardClock
 from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, Mishap, answer_produce
-from tests.unit.client.manual_clocks import HeldClock
 
 
 def run(
@@ -205,7 +205,7 @@ def test_expired_records_fail_with_the_elapsed_time() -> None:
             await producer.send_and_wait("orders", b"v")
         assert raised.value.code is ErrorCode.REQUEST_TIMED_OUT
 
-    run(scenario, clock=HeldClock(), delivery_timeout_ms=60)
+    run(scenario, clock=FastForwardClock(), delivery_timeout_ms=60)
 
 
 def test_a_delivery_timeout_reports_its_cause() -> None:
@@ -252,7 +252,7 @@ def test_send_times_out_if_the_buffer_stays_full() -> None:
         ):
             await producer.send("orders", b"x" * 800)
 
-    run(scenario, clock=HeldClock(), buffer_memory=1000, max_block_ms=20, delivery_timeout_ms=200)
+    run(scenario, clock=FastForwardClock(), buffer_memory=1000, max_block_ms=20, delivery_timeout_ms=200)
 
 
 def test_send_raises_for_a_record_that_can_never_be_sent() -> None:
@@ -266,7 +266,7 @@ def test_send_raises_for_a_record_that_can_never_be_sent() -> None:
         with pytest.raises(ClientError, match="absent: there is no such topic or partition; gave up after 20 ms"):
             await producer.send("absent", b"v")
 
-    run(scenario, clock=HeldClock(), max_request_size=1000, max_block_ms=20)
+    run(scenario, clock=FastForwardClock(), max_request_size=1000, max_block_ms=20)
 
 
 def test_send_can_auto_create_a_topic() -> None:

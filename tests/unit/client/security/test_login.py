@@ -20,9 +20,9 @@ from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
+from tests.fakes.clocks import ManualClock
 from tests.unit.client.fake_cluster import FakeCluster, Mishap
 from tests.unit.client.fake_logins import FakeLogins
-from tests.unit.client.manual_clocks import HandClock
 
 PASSWORDS = {"alice": "s3cret", "token": "t0ken"}
 ALICE = {"sasl.username": "alice", "sasl.password": "s3cret"}
@@ -154,7 +154,7 @@ LIFETIME_MS = 100_000
 
 
 def on_connection(
-    scenario: Callable[[FakeCluster, Connection, HandClock], Awaitable[None]],
+    scenario: Callable[[FakeCluster, Connection, ManualClock], Awaitable[None]],
     credentials: Any = None,
     lifetime_ms: int = LIFETIME_MS,
 ) -> FakeLogins:
@@ -163,7 +163,7 @@ def on_connection(
 
     async def main() -> None:
         async with FakeCluster(logins=logins) as fake, asyncio.timeout(10):
-            clock = HandClock()
+            clock = ManualClock(time_ms=0, wall_offset_ms=0)
             settings = ConnectionSettings(
                 client_id="test",
                 connect_timeout_ms=5000,
@@ -188,9 +188,9 @@ def question(name: str) -> MetadataRequest:
 def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
     """KIP-368."""
 
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         before = [connection.start(question(f"before-{number}")) for number in range(3)]
-        clock.now += LIFETIME_MS + 1
+        clock.time_ms += LIFETIME_MS + 1
         after = [connection.start(question(f"after-{number}")) for number in range(5)]
         assert connection.in_flight == 8
         assert not connection.is_writable
@@ -204,11 +204,11 @@ def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
 
 
 def test_reauthentication_starts_between_80_and_96_percent_of_the_session() -> None:
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
-        clock.now += int(LIFETIME_MS * 0.8)
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
+        clock.time_ms += int(LIFETIME_MS * 0.8)
         await connection.call(question("early"))
         assert len(fake.asked(SASL_HANDSHAKE)) == 1
-        clock.now += int(LIFETIME_MS * 0.16)
+        clock.time_ms += int(LIFETIME_MS * 0.16)
         await connection.call(question("in time"))
         await connection.call(question("behind it"))
         assert len(fake.asked(SASL_HANDSHAKE)) == 2
@@ -217,8 +217,8 @@ def test_reauthentication_starts_between_80_and_96_percent_of_the_session() -> N
 
 
 def test_an_idle_connection_is_not_reauthenticated() -> None:
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
-        clock.now += 100 * LIFETIME_MS
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
+        clock.time_ms += 100 * LIFETIME_MS
         fake.brokers[1].logins[0].is_expired = True
         assert (await connection.call(question("late"))).topics
         assert len(fake.asked(SASL_HANDSHAKE)) == 2
@@ -228,22 +228,22 @@ def test_an_idle_connection_is_not_reauthenticated() -> None:
 
 @pytest.mark.parametrize("lifetime_ms", [1, 200, 1000])
 def test_a_very_short_session_is_renewed_once_a_second_without_losing_requests(lifetime_ms: int) -> None:
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         for number in range(3):
-            begun = clock.now
-            clock.now += lifetime_ms
+            begun = clock.time_ms
+            clock.time_ms += lifetime_ms
             assert (await connection.call(question(str(number)))).topics
             # Kafka rejects a re-authentication within one second of the previous one.
-            assert clock.now - begun >= 1000
+            assert clock.time_ms - begun >= 1000
 
     on_connection(scenario, lifetime_ms=lifetime_ms)
 
 
 def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         assert fake.logins is not None
         fake.logins.passwords = {"alice": "changed"}
-        clock.now += LIFETIME_MS
+        clock.time_ms += LIFETIME_MS
         responses = [connection.start(question("a")), connection.start(question("b"))]
         for response in responses:
             with pytest.raises(AuthenticationError, match="re-authentication failed: the broker did not accept"):
@@ -256,9 +256,9 @@ def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
 
 
 def test_a_connection_lost_during_reauthentication_fails_like_any_other() -> None:
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
-        clock.now += LIFETIME_MS
+        clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match=r"Metadata v\d+ got no response") as lost:
             await connection.call(question("a"))
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
@@ -283,18 +283,18 @@ class Flaky(PasswordCredentials):
 def test_fetching_a_token_is_retried_until_the_session_expires() -> None:
     credentials = Flaky()
 
-    async def scenario(fake: FakeCluster, connection: Connection, clock: HandClock) -> None:
+    async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         credentials.failures = 1
-        clock.now += int(LIFETIME_MS * 0.96)
+        clock.time_ms += int(LIFETIME_MS * 0.96)
         await connection.call(question("goes on"))
         await asyncio.sleep(0)
         assert credentials.failures == 0
-        clock.now += 1100
+        clock.time_ms += 1100
         await connection.call(question("goes on"))
         await connection.call(question("renewed"))
         assert len(fake.asked(SASL_HANDSHAKE)) == 2
         credentials.failures = 1
-        clock.now += LIFETIME_MS
+        clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match="re-authentication failed: no token server") as lost:
             await connection.call(question("too late"))
         # The error is retriable, because another connection or a later attempt may succeed.

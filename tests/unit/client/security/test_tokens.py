@@ -19,7 +19,7 @@ from client.security.login import credentials_of
 from client.security.tokens import ConfiguredToken, TokenEndpoint, TokenFile, parse_token_response
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
-from tests.unit.client.manual_clocks import HandClock
+from tests.fakes.clocks import ManualClock
 
 Answer = tuple[int, dict[str, str], bytes]
 
@@ -57,7 +57,7 @@ def issued(token: str, **more: Any) -> Answer:
     return 200, {}, json.dumps({"access_token": token, **more}).encode()
 
 
-def source(issuer: Issuer, clock: HandClock, **more: Any) -> TokenEndpoint:
+def source(issuer: Issuer, clock: ManualClock, **more: Any) -> TokenEndpoint:
     return TokenEndpoint(f"http://127.0.0.1:{issuer.port}/token", "me", "s3cret:/", "", 5000, clock, **more)
 
 
@@ -66,7 +66,9 @@ def test_a_token_is_requested_with_client_id_secret_and_scope() -> None:
         async with Issuer(issued("a")) as issuer:
             url = f"http://127.0.0.1:{issuer.port}/token"
             for quotes, sent in ((False, "me:s3cret:/"), (True, "me:s3cret%3A%2F")):
-                endpoint = TokenEndpoint(url, "me", "s3cret:/", "read all", 5000, HandClock(), quotes=quotes)
+                endpoint = TokenEndpoint(
+                    url, "me", "s3cret:/", "read all", 5000, ManualClock(time_ms=0, wall_offset_ms=0), quotes=quotes
+                )
                 assert await endpoint.token() == "a"
                 head, body = issuer.asked[-1]
                 assert head.startswith("POST /token HTTP/1.1\r\n")
@@ -92,15 +94,15 @@ def jwt(claims: dict[str, Any]) -> str:
 )
 def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> None:
     async def main() -> None:
-        clock = HandClock()
+        clock = ManualClock(time_ms=0, wall_offset_ms=0)
         async with Issuer(answer, issued("b", expires_in=100)) as issuer:
             tokens = source(issuer, clock)
             first = await tokens.token()
             # Connections that open concurrently share one token.
             assert set(await asyncio.gather(*(tokens.token() for _ in range(5)))) == {first}
-            clock.now = 79_999
+            clock.time_ms = 79_999
             assert await tokens.token() == first
-            clock.now = 80_000
+            clock.time_ms = 80_000
             assert await tokens.token() == "b"
             assert len(issuer.asked) == 2
 
@@ -131,7 +133,7 @@ def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> No
 def test_a_failed_token_request_reports_the_reason(answer: Answer, told: str, is_final: bool) -> None:
     async def main() -> None:
         async with Issuer(answer) as issuer:
-            await source(issuer, HandClock()).token()
+            await source(issuer, ManualClock(time_ms=0, wall_offset_ms=0)).token()
 
     with pytest.raises(ClientError, match=told) as refused:
         asyncio.run(main())
@@ -165,7 +167,7 @@ def test_an_unreachable_issuer_is_a_retriable_error() -> None:
     async def main() -> None:
         async with Issuer(issued("a")) as issuer:
             pass
-        await source(issuer, HandClock()).token()
+        await source(issuer, ManualClock(time_ms=0, wall_offset_ms=0)).token()
 
     with pytest.raises(ClientError, match="Connection refused") as refused:
         asyncio.run(main())
@@ -181,7 +183,7 @@ def test_a_token_file_is_reread_each_time(tmp_path: Path) -> None:
             "sasl.oauthbearer.token.endpoint.url": file.as_uri(),
         }
     )
-    credentials = credentials_of(config, 1000, HandClock())
+    credentials = credentials_of(config, 1000, ManualClock(time_ms=0, wall_offset_ms=0))
     with pytest.raises(AuthenticationError, match="a token cannot be read: No such file"):
         asyncio.run(credentials.begin())  # type: ignore[arg-type]
     for token in ("one", "two"):
@@ -256,7 +258,7 @@ def test_a_failing_token_provider_is_reported(provider: Any, told: str, is_final
 def test_an_invalid_token_source_is_rejected(settings: dict[str, str], told: str) -> None:
     config = client_config({"bootstrap.servers": "a:1", "sasl.mechanism": "OAUTHBEARER", **settings})
     with pytest.raises(ConfigError, match=told):
-        credentials_of(config, 1000, HandClock())
+        credentials_of(config, 1000, ManualClock(time_ms=0, wall_offset_ms=0))
 
 
 def test_a_java_style_oauth_config_works() -> None:
@@ -273,7 +275,7 @@ def test_a_java_style_oauth_config_works() -> None:
                     'clientId="me" clientSecret="s3cret" scope="all" extension_logicalCluster="lkc-1";',
                 }
             )
-            exchange = await credentials_of(config, 1000, HandClock()).begin()
+            exchange = await credentials_of(config, 1000, ManualClock(time_ms=0, wall_offset_ms=0)).begin()
             assert exchange.first == b"n,,\1auth=Bearer a\1logicalCluster=lkc-1\1\1"
             assert "scope=all" in issuer.asked[0][1]
 

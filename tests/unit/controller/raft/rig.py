@@ -10,13 +10,14 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from cluster.rpc.raft_pb2 import Frame, Message
-from cluster.seams import NotLeader, Timer
+from cluster.seams import NotLeader
 from controller.raft.barrier import Barrier
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received, Voter
+from tests.fakes.clocks import ReadOnlyClock
 from tests.sim.host import SimRng
 from tests.unit.controller.raft.disk import MemoryDisk
 
@@ -25,23 +26,6 @@ FRAME_BYTES_MAX = 4 * 1024 * 1024
 
 class Violation(AssertionError):
     """An invariant does not hold."""
-
-
-class VirtualClock:
-    def __init__(self) -> None:
-        self.at_ms = 0
-
-    def now_ms(self) -> int:
-        return self.at_ms
-
-    def wall_ms(self) -> int:
-        return self.at_ms
-
-    async def sleep_ms(self, delay_ms: float) -> None:
-        raise AssertionError("a voter does not sleep")
-
-    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> Timer:
-        raise AssertionError("a voter sets no timer")
 
 
 class Checker:
@@ -136,7 +120,7 @@ class Rig:
         self, seed: int = 1, size: int = 3, settings: RaftSettings | None = None, *, is_synced: bool = True
     ) -> None:
         self.random = random.Random(seed)
-        self.clock = VirtualClock()
+        self.clock = ReadOnlyClock()
         self.checker = Checker()
         self.settings = settings or RaftSettings()
         #: Whether barriers really sync. Some tests turn this off to prove that the syncs are necessary.
@@ -175,7 +159,7 @@ class Rig:
         for peer in self.ids:
             if peer != node_id and peer in self.nodes:
                 self.connect(node_id, peer)
-        self._alarm(node, self.clock.at_ms)
+        self._alarm(node, self.clock.time_ms)
 
     def crash(self, node_id: int, *, power: bool = False) -> None:
         """Kill the process at its current step. With `power`, also simulate a power loss."""
@@ -244,16 +228,16 @@ class Rig:
 
     def run(self, duration_ms: int, until: Callable[[], bool] | None = None) -> bool:
         """Advance the time. Return True as soon as `until` holds."""
-        end = self.clock.at_ms + duration_ms
+        end = self.clock.time_ms + duration_ms
         if until is not None and until():
             return True
         while self._agenda and self._agenda[0][0] <= end:
             at_ms, _, action = heapq.heappop(self._agenda)
-            self.clock.at_ms = max(self.clock.at_ms, at_ms)
+            self.clock.time_ms = max(self.clock.time_ms, at_ms)
             action()
             if until is not None and until():
                 return True
-        self.clock.at_ms = end
+        self.clock.time_ms = end
         return False
 
     # Inspection
@@ -325,7 +309,7 @@ class Rig:
             self.voter(node_id).propose(command, call.on_done)
         except NotLeader:
             call.outcome = "NotLeader"
-        self._alarm(self.nodes[node_id], self.clock.at_ms)
+        self._alarm(self.nodes[node_id], self.clock.time_ms)
         return call
 
     def inject(self, source: int, target: int, message: Message) -> None:
@@ -343,10 +327,10 @@ class Rig:
         node = self.nodes.get(node_id)
         if node is not None:
             node.voter.on_event(event)
-            self._alarm(node, self.clock.at_ms)
+            self._alarm(node, self.clock.time_ms)
 
     def _alarm(self, node: Node, at_ms: int) -> None:
-        at_ms = max(at_ms, self.clock.at_ms)
+        at_ms = max(at_ms, self.clock.time_ms)
         if node.barrier is None and (node.alarm_ms is None or at_ms < node.alarm_ms):
             node.alarm_ms = at_ms
             self._at(at_ms, lambda: self._ring(node, at_ms))
@@ -375,7 +359,7 @@ class Rig:
                 self._advance(node, after)
 
         delay = self.random.randint(*self.sync_ms)
-        self._at(self.clock.at_ms + delay, synced)
+        self._at(self.clock.time_ms + delay, synced)
 
     def _after_round(self, node: Node) -> None:
         voter = node.voter
@@ -389,7 +373,7 @@ class Rig:
             self._rest(node)
 
     def _rest(self, node: Node) -> None:
-        now_ms = self.clock.at_ms
+        now_ms = self.clock.time_ms
         self._alarm(node, now_ms if node.voter.has_work else max(node.voter.wake_at_ms, now_ms + 1))
 
     def _send(self, source: int, target: int, messages: list[Message]) -> None:
@@ -406,7 +390,7 @@ class Rig:
         if link.is_held:
             link.held.append(frame)
             return
-        link.last_ms = max(link.last_ms, self.clock.at_ms + self.random.randint(*self.latency_ms))
+        link.last_ms = max(link.last_ms, self.clock.time_ms + self.random.randint(*self.latency_ms))
         epoch = link.epoch
 
         def arrive() -> None:

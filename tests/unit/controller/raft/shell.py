@@ -1,57 +1,10 @@
-"""A virtual-time event loop and an in-memory network for testing the quorum's asyncio layer."""
+"""An in-memory network for testing the quorum's asyncio layer."""
 
 import asyncio
-import selectors
-from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any
+from collections.abc import Awaitable, Callable
 
 from cluster.ids import Endpoint
 from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
-
-
-class _VirtualSelector(selectors.SelectSelector):
-    """A selector that advances the virtual time instead of waiting."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.now_s = 1.0
-
-    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        assert timeout is not None, "every task waits for another one"
-        self.now_s += timeout
-        return []
-
-
-class VirtualLoop(asyncio.SelectorEventLoop):
-    def __init__(self) -> None:
-        self._virtual = _VirtualSelector()
-        super().__init__(self._virtual)
-        # Timers are at least this far apart, so that rounding never makes one late without passing time.
-        self._clock_resolution = 1e-6
-
-    def time(self) -> float:
-        return self._virtual.now_s
-
-
-class LoopClock:
-    """A `Clock` on the running event loop."""
-
-    def now_ms(self) -> int:
-        return int(asyncio.get_running_loop().time() * 1000)
-
-    def wall_ms(self) -> int:
-        return self.now_ms()
-
-    async def sleep_ms(self, delay_ms: float) -> None:
-        await asyncio.sleep(delay_ms / 1000)
-
-    def call_later_ms(self, delay_ms: float, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        return asyncio.get_running_loop().call_later(delay_ms / 1000, callback)
-
-
-def run(main: Coroutine[Any, Any, None]) -> None:
-    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
-        runner.run(main)
 
 
 class MemoryStream(Stream):

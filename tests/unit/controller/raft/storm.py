@@ -36,7 +36,7 @@ def storm(
     down: set[int] = set()
     whole: set[int] = set()
     number = 0
-    while rig.clock.at_ms < duration_ms:
+    while rig.clock.time_ms < duration_ms:
         dice = rng.random()
         if dice < 0.55:
             number = _propose(rig, rng, number)

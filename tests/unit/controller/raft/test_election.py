@@ -37,7 +37,7 @@ def test_two_voters_that_miss_the_leader_at_the_same_moment_do_not_split_their_v
     rig.crash(old)
     rig.run(10)
     for node_id in rig.nodes:
-        rig.voter(node_id)._raft.set_election_deadline(rig.clock.at_ms)
+        rig.voter(node_id)._raft.set_election_deadline(rig.clock.time_ms)
         rig.reset_link(*rig.nodes)
     assert rig.voter(rig.elect(40)).role.term == term + 1
 

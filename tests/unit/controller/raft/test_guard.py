@@ -9,8 +9,9 @@ import pysyncobj.syncobj
 import pytest
 
 from controller.raft import guard
+from tests.fakes.clocks import ReadOnlyClock
 from tests.sim.host import SimRng
-from tests.unit.controller.raft.rig import Rig, VirtualClock
+from tests.unit.controller.raft.rig import Rig
 
 
 def test_another_version_is_rejected_with_install_instructions() -> None:
@@ -39,8 +40,8 @@ def test_nothing_is_pickled_or_unpickled() -> None:
 
 
 def test_time_and_randomness_come_from_the_running_voter() -> None:
-    early, late = VirtualClock(), VirtualClock()
-    late.at_ms = 5000
+    early, late = ReadOnlyClock(), ReadOnlyClock()
+    late.time_ms = 5000
     outer = guard.ClockAndRng(early, SimRng(1))
     inner = guard.ClockAndRng(late, SimRng(2))
     library = pysyncobj.syncobj

@@ -14,10 +14,12 @@ from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import METHOD, StreamTransport, pack_frames, voter_name
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
 from tests.unit.controller.raft.disk import MemoryDisk
 from tests.unit.controller.raft.rig import Checker, ListMachine
-from tests.unit.controller.raft.shell import Fabric, LoopClock, MemoryNet, run
+from tests.unit.controller.raft.shell import Fabric, MemoryNet
 
 
 class Process:
@@ -92,7 +94,7 @@ def scenario(size: int, story: Callable[[Cluster], Awaitable[None]]) -> None:
         await story(cluster)
         await cluster.end()
 
-    run(main())
+    run(main)
 
 
 def test_three_voters_elect_replicate_and_survive_their_leader() -> None:
@@ -323,7 +325,7 @@ def test_a_voter_without_a_majority_logs_the_unreachable_voters_and_why(caplog: 
         assert len(told()) == 4, "a leader says so, too: after 3, 18 and 48 seconds"
         await cluster.end()
 
-    run(main())
+    run(main)
 
 
 def test_a_leader_that_stops_is_succeeded_at_once() -> None:
@@ -370,7 +372,7 @@ def test_a_failing_disk_ends_the_process() -> None:
         assert await (await cluster.leader()).barrier(1000) > 0
         await cluster.end()
 
-    run(main())
+    run(main)
 
 
 def test_unknown_peers_and_malformed_frames_are_disconnected() -> None:
@@ -453,7 +455,7 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
         transports[1].stop()
         await spawner.cancel_all()
 
-    run(main())
+    run(main)
 
 
 def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
@@ -504,7 +506,7 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
             transport.stop()
         await spawner.cancel_all()
 
-    run(main())
+    run(main)
 
 
 def test_an_idle_quorum_does_little_work() -> None:

@@ -7,7 +7,8 @@ import pytest
 from cluster.ids import Endpoint
 from cluster.seams import StreamBroken, Unavailable
 from node.local.network_faults import PartitionableNet
-from tests.unit.controller.fakes import FakeNet, Hub, run
+from tests.fakes.virtual_loop import run
+from tests.unit.controller.fakes import FakeNet, Hub
 
 OWN_CONTROLLER, OWN_BROKER, OTHER = (Endpoint("127.0.0.1", port) for port in (1, 2, 3))
 

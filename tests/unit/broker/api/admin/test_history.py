@@ -13,8 +13,8 @@ from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.history import HistoryFilter
 from controller.history.store import HistorySearch
+from tests.fakes.clocks import ManualClock
 from tests.unit.broker.api.guards.guarded import AUTHORIZER, entry
-from tests.unit.broker.api.rig import StillClock
 from tests.unit.controller.world import World
 
 
@@ -33,7 +33,7 @@ def describe(operation, **filters):
     world.start(1)
     world.create("mine", (1,), retention_ms="5")
     world.create("secret", (1,))
-    access = access_control_of(BrokerProperties.of(AUTHORIZER), StillClock())
+    access = access_control_of(BrokerProperties.of(AUTHORIZER), ManualClock())
     access.follow(replace(world.image, acls=frozenset([entry("ann", operation, AclResourceType.TOPIC, "mine")])))
     context = RequestContext(0, "test", "PLAINTEXT", "127.0.0.1:1", "User:ann", "127.0.0.1")
     return asyncio.run(HistoryReader(world, access).describe(HistoryFilter(**filters), context))

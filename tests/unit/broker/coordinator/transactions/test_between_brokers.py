@@ -16,7 +16,8 @@ from cluster.topic_names import TRANSACTION_STATE
 from cluster.wire.codec import decode_message, encode_message
 from cluster.wire.messages import transactions as wire
 from cluster.wire.schema import Struct
-from tests.unit.broker.api.rig import LoopSpawner, StillClock, cluster_image, partition_image
+from tests.fakes.clocks import ManualClock
+from tests.unit.broker.api.rig import LoopSpawner, cluster_image, partition_image
 from tests.unit.broker.network.wire_rig import on_loop
 
 A0, A1, B0 = TopicPartition("a", 0), TopicPartition("a", 1), TopicPartition("b", 0)
@@ -50,7 +51,7 @@ class Brokers:
     """Broker 1, whose requests wait for the test's responses."""
 
     def __init__(self):
-        self.image, self.clock = image(), StillClock()
+        self.image, self.clock = image(), ManualClock()
         self.in_flight, self.completed = [], []
         parts = {"peers": self, "images": self, "clock": self.clock, "spawner": LoopSpawner()}
         self.markers, self.verifier = MarkerSender(broker_id=1, **parts), CoordinatorTxnVerifier(**parts)
