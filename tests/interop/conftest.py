@@ -19,6 +19,9 @@ pytest.register_assert_rewrite("tests.interop.members")
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "long: takes minutes, and is excluded by PICK='not long'")
+    config.addinivalue_line(
+        "markers", "retry(cause): can fail because of a third-party client; .ci/run retries it once"
+    )
 
 
 @pytest.fixture(scope="session")

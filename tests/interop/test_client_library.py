@@ -21,6 +21,7 @@ from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
 from tests.interop.programs import run_program
+from tests.interop.retries import CLOSE_DEADLOCK, SESSION_EXPIRY
 
 PARTITIONS = 6
 WAIT_S = 60.0
@@ -301,6 +302,8 @@ def kafka_python(on: Scenario, kind: str) -> _Thread:
     ],
     ids=lambda value: value if isinstance(value, str) else value.__name__,
 )
+@SESSION_EXPIRY
+@CLOSE_DEADLOCK
 def test_other_clients_share_a_group_with_ours(
     bootstrap: str, other: Callable[[Scenario, str], _Thread], kind: str, first: str
 ) -> None:
@@ -335,6 +338,7 @@ def test_other_clients_share_a_group_with_ours(
     play(bootstrap, scenario)
 
 
+@SESSION_EXPIRY
 def test_a_java_member_and_ours_share_a_group_and_its_offsets(bootstrap: str) -> None:
     async def scenario(on: Scenario) -> None:
         await on.write()

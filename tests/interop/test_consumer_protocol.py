@@ -22,7 +22,10 @@ from tests.interop.interface import TIMEOUT_S
 from tests.interop.members import KINDS, Group, Kind, all_read, come_and_go, share
 from tests.interop.numbers import PARTITIONS, Numbers
 from tests.interop.programs import run_main
+from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import need
+
+pytestmark = SESSION_EXPIRY
 
 #: Short timeouts, so that rebalances and session expiry are fast.
 SETTINGS = {

@@ -10,7 +10,10 @@ from tests.e2e.group_client import coordinator_of
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.members import KINDS, Group, Kind, all_read, share
 from tests.interop.numbers import PARTITIONS, Numbers
+from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import need
+
+pytestmark = SESSION_EXPIRY
 
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 _names = itertools.count()

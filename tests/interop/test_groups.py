@@ -14,7 +14,10 @@ from tests.interop.console import Console
 from tests.interop.members import KINDS, Group, Kind, all_read, come_and_go, share
 from tests.interop.numbers import PARTITIONS, Numbers
 from tests.interop.programs import run_main
+from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import Target, need
+
+pytestmark = SESSION_EXPIRY
 
 _names = itertools.count()
 
