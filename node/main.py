@@ -21,7 +21,7 @@ COMMANDS = {
     "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
     "config": "Check a server.properties; look up its keys.",
-    "cluster": "Check a cluster's health; configure its brokers.",
+    "cluster": "Check a cluster's health; configure, balance its brokers.",
     "topic": "Create, list, describe, move, delete topics.",
     "produce": "Send lines of standard input as records.",
     "consume": "Print records.",

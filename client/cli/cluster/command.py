@@ -1,13 +1,16 @@
-"""`blumfeld cluster`: status, unregister, config."""
+"""`blumfeld cluster`: its status, its brokers and their replicas, and its config."""
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
+from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
+
+_BROKER = click.argument("broker", type=click.IntRange(0, 2**31 - 1))
+_DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show the plan.")
 
 
 @click.group(context_settings=HELP_OPTIONS)
 def cluster() -> None:
-    """Check a cluster's health; configure and unregister its brokers."""
+    """Check a cluster's health; configure, balance and remove its brokers."""
 
 
 @cluster.command()
@@ -31,7 +34,58 @@ def status(wait: bool, style: str, target: Target) -> None:
 
 
 @cluster.command()
-@click.argument("broker", type=click.IntRange(0, 2**31 - 1))
+@throttle_option
+@_DRY_RUN
+@target_options
+def balance(throttle: int, dry_run: bool, target: Target) -> None:
+    """Spread replicas and leaders evenly over the brokers and racks, by count and by size.
+
+    Shows the plan and carries it out. After an interruption, run it again to continue. In the end it removes all
+    replication throttles of the cluster.
+
+    \b
+      blumfeld cluster balance --dry-run
+      blumfeld cluster balance --throttle 20
+    """
+    from client.cli import failures
+    from client.cli.cluster import moves
+
+    failures.run(moves.balance(target, throttle=throttle, dry_run=dry_run))
+
+
+@cluster.command()
+@_BROKER
+@throttle_option
+@_DRY_RUN
+@target_options
+def drain(broker: int, throttle: int, dry_run: bool, target: Target) -> None:
+    """Move all replicas of BROKER, which may be down, to the other brokers.
+
+    It works like `balance`. The broker stays registered, and can receive replicas of new topics.
+    """
+    from client.cli import failures
+    from client.cli.cluster import moves
+
+    failures.run(moves.drain(target, broker, throttle=throttle, dry_run=dry_run))
+
+
+@cluster.command()
+@_BROKER
+@throttle_option
+@target_options
+def remove(broker: int, throttle: int, target: Target) -> None:
+    """Drain BROKER and unregister it. If it is running, wait until you have stopped it.
+
+    If the node is also a controller, it remains a controller.
+    """
+    from client.cli import failures
+    from client.cli.cluster import moves
+
+    failures.run(moves.remove(target, broker, throttle=throttle))
+
+
+@cluster.command()
+@_BROKER
 @click.option("--force", is_flag=True, help="Even if partitions are still assigned to it.")
 @target_options
 def unregister(broker: int, force: bool, target: Target) -> None:

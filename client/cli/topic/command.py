@@ -5,7 +5,7 @@ from typing import Final
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
+from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
 
 #: The internal topics and a description of their contents.
 _INTERNAL: Final = {
@@ -107,19 +107,35 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 @click.argument("name")
 @_CONFIG
 @click.option("--unset", "removals", multiple=True, metavar="KEY", help="Revert to the cluster's default.")
+@click.option("-r", "--replicas", type=click.IntRange(1, 2**15 - 1), help="Add or drop replicas to reach this number.")
+@throttle_option
 @target_options
-def alter(name: str, configs: tuple[tuple[str, str], ...], removals: tuple[str, ...], target: Target) -> None:
-    """Change the configuration of a topic, key by key.
+def alter(
+    name: str,
+    configs: tuple[tuple[str, str], ...],
+    removals: tuple[str, ...],
+    replicas: int | None,
+    throttle: int,
+    target: Target,
+) -> None:
+    """Change the configuration of a topic, key by key, or its number of replicas.
 
     \b
       blumfeld topic alter orders --set retention.ms=3600000 --unset max.message.bytes
+      blumfeld topic alter orders --replicas 3
     """
     from client.cli import failures
     from client.cli.topic import run
 
-    if not configs and not removals:
-        raise click.UsageError("nothing to change: give --set KEY=VALUE or --unset KEY")
-    failures.run(run.alter(target, name, dict(configs), removals))
+    if not configs and not removals and replicas is None:
+        raise click.UsageError("nothing to change: give --set KEY=VALUE, --unset KEY or --replicas N")
+    # The replicas change first, as a higher min.insync.replicas may depend on them.
+    if replicas is not None:
+        from client.cli.cluster import moves
+
+        failures.run(moves.set_replica_count(target, name, replicas, throttle=throttle))
+    if configs or removals:
+        failures.run(run.alter(target, name, dict(configs), removals))
 
 
 @topic.command("add-partitions")

@@ -1,0 +1,279 @@
+"""Plans where replicas should be: evenly spread, off some brokers, or in another number. No I/O.
+
+A replica moves only if that fixes something. The goals, in order: no replica on a leaving broker; each partition in as
+many racks as possible; even counts for each topic, and in total; similar sizes; even numbers of preferred leaders.
+"""
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+from cluster.ids import TopicPartition
+
+#: Sizes count as similar if the fullest and the emptiest broker differ by less than this share of the fullest ...
+_SIZE_TOLERANCE: Final = 0.2
+#: ... or by less than this.
+_SIZE_TOLERANCE_BYTES: Final = 64 * 2**20
+_SWAPS_MAX: Final = 200
+#: A swap is chosen among this many of the largest and of the smallest replicas.
+_SWAP_CANDIDATES: Final = 50
+
+
+class PlanError(Exception):
+    """There is no valid plan. The message gives the cause and the cure."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Placement:
+    """Where a partition is. The first replica is the preferred leader."""
+
+    partition: TopicPartition
+    replicas: tuple[int, ...]
+    isr: tuple[int, ...]
+    size_bytes: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """A new list of replicas for a partition."""
+
+    placement: Placement
+    replicas: tuple[int, ...]
+
+    @property
+    def added(self) -> list[int]:
+        return [broker for broker in self.replicas if broker not in self.placement.replicas]
+
+    @property
+    def copied_bytes(self) -> int:
+        return len(self.added) * self.placement.size_bytes
+
+
+def plan_balance(placements: Sequence[Placement], racks: Mapping[int, str | None]) -> list[Move]:
+    """Spread replicas and leaders over the brokers in `racks`, which must include all that hold replicas."""
+    layout = _Layout(placements, racks)
+    for partition in layout.replicas:
+        layout.spread_over_racks(partition)
+    layout.even_out_counts()
+    layout.even_out_sizes()
+    layout.even_out_leaders(layout.replicas)
+    return layout.moves()
+
+
+def plan_drain(placements: Sequence[Placement], racks: Mapping[int, str | None], leaving: int) -> list[Move]:
+    """Move all replicas of one broker to the others in `racks`. Raises PlanError."""
+    layout = _Layout(placements, {broker: rack for broker, rack in racks.items() if broker != leaving})
+    affected = sorted((each for each in placements if leaving in each.replicas), key=lambda each: -each.size_bytes)
+    for each in affected:
+        layout.replace(each.partition, leaving, layout.best_target(each.partition, without=leaving))
+    layout.even_out_leaders([each.partition for each in affected])
+    return layout.moves()
+
+
+def plan_replication(
+    placements: Sequence[Placement], racks: Mapping[int, str | None], topic: str, replica_count: int
+) -> list[Move]:
+    """Give each partition of `topic` that many replicas. Out-of-sync replicas are dropped first. Raises PlanError."""
+    layout = _Layout(placements, racks)
+    for each in placements:
+        while each.partition.topic == topic and len(layout.replicas[each.partition]) < replica_count:
+            layout.replace(each.partition, None, layout.best_target(each.partition))
+        while each.partition.topic == topic and len(layout.replicas[each.partition]) > replica_count:
+            layout.replace(each.partition, layout.most_dispensable(each), None)
+    return layout.moves()
+
+
+class _Layout:
+    """The planned replicas, with the load of each broker. Only the brokers in `racks` can receive replicas."""
+
+    def __init__(self, placements: Sequence[Placement], racks: Mapping[int, str | None]) -> None:
+        self._placements = {each.partition: each for each in placements}
+        self._racks = racks
+        self._brokers = sorted(racks)
+        self.replicas = {each.partition: list(each.replicas) for each in placements}
+        self._counts: Counter[int] = Counter()
+        self._bytes: Counter[int] = Counter()
+        #: Topic -> broker -> its partitions of that topic.
+        self._held: dict[str, dict[int, dict[TopicPartition, None]]] = defaultdict(lambda: defaultdict(dict))
+        for each in placements:
+            for broker in each.replicas:
+                self._account(each.partition, broker, 1)
+
+    def moves(self) -> list[Move]:
+        planned = (Move(self._placements[key], tuple(replicas)) for key, replicas in sorted(self.replicas.items()))
+        return [move for move in planned if move.replicas != move.placement.replicas]
+
+    def replace(self, partition: TopicPartition, old: int | None, new: int | None) -> None:
+        """Put `new` in the place of `old`. Without `old`, add it; without `new`, remove `old`."""
+        replicas = self.replicas[partition]
+        index = len(replicas) if old is None else replicas.index(old)
+        replicas[index : index + 1] = [] if new is None else [new]
+        for broker, change in ((old, -1), (new, 1)):
+            if broker is not None:
+                self._account(partition, broker, change)
+
+    def _account(self, partition: TopicPartition, broker: int, change: int) -> None:
+        self._counts[broker] += change
+        self._bytes[broker] += change * self._placements[partition].size_bytes
+        if change > 0:
+            self._held[partition.topic][broker][partition] = None
+        else:
+            del self._held[partition.topic][broker][partition]
+
+    def _rack_count(self, brokers: Iterable[int]) -> int:
+        return len({self._racks.get(broker) for broker in brokers})
+
+    def _load(self, topic: str, broker: int) -> tuple[int, int, int]:
+        return len(self._held[topic][broker]), self._counts[broker], self._bytes[broker]
+
+    def best_target(self, partition: TopicPartition, without: int | None = None) -> int:
+        """Return the least loaded broker for a further replica, in a new rack if possible. Raises PlanError."""
+        replicas = self.replicas[partition]
+        others = [broker for broker in replicas if broker != without]
+        candidates = [broker for broker in self._brokers if broker not in replicas]
+        if not candidates:
+            raise PlanError(
+                f"no running broker is left for replica {len(others) + 1} of {partition.topic}/{partition.partition} -> "
+                f"add a broker, or use fewer replicas: blumfeld topic alter {partition.topic} --replicas {len(others)}"
+            )
+        return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))
+
+    def most_dispensable(self, placement: Placement) -> int:
+        """Return the replica to drop: out of sync, in a rack with another, not the preferred leader, most loaded."""
+        replicas = self.replicas[placement.partition]
+
+        def dispensability(broker: int) -> tuple[object, ...]:
+            racks_left = self._rack_count(each for each in replicas if each != broker)
+            return (
+                broker not in placement.isr,
+                racks_left,
+                broker != replicas[0],
+                self._load(placement.partition.topic, broker),
+            )
+
+        return max(replicas, key=dispensability)
+
+    def _may_move(self, partition: TopicPartition, source: int, target: int) -> bool:
+        replicas = self.replicas[partition]
+        after = [target if broker == source else broker for broker in replicas]
+        return target not in replicas and self._rack_count(after) >= self._rack_count(replicas)
+
+    def spread_over_racks(self, partition: TopicPartition) -> None:
+        replicas = self.replicas[partition]
+        while self._rack_count(replicas) < min(len(replicas), self._rack_count(self._brokers)):
+            per_rack = Counter(self._racks[broker] for broker in replicas)
+            crowded = (broker for broker in replicas if per_rack[self._racks[broker]] > 1)
+            source = max(crowded, key=lambda broker: self._load(partition.topic, broker))
+            self.replace(partition, source, self.best_target(partition))
+
+    def even_out_counts(self) -> None:
+        """Make the brokers' counts differ by at most one, for each topic and in total, as far as the racks allow."""
+        # Every move lowers the sum of the squares of one topic's counts, or keeps those and lowers that of the totals.
+        while True:
+            moves = sum(self._even_out_topic(topic) for topic in sorted(self._held))
+            if not moves:
+                return
+
+    def _even_out_topic(self, topic: str) -> int:
+        """Move replicas of one topic while that helps, and return how many moved."""
+        held, moves = self._held[topic], 0
+        while True:
+            by_load = sorted(self._brokers, key=lambda broker: self._load(topic, broker))
+            pairs = (
+                (source, target)
+                for source in reversed(by_load)
+                for target in by_load
+                if (len(held[source]) - len(held[target]), self._counts[source] - self._counts[target]) > (1, 1)
+            )
+            if not any(self._move_one(held[source], source, target) for source, target in pairs):
+                return moves
+            moves += 1
+
+    def _move_one(self, candidates: dict[TopicPartition, None], source: int, target: int) -> bool:
+        for _ in range(len(candidates)):
+            partition = next(iter(candidates))
+            if self._may_move(partition, source, target):
+                self.replace(partition, source, target)
+                return True
+            # Try the others first next time.
+            candidates[partition] = candidates.pop(partition)
+        return False
+
+    def even_out_sizes(self) -> None:
+        """Swap large replicas of the fullest broker with small ones of the emptiest, which keeps the counts even."""
+        for _ in range(_SWAPS_MAX):
+            full, empty = (pick(self._brokers, key=self._bytes.__getitem__) for pick in (max, min))
+            gap = self._bytes[full] - self._bytes[empty]
+            tolerance = max(_SIZE_TOLERANCE_BYTES, _SIZE_TOLERANCE * self._bytes[full])
+            if gap <= tolerance or (swap := self._best_swap(full, empty, gap, tolerance / 4)) is None:
+                return
+            self.replace(swap[0], full, empty)
+            self.replace(swap[1], empty, full)
+
+    def _best_swap(
+        self, full: int, empty: int, gap: int, gain_min: float
+    ) -> tuple[TopicPartition, TopicPartition] | None:
+        def size(partition: TopicPartition) -> int:
+            return self._placements[partition].size_bytes
+
+        def movable(source: int, target: int) -> list[TopicPartition]:
+            held = (partition for topic in self._held.values() for partition in topic[source])
+            return sorted((each for each in held if self._may_move(each, source, target)), key=size)
+
+        def has_more(topic: str, broker: int, other: int) -> bool:
+            return len(self._held[topic][broker]) > len(self._held[topic][other])
+
+        small_ones = movable(empty, full)[:_SWAP_CANDIDATES]
+        swaps = [
+            (gap - abs(gap - 2 * (size(large) - size(small))), large, small)
+            for large in movable(full, empty)[-_SWAP_CANDIDATES:]
+            for small in small_ones
+            if large.topic == small.topic or (has_more(large.topic, full, empty) and has_more(small.topic, empty, full))
+        ]
+        best = max(swaps, default=None)
+        return best[1:] if best is not None and best[0] >= gain_min else None
+
+    def even_out_leaders(self, changeable: Collection[TopicPartition]) -> None:
+        """Reorder the replicas of `changeable` partitions until no broker can pass a leadership to a less busy one."""
+        leads = Counter(replicas[0] for replicas in self.replicas.values())
+        #: Leader -> follower -> the partitions whose leadership could pass between them.
+        options: dict[int, dict[int, dict[TopicPartition, None]]] = defaultdict(lambda: defaultdict(dict))
+
+        def followers(partition: TopicPartition) -> list[dict[TopicPartition, None]]:
+            leader, *others = self.replicas[partition]
+            return [options[leader][broker] for broker in others if broker in self._racks]
+
+        for partition in changeable:
+            for each in followers(partition):
+                each[partition] = None
+        while True:
+            busiest_first = sorted(self._brokers, key=lambda broker: -leads[broker])
+            paths = (_path_to_less_busy(options, leads, start) for start in busiest_first)
+            if (path := next(filter(None, paths), None)) is None:
+                return
+            for leader, follower in pairwise(path):
+                partition = next(iter(options[leader][follower]))
+                for each in followers(partition):
+                    del each[partition]
+                self.replicas[partition].sort(key=follower.__ne__)
+                for each in followers(partition):
+                    each[partition] = None
+            leads[path[0]] -= 1
+            leads[path[-1]] += 1
+
+
+def _path_to_less_busy(
+    options: Mapping[int, Mapping[int, Collection[TopicPartition]]], leads: Mapping[int, int], start: int
+) -> list[int] | None:
+    """Return the shortest chain of brokers that can pass a leadership from `start` to one that leads two fewer."""
+    paths, seen = deque([[start]]), {start}
+    while paths:
+        path = paths.popleft()
+        if leads[path[-1]] < leads[start] - 1:
+            return path
+        following = [broker for broker, passable in options[path[-1]].items() if passable and broker not in seen]
+        seen.update(following)
+        paths.extend([*path, broker] for broker in following)
+    return None
