@@ -20,7 +20,7 @@ from cluster.metadata.records import ResourceType
 #: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
 #: - 2: the feature `transaction.version`.
 #: - 3: users, ACLs and quotas.
-#: - 4: the feature `share.version`; the keys of share groups and of dead-letter topics.
+#: - 4: the features `share.version` and `streams.version`, the keys of their groups, and those of monitoring.
 RULES: Final = 4
 SECURITY_RULES: Final = 3
 _SHARE_RULES: Final = 4
@@ -48,7 +48,14 @@ _STATIC_UNDER_RULES_0: Final = frozenset(
 )
 
 #: The prefixes of the keys that rules version 4 added.
-_ADDED_IN_RULES_4: Final = ("errors.deadletterqueue.", "group.share.", "share.coordinator.")
+_ADDED_IN_RULES_4: Final = (
+    "errors.deadletterqueue.",
+    "group.share.",
+    "share.coordinator.",
+    "group.streams.",
+    "blumfeld.metrics.",
+    "blumfeld.log.format",
+)
 #: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
 _BOUNDS_BEFORE_RULES_4: Final = {
     "share.delivery.count.limit": (2, 10),
@@ -56,6 +63,9 @@ _BOUNDS_BEFORE_RULES_4: Final = {
     "share.partition.max.record.locks": (100, 4000),
     "share.record.lock.duration.ms": (15_000, 60_000),
     "share.session.timeout.ms": (45_000, 60_000),
+    "streams.heartbeat.interval.ms": (5000, 15_000),
+    "streams.num.standby.replicas": (0, 2),
+    "streams.session.timeout.ms": (45_000, 60_000),
 }
 
 VALUE_CHARS_MAX = 4096

@@ -10,6 +10,7 @@ from broker.api.discovery.find_coordinator import CoordinatorsApi
 from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.groups.streams_groups import StreamsGroupsApi
 from broker.api.guards.access import AccessControl
 from broker.api.share.lazy import LazyShareGroups
 from broker.api.transactions.handler import TransactionsApi
@@ -19,6 +20,7 @@ from broker.coordinator.groups.consumer.config import consumer_config
 from broker.coordinator.groups.coordinator import group_coordinator
 from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.coordinator.groups.share.config import share_config
+from broker.coordinator.groups.streams.config import streams_config
 from broker.coordinator.internal_topics import InternalTopic, offsets_topic, share_state_topic, transactions_topic
 from broker.coordinator.transactions.coordinator import transaction_coordinator
 from broker.coordinator.transactions.markers import MarkerSender
@@ -75,6 +77,7 @@ class BrokerCoordinators:
                 may_describe_topic=None if access is None else access.may_describe_topic,
                 consumer=consumer_config(properties),
                 share=share_config(properties),
+                streams=streams_config(properties),
             ),
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
@@ -135,6 +138,7 @@ class BrokerCoordinators:
             TxnOffsetsApi(groups=self._groups, txn_verifier=self.txn_verifier),
             GroupsApi(groups=self._groups, delete_share_group=self._share_groups.delete_group),
             ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
+            StreamsGroupsApi(groups=self._groups, images=controller, table=table),
             ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),
             TransactionsApi(
                 transactions=self._transactions,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
 from broker.coordinator.effects import Caller, Waiter
-from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, ResponseT
+from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, ResponseT, await_response
 from cluster.errors import ErrorCode
 
 PartT = TypeVar("PartT")
@@ -35,6 +35,10 @@ class PendingResponse(DeferredResponse[ResponseT]):
     def fail(self, code: ErrorCode) -> None:
         assert self._make_error is not None, "this response has no top-level error code"
         self.respond(self._make_error(code))
+
+    async def wait(self) -> ResponseT:
+        """Wait for the response, for a handler that has more work to do afterwards."""
+        return self._response if self._response is not None else await await_response(self)
 
     @property
     def result(self) -> HandlerResult[ResponseT]:

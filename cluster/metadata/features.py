@@ -11,11 +11,13 @@ SECURITY_MIN_LEVEL: Final = 4
 LARGE_BATCHES_MIN_LEVEL: Final = 5
 #: The lowest `feature_level_max` of a broker that presents another broker's key when it connects to that broker.
 NODE_KEY_MIN_LEVEL: Final = 5
-#: The lowest `feature_level_max` of a broker that supports share groups.
+#: The lowest `feature_level_max` of a broker that supports share groups and Streams groups.
 SHARE_GROUPS_MIN_LEVEL: Final = 6
 
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"
+#: Level 1 enables Streams groups (KIP-1071).
+STREAMS_VERSION: Final = "streams.version"
 
 
 class AdjustableFeature(NamedTuple):
@@ -32,4 +34,5 @@ class AdjustableFeature(NamedTuple):
 ADJUSTABLE_FEATURES: Final = {
     TRANSACTION_VERSION: AdjustableFeature(level_max=2, broker_level_min=3, first_rules=2),
     SHARE_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
+    STREAMS_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
 }

@@ -86,6 +86,7 @@ from cluster.wire.messages.topics import (
 )
 from tests.e2e.raw import batch
 from tests.interop.same_requests import Talk
+from tests.interop.streams_stories import streams_groups
 from tests.interop.transactional_stories import features, offsets_in_transactions, records_in_transactions
 
 TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
@@ -672,5 +673,6 @@ def cluster(talk: Talk) -> None:
 
 STORIES: tuple[Callable[[Talk], None], ...] = (
     topics, keys_of_topics, configs, configs_of_groups, configs_of_metrics, loggers, offsets, classic_groups,
-    consumer_groups, offsets_in_transactions, records_in_transactions, features, records, cluster,
+    consumer_groups, streams_groups, offsets_in_transactions,
+    records_in_transactions, features, records, cluster,
 )  # fmt: skip

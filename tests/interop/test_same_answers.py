@@ -26,6 +26,8 @@ SETTINGS = {
     "group.consumer.heartbeat.interval.ms": "500",
     "group.consumer.min.heartbeat.interval.ms": "500",
     "group.consumer.assignment.interval.ms": "0",
+    "group.streams.assignment.interval.ms": "0",
+    "group.streams.initial.rebalance.delay.ms": "0",
 }
 
 #: A pattern for the scenario, request and response field -> the reason for the difference.
@@ -40,6 +42,9 @@ KNOWN_DIFFERENCES = {
     r"loggers: described .*/config_type": "a level is told as a string, not as an unknown type",
     r"records_in_transactions: .*/log_start_offset": "who refuses a batch does not tell where the log starts",
     r"records_in_transactions: .* again .*/log_append_time_ms": "a repeated batch was created then, not written",
+    r"streams_groups: the first member finds .*/heartbeat_interval_ms": "a waiting member is asked to return sooner",
+    r"streams_groups: the first member finds .*/status_detail": "the missing topics are sorted",
+    r"streams_groups: not ready .*/partitions": "the counts of internal topics are shown before they are created",
     r"classic_groups: listed: empty ": "a group whose first member was refused is not kept",
     r"/configs/errors.deadletterqueue": "Kafka has dead-letter topics from 4.4",
     r"share_sessions: .*/current_leader/": "without a leader hint both numbers are -1, as 0 is a valid broker id",

@@ -16,13 +16,21 @@ from confluent_kafka.cimpl import NewTopic
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.committed import committed_consumer
 from tests.interop.jvm import JAVA
-from tests.interop.programs import Java
+from tests.interop.programs import Java, run_main
 from tests.interop.runs import need
 
 PARTITIONS = 4
 RECORDS = 4000
 PATIENCE_S = 180.0
-SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
+SETTINGS = {
+    "min.insync.replicas": "2",
+    "group.initial.rebalance.delay.ms": "100",
+    "group.streams.initial.rebalance.delay.ms": "100",
+    "group.streams.session.timeout.ms": "6000",
+    "group.streams.heartbeat.interval.ms": "500",
+    "group.streams.num.standby.replicas": "1",
+}
+STREAMS_GROUPS = "org.apache.kafka.tools.streams.StreamsGroupCommand"
 
 
 @pytest.fixture(scope="module")
@@ -34,10 +42,11 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 class Workers:
-    """The worker processes of one application."""
+    """The processes of one application. Its name ends with the group protocol that it uses."""
 
     def __init__(self, cluster: Cluster, application: str, counts: str, folder: Path) -> None:
         self._command = (*JAVA, "Counting", cluster.bootstrap, application, counts)
+        self._protocol = "streams" if application.endswith("streams") else "classic"
         self._folder = folder
         self._numbers = itertools.count()
         self.running: list[subprocess.Popen[bytes]] = []
@@ -47,7 +56,7 @@ class Workers:
         folder = self._folder / f"worker-{next(self._numbers)}"
         folder.mkdir()
         with (folder / "log").open("wb") as log:
-            self.running.append(subprocess.Popen([*self._command, str(folder)], stdout=log, stderr=log))
+            self.running.append(subprocess.Popen([*self._command, str(folder), self._protocol], stdout=log, stderr=log))
 
     def kill_one(self) -> None:
         worker = self.running.pop(0)
@@ -130,13 +139,19 @@ def value_of(number: int) -> str:
     return f"every w{number % 7}"
 
 
-def test_each_word_is_counted_once(cluster: Cluster, tmp_path: Path) -> None:
-    found = run(cluster, "words", "words", ("lines",), tmp_path, 2 * RECORDS).found
+@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.long), "streams"])
+def test_each_word_is_counted_once(cluster, tmp_path, protocol):
+    found = run(cluster, f"words-{protocol}", "words", ("lines",), tmp_path, 2 * RECORDS).found
     expected = {f"w{each}": len(range(each, RECORDS, 7)) for each in range(7)} | {"every": RECORDS}
     assert found == {word: list(range(1, count + 1)) for word, count in expected.items()}
+    if protocol == "streams":
+        tool = (STREAMS_GROUPS, "--bootstrap-server", cluster.bootstrap)
+        assert b"words-streams" in run_main(*tool, "--list")
+        assert b"words-streams-lines" in run_main(*tool, "--describe", "--group", "words-streams")
 
 
 @pytest.mark.long
-def test_each_pair_is_joined_and_counted_in_its_window_once(cluster: Cluster, tmp_path: Path) -> None:
-    found = run(cluster, "pairs", "pairs", ("left", "right"), tmp_path, RECORDS).found
+@pytest.mark.parametrize("protocol", ["classic", "streams"])
+def test_each_pair_is_joined_and_counted_in_its_window_once(cluster, tmp_path, protocol):
+    found = run(cluster, f"pairs-{protocol}", "pairs", ("left", "right"), tmp_path, RECORDS).found
     assert found == {str(each): list(range(1, RECORDS // 5 + 1)) for each in range(5)}

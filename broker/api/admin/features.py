@@ -47,8 +47,8 @@ class UpgradeType(IntEnum):
     UNSAFE_DOWNGRADE = 3
 
 
-#: 21 is what Kafka calls 3.9-IV0.
-METADATA_VERSION: Final = Feature("metadata.version", 21, 21, 21)
+#: 29 is what Kafka calls 4.2-IV1, the first version with Streams groups.
+METADATA_VERSION: Final = Feature("metadata.version", 29, 29, 29)
 GROUP_VERSION: Final = Feature("group.version", 0, 1, 1)
 _FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_VERSION)}
 #: The prefix of the error message. The first problem is appended to it.

@@ -24,6 +24,8 @@ _BOUNDS: Final = {
     for bounds in [tuple("group." + name.replace(".", f".{side}.", 1) for side in ("min", "max"))]
     if bounds[0] in BROKER_KEYS
 }
+_STANDBYS: Final = "streams.num.standby.replicas"
+_STANDBYS_MAX: Final = "group.streams.max.standby.replicas"
 #: Differs from Kafka, which can alter listener keys at run time. Here certificates are renewed by replacing files.
 _LISTENER_PREFIX: Final = "listener.name."
 
@@ -70,6 +72,9 @@ def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: 
                 raise KafkaError(
                     ErrorCode.INVALID_CONFIG, f"{name}={text} violates {bound}={properties.integer(bound)}"
                 )
+    standbys, standbys_max = changes.get(_STANDBYS), properties.integer(_STANDBYS_MAX)
+    if standbys is not None and _number(_STANDBYS, standbys) > standbys_max:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{_STANDBYS}={standbys} violates {_STANDBYS_MAX}={standbys_max}")
     for session in (name for name in effective if name.endswith(".session.timeout.ms")):
         heartbeat = session.replace("session.timeout", "heartbeat.interval")
         if (session in changes or heartbeat in changes) and effective[session] <= effective[heartbeat]:

@@ -1,4 +1,4 @@
-"""The optional fields of a group description, for both group types.
+"""The optional fields of a group description, for all group types.
 
 Source: KIP-430 (authorized operations). The rebalance history is an extension for Blumfeld's own tools.
 """
@@ -9,8 +9,9 @@ from typing import TypeVar
 from broker.api.operations import GROUP_OPERATIONS, OPERATIONS_NOT_REQUESTED
 from cluster.wire.messages.consumer_groups import DescribedConsumerGroup
 from cluster.wire.messages.groups import DescribedGroup
+from cluster.wire.messages.streams_groups import DescribedStreamsGroup
 
-DescribedT = TypeVar("DescribedT", DescribedGroup, DescribedConsumerGroup)
+DescribedT = TypeVar("DescribedT", DescribedGroup, DescribedConsumerGroup, DescribedStreamsGroup)
 
 
 def with_requested_fields(

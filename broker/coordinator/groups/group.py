@@ -14,6 +14,7 @@ from broker.coordinator.groups.classic.records import group_tombstone
 from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.share.config import ShareConfig
+from broker.coordinator.groups.streams.config import StreamsConfig
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Rng
@@ -26,6 +27,7 @@ from cluster.wire.messages.groups import (
 CLASSIC: Final = "classic"
 CONSUMER: Final = "consumer"
 SHARE: Final = "share"
+STREAMS: Final = "streams"
 
 EMPTY: Final = "Empty"
 
@@ -63,6 +65,7 @@ class GroupContext:
     may_describe_topic: Callable[[Caller, str], bool] | None = None
     consumer: ConsumerConfig = field(default_factory=ConsumerConfig)
     share: ShareConfig = field(default_factory=ShareConfig)
+    streams: StreamsConfig = field(default_factory=StreamsConfig)
 
 
 class Group(Protocol):

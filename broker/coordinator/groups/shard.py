@@ -19,6 +19,7 @@ from broker.coordinator.groups.directory import GroupDirectory
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.share.requests import ShareRequests
+from broker.coordinator.groups.streams.requests import StreamsRequests
 from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import peek_version
@@ -51,7 +52,8 @@ class GroupShard:
         self.classic = ClassicRequests(self._groups)
         self.consumer = ConsumerRequests(self._groups)
         self.share = ShareRequests(self._groups)
-        self._group_types: tuple[GroupRecords, ...] = (self.classic, self.consumer, self.share)
+        self.streams = StreamsRequests(self._groups)
+        self._group_types: tuple[GroupRecords, ...] = (self.classic, self.consumer, self.share, self.streams)
         #: When to check for expired offsets next. None until the shard is loaded.
         self._next_expiry_check_ms: int | None = None
 

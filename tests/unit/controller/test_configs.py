@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import (
     Command,
     ConfigChange,
@@ -15,6 +15,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.records import NO_LEADER, ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
+from controller.config_rules import validate
 from tests.unit.controller.world import World
 
 SET, DELETE, APPEND, SUBTRACT = ConfigOperation
@@ -262,3 +263,13 @@ def test_commands_logged_under_the_first_rules_are_replayed_under_them(
     kind = ResourceType.TOPIC if name else ResourceType.BROKER
     assert (_run(world, _steps(name, change, kind=kind)).error_code is ErrorCode.NONE) is is_taken
     assert world.image.configs.get((kind, name), {}).get(change.key) == (change.value if is_taken else None)
+
+
+def test_commands_of_earlier_rules_are_validated_as_they_were_then():
+    """Otherwise a journal would replay to another state after an upgrade."""
+    validate(3, ResourceType.BROKER, "group.streams.max.size", "anything")
+    validate(4, ResourceType.GROUP, "streams.session.timeout.ms", "6000")
+    with pytest.raises(KafkaError, match="cannot be changed dynamically"):
+        validate(4, ResourceType.BROKER, "group.streams.max.size", "5")
+    with pytest.raises(KafkaError, match="INVALID_CONFIG"):
+        validate(3, ResourceType.GROUP, "streams.session.timeout.ms", "6000")

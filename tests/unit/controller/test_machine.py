@@ -212,7 +212,12 @@ def test_a_feature_level_is_raised_only_to_a_known_level_and_never_lowered() -> 
     assert world.run(UpdateFeature(name="blumfeld.version", level=1)) == Done()
     for name, level in (("blumfeld.version", 2), ("blumfeld.version", 0), ("metadata.version", 1)):
         assert isinstance(world.run(UpdateFeature(name=name, level=level)), CommandFailed)
-    assert world.image.features == {"blumfeld.version": 1, "transaction.version": 2, "share.version": 1}
+    assert world.image.features == {
+        "blumfeld.version": 1,
+        "transaction.version": 2,
+        "share.version": 1,
+        "streams.version": 1,
+    }
 
 
 def test_the_transaction_version_can_be_upgraded_and_downgraded() -> None:

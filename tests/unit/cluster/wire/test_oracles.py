@@ -28,7 +28,7 @@ _MILLISECOND = datetime.timedelta(milliseconds=1)
 _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 
 #: API keys that kafka-python has no messages for.
-_UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 80), *range(83, 88), 90, 91, 92}
+_UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 80), *range(83, 93)}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
     message for api in APIS.values() for message in (api.request, api.response)
 ]

@@ -222,7 +222,12 @@ def test_an_invalid_client_software_name_is_rejected(tmp_path: Path, name: str) 
 def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
     """KIP-584, KIP-890: clients choose the transaction protocol by transaction.version. Level 0 is omitted."""
     broker = Broker(tmp_path)
-    supported = [("metadata.version", 21, 21), ("transaction.version", 0, 2), ("share.version", 0, 1)]
+    supported = [
+        ("metadata.version", 29, 29),
+        ("transaction.version", 0, 2),
+        ("share.version", 0, 1),
+        ("streams.version", 0, 1),
+    ]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
         broker.controller.image = replace(
             broker.controller.image, offset=offset, features={"transaction.version": level}
@@ -230,7 +235,7 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
         response = api_versions(broker, 4)
         assert [(each.name, each.min_version, each.max_version) for each in response.supported_features] == supported
         finalized = {each.name: each.max_version_level for each in response.finalized_features}
-        assert finalized == {"metadata.version": 21} | ({"transaction.version": level} if level else {})
+        assert finalized == {"metadata.version": 29} | ({"transaction.version": level} if level else {})
         assert response.finalized_features_epoch == offset
 
 

@@ -170,9 +170,9 @@ def test_the_group_version_feature_is_advertised(
     encoded = versions.api_versions(request, RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5"))
     response = decode_message(ApiVersionsResponse, version, encoded.body)
     features = [(feature.name, feature.min_version, feature.max_version) for feature in response.supported_features]
-    assert features == [("metadata.version", 21, 21), *supported]
+    assert features == [("metadata.version", 29, 29), *supported]
     finalized = [(feature.name, feature.max_version_level) for feature in response.finalized_features]
-    assert finalized == [("metadata.version", 21), ("group.version", 1)]
+    assert finalized == [("metadata.version", 29), ("group.version", 1)]
     assert {(key.api_key, key.min_version, key.max_version) for key in response.api_keys} >= {(68, 0, 1), (69, 0, 1)}
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.groups.streams_groups import StreamsGroupsApi
 from broker.api.guards.access import access_control_of
 from broker.api.guards.common import map_response
 from broker.api.share.lazy import LazyShareGroups
@@ -114,6 +115,7 @@ class GuardedBroker(Rig):
                 *self.handlers,
                 *LazyShareGroups(lambda: share_groups).client_routes,
                 ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
+                StreamsGroupsApi(groups=self.groups, images=self.controller, table=lambda: self.table),
                 ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
                 TransactionsApi(
                     transactions=Nobody(), images=self.controller, clock=self.clock, create_offsets_topic=self._create

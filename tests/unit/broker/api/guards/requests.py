@@ -90,6 +90,12 @@ from cluster.wire.messages.scram import (
     DescribeUserScramCredentialsRequest,
     ScramCredentialDeletion,
 )
+from cluster.wire.messages.streams_groups import (
+    StreamsGroupDescribeRequest,
+    StreamsGroupHeartbeatRequest,
+    Subtopology,
+    Topology,
+)
 from cluster.wire.messages.topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
 from cluster.wire.messages.topics import (
     CreatableTopic,
@@ -287,6 +293,12 @@ def _groups(topic_id: Uuid) -> Iterator[VerificationParams]:
             group_id=GROUP, member_id="m", member_epoch=5, subscribed_topic_names=[topic]
         )
         yield VerificationParams(request, 1, refused)
+        topology = Topology(subtopologies=[Subtopology(source_topics=[topic])])
+        streams_heartbeat = StreamsGroupHeartbeatRequest(
+            group_id=GROUP, member_id="m", member_epoch=5, topology=topology
+        )
+        yield VerificationParams(streams_heartbeat, 0, refused)
+    yield VerificationParams(StreamsGroupDescribeRequest(group_ids=[GROUP]), 0, members)
     yield VerificationParams(DescribeGroupsRequest(groups=[GROUP]), 5, members)
     yield VerificationParams(consumer_groups.ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1, members)
     yield VerificationParams(ListGroupsRequest(), 4, NOBODY)

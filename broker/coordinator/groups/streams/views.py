@@ -1,0 +1,98 @@
+"""What clients see of a Streams group: its description, and the partitions behind each endpoint. No I/O."""
+
+import zlib
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from broker.coordinator.groups.streams.state import StreamsGroupState
+from broker.coordinator.groups.streams.tasks import Task, Tasks, tasks_to_wire
+from broker.coordinator.groups.streams.topology import Layout, inputs_of, with_count
+from cluster.wire.messages.streams_groups import (
+    DescribedStreamsGroup,
+    DescribedStreamsMember,
+    DescribedSubtopology,
+    DescribedTasks,
+    DescribedTopology,
+    EndpointToPartitions,
+    EndpointTopic,
+)
+
+
+class Endpoints(NamedTuple):
+    """The partitions that each member with an endpoint serves, for interactive queries."""
+
+    #: Differs from Kafka: a checksum and not a counter, so that it stays valid when the coordinator moves.
+    epoch: int
+    entries: list[EndpointToPartitions]
+
+
+def endpoints_of(state: StreamsGroupState, layout: Layout) -> Endpoints:
+    subtopologies = state.topology.subtopologies if state.topology else ()
+    inputs = {each.subtopology_id: inputs_of(each) for each in subtopologies}
+
+    def partitions(tasks: Iterable[Task]) -> list[EndpointTopic]:
+        by_topic: dict[str, list[int]] = defaultdict(list)
+        for task in sorted(tasks):
+            for topic in inputs.get(task.subtopology, ()):
+                if task.partition < layout.partition_counts.get(topic, 0):
+                    by_topic[topic].append(task.partition)
+        return [EndpointTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic.items()]
+
+    entries = [
+        EndpointToPartitions(
+            user_endpoint=member.user_endpoint,
+            active_partitions=partitions(state.assignment_of(member_id).assigned.active),
+            standby_partitions=partitions(state.assignment_of(member_id).assigned.standby),
+        )
+        for member_id, member in sorted(state.members.items())
+        if member.user_endpoint is not None
+    ]
+    # Members start with epoch 0, which stands for no endpoints.
+    return Endpoints(zlib.crc32(repr(entries).encode()) % (2**31 - 1) + 1 if entries else 0, entries)
+
+
+def describe(state: StreamsGroupState, layout: Layout, group_state: str) -> DescribedStreamsGroup:
+    topology = None
+    if state.topology is not None:
+        counts = layout.partition_counts
+        subtopologies = [
+            DescribedSubtopology(
+                subtopology_id=each.subtopology_id,
+                source_topics=sorted(each.source_topics),
+                repartition_sink_topics=sorted(each.repartition_sink_topics),
+                state_changelog_topics=[with_count(topic, counts) for topic in each.state_changelog_topics],
+                repartition_source_topics=[with_count(topic, counts) for topic in each.repartition_source_topics],
+            )
+            for each in state.topology.subtopologies
+        ]
+        topology = DescribedTopology(epoch=state.topology.epoch, subtopologies=subtopologies)
+    return DescribedStreamsGroup(
+        group_id=state.group_id,
+        group_state=group_state,
+        group_epoch=state.metadata.epoch,
+        assignment_epoch=state.target_epoch,
+        topology=topology,
+        members=[_describe_member(state, member_id) for member_id in sorted(state.members)],
+    )
+
+
+def _describe_member(state: StreamsGroupState, member_id: str) -> DescribedStreamsMember:
+    member, current = state.members[member_id], state.assignment_of(member_id)
+    return DescribedStreamsMember(
+        member_id=member_id,
+        member_epoch=current.epoch,
+        rack_id=member.rack_id,
+        client_id=member.client_id,
+        client_host=member.client_host,
+        topology_epoch=member.topology_epoch,
+        process_id=member.process_id,
+        user_endpoint=member.user_endpoint,
+        client_tags=member.client_tags,
+        assignment=_describe_tasks(current.assigned),
+        target_assignment=_describe_tasks(state.targets.get(member_id, Tasks())),
+    )
+
+
+def _describe_tasks(tasks: Tasks) -> DescribedTasks:
+    return DescribedTasks(active_tasks=tasks_to_wire(tasks.active), standby_tasks=tasks_to_wire(tasks.standby))

@@ -1,0 +1,207 @@
+"""Streams groups in a shard, with simulated members that lose responses, die and outlive their coordinator."""
+
+from collections import Counter
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from broker.coordinator.effects import Caller, size_bytes
+from broker.coordinator.groups.offsets import OffsetRef
+from broker.coordinator.groups.streams.config import StreamsConfig
+from broker.coordinator.groups.streams.tasks import Tasks, tasks_from_wire, tasks_to_wire
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.streams_groups import (
+    StatusCode,
+    StreamsGroupHeartbeatRequest,
+    Subtopology,
+    TopicInfo,
+    Topology,
+    UserEndpoint,
+)
+from tests.unit.broker.coordinator.groups.consumer_rig import GROUP, REBALANCE_MS, SESSION_MS, Box, Rig
+
+CALLER = Caller("client", "/host", 9)
+TOPOLOGY = Topology(
+    subtopologies=[
+        Subtopology(subtopology_id="0", source_topics=["in"], state_changelog_topics=[TopicInfo(name="log")])
+    ]
+)
+
+
+def make_rig(partitions=4, delay_ms=0, standbys=0, **config):
+    rig, default = Rig({"in": partitions, "log": partitions}, **config), StreamsConfig()
+    rig.context.streams = StreamsConfig(
+        initial_rebalance_delay_ms=default.initial_rebalance_delay_ms._replace(default=delay_ms),
+        standby_replicas=default.standby_replicas._replace(default=standbys),
+    )
+    return rig
+
+
+class Member:
+    """A client. Like Kafka's, it reports its tasks after they have changed or a response was lost."""
+
+    def __init__(self, rig, member_id, process_id=None, endpoint=None):
+        self.rig, self.member_id, self.process_id, self.endpoint = rig, member_id, process_id or member_id, endpoint
+        self.epoch, self.tasks, self.reported, self.endpoints_epoch = 0, Tasks(), None, 0
+
+    def heartbeat(self, *, lose_response=False, epoch=None):
+        request = StreamsGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id)
+        request.member_epoch = self.epoch if epoch is None else epoch
+        request.endpoint_information_epoch = self.endpoints_epoch
+        if request.member_epoch == 0:
+            request.topology, request.process_id, request.user_endpoint = TOPOLOGY, self.process_id, self.endpoint
+            request.rebalance_timeout_ms = REBALANCE_MS
+        if self.reported != self.tasks:
+            request.active_tasks, request.standby_tasks = map(tasks_to_wire, self.tasks)
+        box = Box()
+        for effects in self.rig.shard.streams.heartbeat(self.rig.now, CALLER, request, box):
+            assert size_bytes(effects.records) <= self.rig.context.config.batch_bytes_max
+            self.rig._run([effects])
+        self.result, response = box.response, box.response.response
+        self.reported = None if lose_response else self.tasks
+        if not lose_response and (response.error_code or request.member_epoch < 0):
+            self.epoch, self.tasks, self.reported = 0, Tasks(), None
+        elif not lose_response:
+            self.epoch, self.endpoints_epoch = response.member_epoch, response.endpoint_information_epoch
+            if response.active_tasks is not None:
+                self.tasks = Tasks(tasks_from_wire(response.active_tasks), tasks_from_wire(response.standby_tasks))
+        return response
+
+
+def converge(*members):
+    for _ in range(5):
+        for member in members:
+            member.heartbeat()
+
+
+def statuses(response):
+    return [status.status_code for status in response.status]
+
+
+def test_tasks_are_assigned_only_once_all_topics_exist():
+    rig = make_rig()
+    rig.set_topics({})
+    member = Member(rig, "a")
+    assert statuses(member.heartbeat()) == [StatusCode.MISSING_SOURCE_TOPICS]
+    rig.set_topics({"in": 3})
+    assert statuses(member.heartbeat()) == [StatusCode.MISSING_INTERNAL_TOPICS]
+    assert [(topic.name, topic.partitions) for topic in member.result.missing_topics] == [("log", 3)]
+    assert (rig.group().state, member.tasks) == ("NotReady", Tasks())
+    rig.set_topics({"in": 3, "log": 3})
+    assert (statuses(member.heartbeat()), len(member.tasks.active), rig.group().state) == ([], 3, "Stable")
+
+
+def test_the_first_assignment_waits_for_more_members():
+    rig = make_rig(delay_ms=3000)
+    first, second = Member(rig, "a"), Member(rig, "b")
+    assert statuses(first.heartbeat()) == statuses(second.heartbeat()) == [StatusCode.ASSIGNMENT_DELAYED]
+    rig.pass_ms(3000)
+    first.heartbeat()
+    second.heartbeat()
+    assert (len(first.tasks.active), len(second.tasks.active)) == (2, 2)
+
+
+def test_a_member_that_does_not_revoke_in_time_is_removed():
+    rig = make_rig()
+    slow, other = Member(rig, "a"), Member(rig, "b")
+    converge(slow)
+    other.heartbeat()
+    everything = slow.tasks
+    for _ in range(3):
+        slow.heartbeat()
+        slow.tasks = everything
+        assert not other.heartbeat().active_tasks
+        rig.pass_ms(REBALANCE_MS // 3)
+    other.heartbeat()
+    assert (slow.heartbeat().error_code, other.tasks) == (ErrorCode.UNKNOWN_MEMBER_ID, everything)
+
+
+def test_an_old_epoch_may_commit_only_for_tasks_that_the_member_had_at_that_epoch():
+    rig = make_rig()
+    first, second = Member(rig, "a"), Member(rig, "b")
+    converge(first, second)
+    old_epoch, (kept, *_), (gained, *_) = first.epoch, first.tasks.active, second.tasks.active
+    second.heartbeat(epoch=-1)
+    first.heartbeat()
+    rig.fail_over()
+    rig.group().check_commit(CALLER, "a", None, old_epoch, [OffsetRef(GROUP, "in", kept.partition)])
+    rig.group().check_commit(CALLER, "a", None, first.epoch, [OffsetRef(GROUP, "in", gained.partition)])
+    for epoch, task in ((old_epoch, gained), (first.epoch + 1, kept)):
+        with pytest.raises(KafkaError, match="STALE_MEMBER_EPOCH"):
+            rig.group().check_commit(CALLER, "a", None, epoch, [OffsetRef(GROUP, "in", task.partition)])
+
+
+def test_endpoints_are_sent_only_when_they_have_changed_also_after_a_failover():
+    rig = make_rig(partitions=2)
+    first, second = (Member(rig, name, endpoint=UserEndpoint(host=name, port=1)) for name in "ab")
+    converge(first, second)
+    rig.fail_over()
+    assert first.heartbeat().partitions_by_user_endpoint is None
+    second.heartbeat(epoch=-1)
+    [entry] = first.heartbeat().partitions_by_user_endpoint
+    assert (entry.user_endpoint.host, entry.active_partitions[0].partitions) == ("a", [0, 1])
+
+
+def test_the_targets_of_a_large_group_are_written_in_several_batches():
+    rig = make_rig(partitions=300, delay_ms=1, batch_bytes_max=2000)
+    members = [Member(rig, f"member-{number}") for number in range(60)]
+    converge(*members)
+    rig.pass_ms(1)
+    converge(*members)
+    assert {len(member.tasks.active) for member in members} == {5}
+
+
+def test_a_deleted_group_leaves_only_tombstones():
+    rig = make_rig()
+    converge(Member(rig, "a"))
+    rig.pass_ms(SESSION_MS)
+    rig._run(rig.shard.delete_group(GROUP, Box()))
+    assert set(dict(rig.log).values()) == {None}
+    assert rig.replayed().group_count == 0
+
+
+STEPS = st.tuples(
+    st.sampled_from(["heartbeat"] * 6 + ["lose", "lose", "leave", "die", "failover", "resize"]), st.integers(0, 4)
+)
+
+
+@settings(max_examples=60)
+@given(st.lists(STEPS, min_size=20, max_size=80), st.integers(0, 2))
+def test_no_task_runs_twice_and_the_group_converges(steps, standbys):
+    rig, partitions = make_rig(5, standbys=standbys), 5
+    members = [Member(rig, f"m{number}", f"process-{number % 3}") for number in range(5)]
+    for serial, (step, number) in enumerate(steps):
+        member = members[number]
+        if step in ("heartbeat", "lose"):
+            assert member.heartbeat(lose_response=step == "lose").error_code in (0, ErrorCode.FENCED_MEMBER_EPOCH)
+        elif step == "leave":
+            member.heartbeat(epoch=-1)
+        elif step == "die":
+            members[number] = Member(rig, f"m{number}-{serial}", member.process_id)
+        elif step == "resize":
+            partitions = 2 + 2 * number
+            rig.set_topics({"in": partitions, "log": partitions})
+        else:
+            # Compaction keeps the latest record of each key.
+            latest = {record.key: index for index, record in enumerate(rig.log)}
+            rig.log[:] = [rig.log[index] for index in sorted(latest.values())]
+            before = rig.group() and rig.group().stored
+            rig.fail_over()
+            if before:
+                after = rig.group().stored
+                assert (after.current, after.targets, after.metadata) == (
+                    before.current,
+                    before.targets,
+                    before.metadata,
+                )
+        active = Counter(task for each in members for task in each.tasks.active)
+        in_process = Counter((each.process_id, task) for each in members for tasks in each.tasks for task in tasks)
+        assert set(active.values()) | set(in_process.values()) <= {1}
+    for _ in range(4):
+        converge(*members)
+        rig.pass_ms(SESSION_MS // 2)
+    converge(*members)
+    assert rig.group().state == "Stable"
+    assert sum(len(each.tasks.active) for each in members) == partitions
+    assert sum(len(each.tasks.standby) for each in members) == partitions * standbys
