@@ -16,13 +16,20 @@ BURST_MS: Final = 200
 class TokenBucket:
     """The bucket of one quota. `rate` is in tokens per second."""
 
-    __slots__ = ("_burst_ms", "_refilled_at_ms", "rate")
+    __slots__ = ("_burst_ms", "_refilled_at_ms", "_used_at_ms", "rate")
 
     def __init__(self, rate: float, burst_ms: int = BURST_MS) -> None:
         self.rate = rate
         self._burst_ms = burst_ms
         #: When the deficit will be refilled; in the past if there is none.
         self._refilled_at_ms = -math.inf
+        self._used_at_ms = -math.inf
+
+    def set_rate(self, rate: float) -> None:
+        """Change the rate. A higher rate also shortens the time to refill the deficit of the last use."""
+        if rate > self.rate and self._refilled_at_ms > self._used_at_ms:
+            self._refilled_at_ms = self._used_at_ms + (self._refilled_at_ms - self._used_at_ms) * self.rate / rate
+        self.rate = rate
 
     def deficit_ms(self, now_ms: float) -> float:
         """Return the time until the deficit is refilled; 0 if there is none."""
@@ -36,6 +43,7 @@ class TokenBucket:
         """Take `amount` tokens and return the throttle time."""
         begin_ms = max(self._refilled_at_ms, now_ms - self._burst_ms)
         self._refilled_at_ms = begin_ms + amount * 1000 / self.rate
+        self._used_at_ms = now_ms
         return self.deficit_ms(now_ms)
 
     def is_full(self, now_ms: float) -> bool:

@@ -82,7 +82,7 @@ def _with_rate(bucket: TokenBucket | None, rate: float | None) -> TokenBucket | 
     """Return `bucket` with the new rate and its current deficit, a new bucket, or None if there is no rate."""
     if bucket is None or rate is None:
         return None if rate is None else TokenBucket(rate)
-    bucket.rate = rate
+    bucket.set_rate(rate)
     return bucket
 
 
