@@ -135,7 +135,7 @@ class _Layout:
         candidates = [broker for broker in self._brokers if broker not in replicas]
         if not candidates:
             raise PlanError(
-                f"no running broker is left for replica {len(others) + 1} of {partition.topic}/{partition.partition} -> "
+                f"no running broker is free for copy {len(others) + 1} of {partition.topic}/{partition.partition} -> "
                 f"add a broker, or use fewer replicas: blumfeld topic alter {partition.topic} --replicas {len(others)}"
             )
         return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))

@@ -38,6 +38,7 @@ from cluster.wire.messages.groups import (
 )
 from cluster.wire.messages.offsets import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from cluster.wire.messages.share_groups import DescribedShareGroup, ShareGroupDescribeRequest
+from cluster.wire.messages.streams_groups import DescribedStreamsGroup, DescribedTasks, StreamsGroupDescribeRequest
 from cluster.wire.primitives import DecodeError
 
 T = TypeVar("T")
@@ -90,7 +91,7 @@ class GroupDescription:
     """A group as its coordinator sees it. Subscriptions and assignments are decoded only for consumer members."""
 
     group_id: str
-    #: "classic", "consumer" or "share".
+    #: "classic", "consumer", "share" or "streams".
     type: str
     protocol_type: str
     state: str
@@ -301,7 +302,12 @@ class GroupAdmin(AdminCalls):
             await coordinator.connection(deadline)
             node_id = coordinator.node_id
             assert node_id is not None
-            for describe in (self._describe_consumer_group, self._describe_classic_group, self._describe_share_group):
+            for describe in (
+                self._describe_consumer_group,
+                self._describe_classic_group,
+                self._describe_share_group,
+                self._describe_streams_group,
+            ):
                 try:
                     return await describe(coordinator, node_id, group_id, deadline)
                 except KafkaError as error:
@@ -340,6 +346,15 @@ class GroupAdmin(AdminCalls):
         for group in response.groups:
             self._check(group.error_code, group_id, coordinator, group.error_message)
             return _share_group(group, node_id)
+        raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
+
+    async def _describe_streams_group(
+        self, coordinator: Coordinator, node_id: int, group_id: str, deadline: Deadline
+    ) -> GroupDescription:
+        request = StreamsGroupDescribeRequest(group_ids=[group_id], include_history=True)
+        for group in (await self._call_coordinator(coordinator, request, deadline)).groups:
+            self._check(group.error_code, group_id, coordinator, group.error_message)
+            return _streams_group(group, node_id)
         raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
 
 
@@ -404,6 +419,50 @@ def _consumer_member(member: DescribedMember) -> GroupMember:
 def _partitions(assignment: DescribedAssignment) -> Iterable[TopicPartition]:
     return (
         TopicPartition(topic.topic_name, number) for topic in assignment.topic_partitions for number in topic.partitions
+    )
+
+
+def _streams_group(group: DescribedStreamsGroup, node_id: int) -> GroupDescription:
+    """A member's assignment is the input partitions of its active tasks."""
+    subtopologies = (group.topology and group.topology.subtopologies) or ()
+    inputs = {
+        each.subtopology_id: [*each.source_topics, *(topic.name for topic in each.repartition_source_topics)]
+        for each in subtopologies
+    }
+
+    def partitions(tasks: DescribedTasks) -> frozenset[TopicPartition]:
+        return frozenset(
+            TopicPartition(topic, number)
+            for row in tasks.active_tasks
+            for topic in inputs.get(row.subtopology_id, ())
+            for number in row.partitions
+        )
+
+    members = (
+        GroupMember(
+            member_id=member.member_id,
+            group_instance_id=member.instance_id,
+            client_id=member.client_id,
+            host=member.client_host.removeprefix("/"),
+            rack=member.rack_id,
+            topics=frozenset(topic for topics in inputs.values() for topic in topics),
+            assignment=partitions(member.assignment),
+            target=partitions(member.target_assignment),
+            epoch=member.member_epoch,
+        )
+        for member in group.members
+    )
+    return GroupDescription(
+        group_id=group.group_id,
+        type="streams",
+        protocol_type="streams",
+        state=group.group_state,
+        assignor="sticky",
+        coordinator=node_id,
+        members=tuple(sorted(members, key=lambda member: member.member_id)),
+        epoch=group.group_epoch,
+        assignment_epoch=group.assignment_epoch,
+        history=_history(group.history),
     )
 
 

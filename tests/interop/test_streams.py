@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from tests.e2e.harness import Cluster, running_cluster, wait_for
+from tests.e2e.harness import Cluster, blumfeld, running_cluster, wait_for
 from tests.interop.committed import committed_consumer
 from tests.interop.jvm import JAVA
 from tests.interop.programs import Java, run_main
@@ -148,6 +148,7 @@ def test_each_word_is_counted_once(cluster, tmp_path, protocol):
         tool = (STREAMS_GROUPS, "--bootstrap-server", cluster.bootstrap)
         assert b"words-streams" in run_main(*tool, "--list")
         assert b"words-streams-lines" in run_main(*tool, "--describe", "--group", "words-streams")
+        assert "words-streams-lines" in blumfeld("group", "describe", "words-streams", "-b", cluster.bootstrap).stdout
 
 
 @pytest.mark.long

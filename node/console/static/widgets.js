@@ -14,6 +14,7 @@ const TONES = {
     "PreparingRebalance",
     "CompletingRebalance",
     "Reconciling",
+    "NotReady",
     "unhealthy",
   ],
   bad: ["unreachable", "offline", "under min ISR", "down", "stopped", "disconnected"],
