@@ -1,5 +1,6 @@
 """Which replicas are throttled, and at what rate (KIP-73)."""
 
+from broker.quotas.token_bucket import TokenBucket
 from broker.replication.throttles import Throttles
 from tests.unit.broker.api.rig import cluster_image, partition_image
 
@@ -49,3 +50,10 @@ def test_a_deficit_survives_other_config_changes_and_is_reset_with_the_replica_l
     assert throttles.buckets_for("t", 0, 3) == ()
     throttles.on_image(_image("0:1", ""))
     assert throttles.buckets_for("t", 0, 3)[0].deficit_ms(0) == 0
+
+
+def test_a_higher_rate_refills_the_deficit_sooner():
+    bucket = TokenBucket(10, burst_ms=0)
+    assert bucket.use(1000, 0) == 100_000
+    bucket.set_rate(1000)
+    assert bucket.deficit_ms(400) == 600
