@@ -40,7 +40,8 @@ const NODE_ACTIONS = {
 const LANE_MS = 30_000;
 /** After an action, the page updates quickly for this long. */
 const HURRY_MS = 6000;
-const CHART_INTERVAL_MS = 3000;
+/** The curves are drawn once in this many updates, because that takes most of the page's CPU time. */
+const UPDATES_PER_DRAWING = 3;
 
 export function clusterPage({ show, showStatus, guard, signal }) {
   const query = { filter: "", internal: false, problems: false, page: 0 };
@@ -49,7 +50,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   let view;
   let points = [];
   let hurryUntil = 0;
-  let chartsDue = 0;
+  let updates = 0;
 
   const refresh = poll(signal, 1000, async () => {
     await guard(async () => {
@@ -59,7 +60,8 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       render();
       drawCharts();
     });
-    return Date.now() < hurryUntil ? 250 : 1000;
+    if (Date.now() < hurryUntil) return 250;
+    return view?.status.verdict === "healthy" && view.load.state !== "running" ? 2000 : 1000;
   });
   signal.addEventListener("abort", () => chartElements.forEach(releaseChart));
 
@@ -279,8 +281,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function drawCharts() {
-    if (Date.now() < chartsDue) return;
-    chartsDue = Date.now() + (Date.now() < hurryUntil ? CHART_INTERVAL_MS / 3 : CHART_INTERVAL_MS);
+    if (updates++ % UPDATES_PER_DRAWING) return;
     const marks = view.events.filter((event) => event.source === "action").map((event) => event.time_ms);
     for (const { id, unit, curves } of charts()) {
       const element = document.getElementById(id);
