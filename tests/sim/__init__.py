@@ -1,1 +1,1 @@
-"""Deterministic simulation: the production servers on a virtual clock, a faulty network and forgetful disks."""
+"""Deterministic simulation: the production servers on a virtual clock, with a faulty network and faulty disks."""

@@ -1,6 +1,6 @@
-"""`python -m tests.sim`: run seeds, one or many, until a number of hours was simulated or a violation was found.
+"""`python -m tests.sim`: run one seed or many, until enough hours are simulated or an invariant is violated.
 
-A violation is shrunk to the faults that it needs, and printed with what replays it.
+A failing schedule is shrunk to the faults that cause the violation, and printed with the command that replays it.
 """
 
 import argparse
@@ -25,17 +25,17 @@ from tests.sim.scenario import Scenario, draw
 from tests.sim.schedule import format_schedule, parse_schedule
 from tests.sim.shrink import shrink
 
-#: Every so many seeds one runs twice, and must leave the same trace.
+#: Every n-th seed runs twice, and both runs must have the same trace.
 REPEAT_EVERY: Final = 20
 _TWO_TRACES: Final = "determinism"
-#: Seeds that each job may be ahead of a slow one.
+#: The number of seeds by which each job may run ahead of a slow seed.
 _AHEAD: Final = 8
-#: Between two lines about a long run.
+#: The interval between progress messages.
 _PROGRESS_S: Final = 60.0
 
 
-class _Names(logging.Filter):
-    """Puts virtual time and the process into each line of the log."""
+class _LogContext(logging.Filter):
+    """Adds the virtual time and the simulated process to each log line."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         process = PROCESS.get()
@@ -50,13 +50,13 @@ class _Names(logging.Filter):
 def _show_log() -> None:
     handler = logging.StreamHandler(sys.stdout)
     handler.setFormatter(logging.Formatter("%(at_s)10.4f %(process_name)-13s %(message)s"))
-    handler.addFilter(_Names())
+    handler.addFilter(_LogContext())
     logging.getLogger().addHandler(handler)
     logging.getLogger().setLevel(logging.INFO)
 
 
 def _run_checked(options: argparse.Namespace, seed: int) -> Result:
-    """One run, and now and then a second one that must be the same."""
+    """Run a seed. Run some seeds twice to check that they are deterministic."""
     scenario = _scenario(options, seed)
     result = run(scenario)
     if result.violation is None and seed % REPEAT_EVERY == 0:
@@ -67,11 +67,11 @@ def _run_checked(options: argparse.Namespace, seed: int) -> Result:
 
 
 def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Result]:
-    """In the order of `seeds`."""
-    # With several jobs only the first seed runs here: the others inherit the codecs that it has generated.
+    """Run the seeds and yield their results in order."""
+    # With several jobs, only the first seed runs in this process, so that the workers inherit its generated codecs.
     for seed in islice(seeds, None if options.jobs == 1 else 1):
         yield _run_checked(options, seed)
-    # A process for each seed: ending it is faster than collecting its garbage.
+    # Use one process per seed, because exiting is faster than garbage collection.
     with multiprocessing.get_context("fork").Pool(options.jobs, gc.disable, maxtasksperchild=1) as pool:
         under_way: deque[AsyncResult[Result]] = deque()
         for seed in seeds:
@@ -83,7 +83,7 @@ def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Res
 
 
 def _soak(options: argparse.Namespace) -> list[Result]:
-    """Seeds until the ledger says that this code was simulated for so many hours, or a violation is found."""
+    """Run seeds until the ledger has the requested hours for this code, or a violation is found."""
     line = ledger.resume()
     results: list[Result] = []
     told_s = time.monotonic()
@@ -134,7 +134,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.sim", description="Simulate clusters under faults.")
     parser.add_argument("--seed", type=int, help="the first seed")
     parser.add_argument("--count", type=int, default=1, help="how many seeds from there on")
-    # The ledger counts seeds with their own faults only.
+    # The ledger counts only seeds that run with their generated faults.
     either = parser.add_mutually_exclusive_group()
     either.add_argument("--hours", type=float, help="simulate until the ledger has so many of this code")
     parser.add_argument("--duration", type=float, default=40.0, help="simulated seconds with faults, a seed")
@@ -152,7 +152,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _show_log()
     else:
         logging.disable(logging.CRITICAL)
-    # What was imported is never garbage, and need not be looked at after every run.
+    # Imported objects never become garbage, so exclude them from the collection after each run.
     gc.freeze()
     if options.hours is None:
         options.seed = options.seed or 1

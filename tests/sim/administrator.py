@@ -1,8 +1,7 @@
-"""An administrator of the simulated cluster: topics come and go, grow, change their configuration, move their leaders.
+"""A simulated administrator that creates, deletes, grows and reconfigures topics, and moves their leaders.
 
-Owns the chores of a run. The topics that clients keep account of are only grown, elected and configured, so that
-nothing that was acknowledged may go; those that are deleted and made again under their old names are written to without
-an account: what holds of them is for the invariants to say.
+Topics whose records the clients check are never deleted, so no acknowledged record may disappear from them. Other
+topics are deleted and recreated under the same name; only the invariants check the writes to those.
 """
 
 from collections.abc import Awaitable, Callable
@@ -38,7 +37,7 @@ _ALL_PREFERRED: Final = 0
 
 
 class Administrator:
-    """`partitions` are those that clients keep account of; what was certainly added is appended to it."""
+    """`partitions` lists the partitions that clients check. Partitions that were certainly added are appended to it."""
 
     def __init__(self, client: Client, partitions: list[TopicPartition]) -> None:
         self._client = client
@@ -46,7 +45,7 @@ class Administrator:
         self._scenario = client.world.scenario
 
     async def run(self) -> None:
-        """Until it is cancelled."""
+        """Run random admin operations until cancelled."""
         scenario, random = self._scenario, self._client.random
         assert scenario.chores_s is not None
         chores: tuple[Callable[[], Awaitable[object]], ...] = (
@@ -113,7 +112,7 @@ class Administrator:
                 self._did("leader elected", each.error_code)
 
     def _coordinators(self) -> tuple[TopicPartitions, ...]:
-        """Where there are groups their coordinators move along."""
+        """Return the coordinator partitions, if there are any, so that their leaders move too."""
         if not self._scenario.groups:
             return ()
         numbers = range(int(self._scenario.properties["offsets.topic.num.partitions"]))
@@ -131,7 +130,7 @@ class Administrator:
         self._did("configuration changed", response.responses[0].error_code)
 
     async def _write(self) -> None:
-        """One batch, whose fate only the invariants are interested in."""
+        """Write one batch. Only the invariants check its outcome."""
         plan = self._shifting()
         partition = TopicPartition(plan.name, self._client.random.randrange(plan.partitions))
         connection, _ = await self._client.leader(partition)
@@ -145,6 +144,6 @@ class Administrator:
         response = await connection.call(request, version_max=NAMES_ONLY)
         error_code = response.responses[0].partition_responses[0].error_code
         if error_code != ErrorCode.NONE:
-            # A topic that was made again begins where the last one of its name ended: ask.
+            # A recreated topic continues from the last leader epoch of its predecessor, so refresh the metadata.
             self._client.forget_leader(partition)
         self._did("shifting topic written", error_code)

@@ -1,7 +1,7 @@
-"""What must stay bounded, and what a connection owes its client.
+"""Checks response order and resource limits.
 
-Owns S26 (responses leave in the order of the requests, each once) and S27 (tasks, connections and bytes that wait stay
-below limits that no scenario has reason to come near; L6: and they go back when the clients are gone).
+S26: each request gets one response, in request order. S27: the numbers of tasks, connections and buffered bytes stay
+below generous limits. L6: they fall back when the clients are gone.
 """
 
 import struct
@@ -15,14 +15,14 @@ from tests.sim.wire import Network
 TASKS_MAX: Final = 100
 CONNECTIONS_MAX: Final = 80
 WAITING_BYTES_MAX: Final = 32 * 1024 * 1024
-#: Without clients: what a broker or a controller runs for itself and its peers.
+#: The limit on the tasks of a broker or controller that has no clients.
 IDLE_TASKS_MAX: Final = 40
 _SIZE: Final = struct.Struct(">i")
 _REQUEST_HEAD: Final = struct.Struct(">hhi")
 
 
 class _Frames:
-    """Cuts a stream of bytes into what stands behind each four-byte length."""
+    """Splits a byte stream into frames with a four-byte length prefix."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
@@ -39,7 +39,7 @@ class _Frames:
 
 
 class ResponseOrder:
-    """S26, on the server's side of one connection. Clients here ask nothing that has no answer."""
+    """Checks S26 on the server side of one connection. Simulated clients send no request that has no response."""
 
     def __init__(self) -> None:
         self._asked: deque[int] = deque()
@@ -58,7 +58,7 @@ class ResponseOrder:
 
 
 def check_bounds(network: Network, processes: list[Process]) -> None:
-    """S27."""
+    """Check S27."""
     connections: dict[Process, int] = dict.fromkeys(processes, 0)
     waiting: dict[Process, int] = dict.fromkeys(processes, 0)
     for process, outstanding in network.open_ends():

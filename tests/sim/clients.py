@@ -1,6 +1,6 @@
-"""What every simulated client needs: connections of the client library, and who leads what.
+"""The base of every simulated client: connections of the client library, and a cache of partition leaders.
 
-Owns the client's view of the metadata; never believes news that are older than what it knows.
+The cache ignores metadata with an older leader epoch than it has already seen.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ SETTINGS: Final = ConnectionSettings(
 )
 PRODUCE_TIMEOUT_MS: Final = 2000
 RETRY_S: Final = 0.05
-#: The last version in which Metadata, Fetch and Produce name topics, and do not number them.
+#: The last version in which Metadata, Fetch and Produce use topic names rather than ids.
 NAMES_ONLY: Final = 12
 
 
@@ -56,7 +56,7 @@ class Client:
         await asyncio.sleep(self.random.uniform(0.5, 1.5) * RETRY_S)
 
     async def leader(self, partition: TopicPartition) -> tuple[Connection, Leader]:
-        """Raises ClientError while nobody is known to lead, or the leader cannot be connected to."""
+        """Connect to the partition's leader. Raises ClientError if the leader is unknown or unreachable."""
         leader = self._leaders.get(partition)
         if leader is None or leader.broker_id < 0:
             await self.refresh(partition.topic)
@@ -70,12 +70,12 @@ class Client:
             raise
 
     def epoch(self, partition: TopicPartition) -> int:
-        """The leader epoch that this client knows; -1 for none."""
+        """Return the leader epoch that this client knows, or -1."""
         known = self._leaders.get(partition)
         return -1 if known is None else known.epoch
 
     def forget_leader(self, partition: TopicPartition) -> None:
-        """It is to be asked for again; its epoch is remembered, so that older news are not believed."""
+        """Drop the cached leader, but keep its epoch so that stale metadata is still ignored."""
         known = self._leaders.get(partition)
         if known is not None:
             self._leaders[partition] = Leader(-1, known.epoch)
@@ -90,7 +90,7 @@ class Client:
         return await self.connection(self.random.choice(bootstrap()))
 
     async def refresh(self, topic: str) -> None:
-        """Ask somebody who leads the partitions of `topic`. Raises ClientError."""
+        """Fetch the leaders of `topic` from any broker. Raises ClientError."""
         connection = await self.any_connection()
         request = MetadataRequest(topics=(MetadataRequestTopic(name=topic),), allow_auto_topic_creation=False)
         response = await connection.call(request, version_max=NAMES_ONLY)
@@ -104,7 +104,7 @@ class Client:
                     self._leaders[partition] = Leader(each.leader_id, each.leader_epoch)
 
     async def ask_anybody(self, request: Request[ResponseT]) -> ResponseT:
-        """Raises ClientError."""
+        """Send a request to any broker. Raises ClientError."""
         connection = await self.any_connection()
         return await connection.call(request)
 

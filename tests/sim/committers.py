@@ -1,7 +1,7 @@
-"""Clients that commit offsets without joining their groups, and read them back.
+"""Clients that commit offsets without joining their groups, and read them back. Each has its own group.
 
-Owns what such a client may be told: the offset that was last acknowledged, or one whose commit has no answer and so may
-be carried out at any time; older ones only of who does not coordinate the group any more. Each is alone in its group.
+A fetch must return the last acknowledged offset, or one whose commit got no response and may still be applied. Only a
+deposed coordinator may return an older offset.
 """
 
 import asyncio
@@ -30,27 +30,27 @@ PAUSE_S: Final = (0.02, 0.4)
 FETCH_SHARE: Final = 0.3
 
 
-class Found(NamedTuple):
-    """What FindCoordinator said."""
+class CoordinatorAddress(NamedTuple):
+    """The result of FindCoordinator."""
 
     broker_id: int
     endpoint: Endpoint
 
 
 class Committer:
-    """Commits ever higher offsets of the first partition of `topic`."""
+    """Commits increasing offsets for the first partition of `topic`."""
 
     def __init__(self, client: Client, topic: str, pause_s: tuple[float, float] = PAUSE_S) -> None:
         self._client = client
         self._topic = topic
         self._pause_s = pause_s
         self.group_id = f"group-of-{client.name}"
-        #: Whom it takes for the coordinator of its group; None: it is to be looked up.
-        self.coordinator: Found | None = None
+        #: The cached coordinator, or None if it must be looked up.
+        self.coordinator: CoordinatorAddress | None = None
         self._next = 0
-        #: What must not be lost; -1 before the first acknowledgement.
+        #: The last acknowledged offset, or -1.
         self.acknowledged = -1
-        #: Commits whose outcome nobody told.
+        #: Commits with an unknown outcome.
         self._unknown: set[int] = set()
         self.commits = 0
         self.fetches = 0
@@ -60,7 +60,7 @@ class Committer:
         while True:
             await asyncio.sleep(self._client.random.uniform(*self._pause_s))
             try:
-                # A new coordinator is asked first what it knows.
+                # Always fetch from a new coordinator first.
                 if self.coordinator is None or self._client.random.random() < FETCH_SHARE:
                     await self.fetch()
                 else:
@@ -86,11 +86,11 @@ class Committer:
             self.commits += 1
             self.last_success_s = self._client.now_s()
             return
-        # Also a refusal leaves the outcome open: the coordinator may have moved after it wrote.
+        # Even after an error the outcome is unknown: the coordinator may have moved after writing the commit.
         self.coordinator = None
 
     async def fetch(self) -> None:
-        """Raises Violation when a commit is lost (S19)."""
+        """Fetch the committed offset. Raises Violation if a commit is lost (S19)."""
         connection = await self._connect()
         topics = (OffsetFetchRequestTopic(name=self._topic, partition_indexes=(0,)),)
         observer = self._client.world.observer
@@ -122,5 +122,5 @@ class Committer:
             )
             if found.error_code != ErrorCode.NONE:
                 raise ClientError(ErrorCode(found.error_code), "no coordinator", subject=self.group_id)
-            self.coordinator = Found(found.node_id, Endpoint(found.host, found.port))
+            self.coordinator = CoordinatorAddress(found.node_id, Endpoint(found.host, found.port))
         return await self._client.connection(self.coordinator.endpoint)

@@ -1,7 +1,7 @@
-"""`python -m tests.sim.compile FOLDER`: the simulation with its busiest modules compiled, for long runs.
+"""`python -m tests.sim.compile FOLDER`: compiles the simulation's busiest modules, for long runs.
 
-FOLDER gets a link to every source, and beside the links what mypyc makes of the modules of the compiled build and of
-the simulator's own. Started in there, a seed takes the same steps as in plain Python; the Makefile compares a few.
+FOLDER gets a link to every source file, plus the mypyc output for the modules of the compiled build and of the
+simulator. A seed run from there takes the same steps as in plain Python; the Makefile compares a few.
 """
 
 import os
@@ -17,7 +17,7 @@ _PACKAGES = ("broker", "client", "cluster", "controller", "node", "tests")
 _SIMULATOR = ("bounds", "disk", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
 _BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]
 MODULES = [*_BUILD["compiled"], "client/verify/history.py", *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
-#: The simulated loop returns steps of its own where asyncio's returns handles.
+#: The simulated loop overrides asyncio's methods to return its own steps instead of handles.
 _OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 
 

@@ -1,4 +1,4 @@
-"""Simulated servers log a lot, and nobody reads it in a test: `make sim SEED=n` shows it."""
+"""Silences the simulated servers' logs in tests. `make sim SEED=n` shows them."""
 
 import logging
 

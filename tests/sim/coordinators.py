@@ -1,7 +1,7 @@
-"""Whether the broker that a simulated client asks coordinates its group, as the omniscient observer knows it.
+"""Uses the observer to determine whether a client's request went to the group's current coordinator.
 
-A coordinator that was deposed and has not heard of it answers questions from what it knew, as Kafka's do. Whoever leads
-the group's partition, and knows it, must know all that was acknowledged before it was asked.
+As in Kafka, a deposed coordinator responds from stale state until it learns of the change. The current coordinator must
+know every commit that was acknowledged before the request was sent.
 """
 
 import asyncio
@@ -17,12 +17,12 @@ from cluster.ids import TopicIdPartition
 from cluster.topic_names import CONSUMER_OFFSETS
 from tests.sim.invariants import Observer
 
-#: In the coverage of a run.
+#: The name of a coverage counter.
 STALE_ANSWERS: Final = "stale answers of deposed coordinators"
 
 
 def coordinates(observer: Observer, node: int | None, group_id: str) -> bool:
-    """Whether broker `node` leads the partition of `group_id` now, in the epoch in which it thinks so."""
+    """Return whether broker `node` leads the partition of `group_id`, in the current leader epoch."""
     topic = observer.image.topic(CONSUMER_OFFSETS)
     if topic is None:
         return False
@@ -31,7 +31,9 @@ def coordinates(observer: Observer, node: int | None, group_id: str) -> bool:
 
 
 class WatchedCoordinator(Coordinator):
-    """The client library's, which remembers of each task whether it asked the true coordinator last."""
+    """The client library's `Coordinator`, extended to record whether each task's last request reached the current
+    one.
+    """
 
     def __init__(self, cluster: Cluster, group_id: str, observer: Observer) -> None:
         super().__init__(cluster, group_id)
@@ -46,7 +48,7 @@ class WatchedCoordinator(Coordinator):
 
     @property
     def was_true(self) -> bool:
-        """Whether the last question of this task went to who coordinated the group at that moment."""
+        """Return whether this task's last request went to the broker that coordinated the group at that moment."""
         return self._asked_true.get(_this_task(), False)
 
 

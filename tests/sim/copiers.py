@@ -1,10 +1,10 @@
-"""Copiers under faults: they read a partition, write what they read to two others, and commit how far they have read,
-all in one transaction.
+"""Transactional copiers under faults. Each transaction copies records from one partition to two others and commits the
+consumer offset.
 
-Two have the same transactional id, so that each takes the work from the other again and again and comes back as a
-zombie itself. Whoever was in trouble begins anew and goes on where the group has committed. Readers of committed
-records must then see each record once and in order in both partitions (T1), never be told of a lower end than before
-(T2), and come to the end of the log once the faults are over (T3).
+Two copiers share a transactional id, so they repeatedly fence each other and return as zombies. After an error, a
+copier reinitializes and resumes from the group's committed offset. read_committed consumers must see each record once
+and in order in both partitions (T1), never see the end offset decrease (T2), and reach the log end once the faults are
+over (T3).
 """
 
 import asyncio
@@ -56,25 +56,25 @@ _BATCH_MAX: Final = 20
 _FETCH_WAIT_MS: Final = 300
 _ABORTS: Final = 0.15
 _PAUSE_S: Final = (0.01, 0.3)
-#: How long whoever was replaced leaves the work to the other.
+#: How long a fenced copier waits before it restarts.
 _REST_S: Final = (1.0, 6.0)
 _TRANSACTION, _GROUP = 1, 0
 _READ_COMMITTED: Final = 1
 _LATEST: Final = -1
 _SECOND: Final = 2
-#: The last versions of the first protocol.
+#: The last API versions of transaction protocol v1.
 _PRODUCE_FIRST, _OFFSETS_FIRST, _END_FIRST = 11, 4, 4
 _FENCED: Final = (
     ErrorCode.PRODUCER_FENCED,
     ErrorCode.INVALID_PRODUCER_EPOCH,
     ErrorCode.INVALID_PRODUCER_ID_MAPPING,
 )
-#: What is asked again, as the transaction before is being ended.
+#: Errors that are retried, because the previous transaction is still completing.
 _BUSY: Final = (ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.UNSTABLE_OFFSET_COMMIT)
 
 
 class _Refused(Exception):
-    """A broker said no."""
+    """A broker responded with an error code."""
 
     def __init__(self, code: ErrorCode) -> None:
         super().__init__(code.name)
@@ -87,15 +87,15 @@ def _check(error_code: int) -> None:
 
 
 class Copier:
-    """See the module. `on_step` hears what it is about to ask of the coordinator of transactions."""
+    """One copier. `on_step` is called with the name of each transaction step before its request is sent."""
 
     def __init__(
         self, client: Client, source: TopicPartition, plan: CopyingPlan, on_step: Callable[[str], None]
     ) -> None:
         self._client = client
         self._source = source
-        #: By the first protocol partitions are announced, and epochs stay; by the second leaders announce them.
-        self._announces = plan.version < _SECOND
+        #: In protocol v1 the client adds partitions itself and keeps its epoch. In v2 the leaders add them.
+        self._adds_partitions = plan.version < _SECOND
         self._on_step = on_step
         self._producer_id, self._epoch = -1, -1
         self._sequences: dict[TopicPartition, int] = defaultdict(int)
@@ -117,7 +117,9 @@ class Copier:
             await self._client.pause()
 
     async def _work(self) -> None:
-        """Copy until told to stop. Raises ClientError and _Refused, as all that follows: then it begins anew."""
+        """Copy until stopped. This and the methods below raise ClientError and _Refused, after which the copier
+        restarts.
+        """
         await self._begin()
         position = await self._committed()
         while not self.stopping:
@@ -136,7 +138,7 @@ class Copier:
                 self.committed_s = self._client.now_s()
 
     async def abandon(self, timeout_s: float) -> None:
-        """Leave a transaction open. Raises Violation when none can be begun."""
+        """Leave a transaction open. Raises Violation if none can be started."""
         deadline_s = self._client.now_s() + timeout_s
         while self._client.now_s() < deadline_s:
             try:
@@ -153,7 +155,7 @@ class Copier:
         self._client.world.observer.count(f"copier {what}")
 
     async def _until_free(self, ask: Callable[[], Awaitable[tuple[Any, int]]]) -> Any:
-        """What `ask` answers, with an error code, once no other transaction is in the way."""
+        """Retry `ask`, which returns a response and an error code, until no other transaction blocks it."""
         while True:
             response, code = await ask()
             if code not in _BUSY:
@@ -199,8 +201,8 @@ class Copier:
         return max((await self._until_free(ask)).committed_offset, 0)
 
     async def _write(self, keys: range) -> None:
-        """To every target, one after the other: a fault between them leaves one without."""
-        if self._announces:
+        """Write to the targets one at a time, so that a fault can leave only one of them written."""
+        if self._adds_partitions:
             coordinator = await self._coordinator(_TRANSACTION, TRANSACTIONAL_ID)
             topic = AddPartitionsToTxnTopic(name=TARGET, partitions=[target.partition for target in _TARGETS])
             request = AddPartitionsToTxnRequest(
@@ -246,7 +248,7 @@ class Copier:
         return response, response.responses[0].partition_responses[0].error_code
 
     async def _send_offset(self, offset: int) -> None:
-        if self._announces:
+        if self._adds_partitions:
             coordinator = await self._coordinator(_TRANSACTION, TRANSACTIONAL_ID)
             self._on_step("join")
             response = await coordinator.call(
@@ -275,7 +277,7 @@ class Copier:
         await self._until_free(ask)
 
     async def _end(self, *, commit: bool) -> None:
-        """Without an answer the outcome is unknown: what the group has committed tells."""
+        """End the transaction. Without a response, the group's committed offset later shows the outcome."""
         coordinator = await self._coordinator(_TRANSACTION, TRANSACTIONAL_ID)
         request = EndTxnRequest(
             transactional_id=TRANSACTIONAL_ID,
@@ -291,7 +293,7 @@ class Copier:
 
 
 async def fetch(client: Client, partition: TopicPartition, position: int, *, isolation_level: int = 0) -> PartitionData:
-    """Raises ClientError and _Refused."""
+    """Fetch from `position`. Raises ClientError and _Refused."""
     connection, leader = await client.leader(partition)
     requested = FetchPartition(
         partition=partition.partition,
@@ -312,7 +314,7 @@ async def fetch(client: Client, partition: TopicPartition, position: int, *, iso
 
 
 def _end_of(found: PartitionData, position: int) -> int:
-    """Offset behind the last record of an answer to a fetch from `position` on."""
+    """Return the offset after the last record in a response to a fetch from `position`."""
     return max([position, *(header.next_offset for _, header in iterate_batches(_bytes_of(found)))])
 
 
@@ -323,7 +325,7 @@ def _bytes_of(found: PartitionData) -> bytes:
 
 
 def committed_keys(found: PartitionData, position: int) -> Iterator[int]:
-    """The records of an answer, without those of aborted transactions, as every client of Kafka tells them apart."""
+    """Yield the record keys of a response, skipping aborted transactions as Kafka clients do."""
     data = _bytes_of(found)
     aborted = sorted((each.first_offset, each.producer_id) for each in found.aborted_transactions or ())
     ignored: set[int] = set()
@@ -340,13 +342,13 @@ def committed_keys(found: PartitionData, position: int) -> Iterator[int]:
 
 
 class CommittedReader:
-    """Reads one target from its beginning, again when it has come to the end."""
+    """Reads one target partition from beginning to end, repeatedly."""
 
     def __init__(self, client: Client, target: TopicPartition) -> None:
         self._client = client
         self._target = target
         self._position = 0
-        #: Records seen in this reading: their keys must be those numbers.
+        #: The number of records seen in this pass, which is also the next expected key.
         self.count = 0
         self._latest = dict.fromkeys((0, _READ_COMMITTED), 0)
 
@@ -361,7 +363,7 @@ class CommittedReader:
                 await self._client.pause()
 
     async def read(self) -> None:
-        """One fetch. Raises ClientError and _Refused."""
+        """Fetch once. Raises ClientError and _Refused."""
         found = await fetch(self._client, self._target, self._position, isolation_level=_READ_COMMITTED)
         for key in committed_keys(found, self._position):
             if key != self.count:
@@ -370,7 +372,7 @@ class CommittedReader:
         self._position = _end_of(found, self._position)
 
     async def ask_latest(self, isolation_level: int) -> int:
-        """The end as readers of that kind are told it. Raises ClientError and _Refused."""
+        """Return the end offset at this isolation level. Raises ClientError and _Refused."""
         connection, leader = await self._client.leader(self._target)
         requested = ListOffsetsPartition(
             partition_index=self._target.partition, current_leader_epoch=leader.epoch, timestamp=_LATEST
@@ -391,7 +393,7 @@ class CommittedReader:
         return int(response.offset)
 
     async def has_read_all(self) -> bool:
-        """Whether nothing is left to be read, and no transaction is open."""
+        """Return whether all records are read and no transaction is open."""
         try:
             end = await self.ask_latest(0)
             if await self.ask_latest(_READ_COMMITTED) == end:
@@ -405,7 +407,7 @@ class CommittedReader:
 
 
 class Copying:
-    """All copiers and their readers of one run; nothing where the scenario has no plan for them."""
+    """The copiers and readers of one run. Does nothing if the scenario has no copiers."""
 
     def __init__(
         self,
@@ -449,11 +451,11 @@ class Copying:
             self._strikes.is_calm = True
 
     def committed_since(self, since_s: float) -> bool:
-        """Whether the work goes on."""
+        """Return whether a transaction was committed since `since_s`."""
         return not self._copiers or any(copier.committed_s > since_s for copier in self._copiers)
 
     async def finish(self, timeout_s: float) -> None:
-        """Everybody stops, one with an open transaction, and what was committed is read once more. Raises Violation."""
+        """Stop all copiers, one with an open transaction, and read all committed records again. Raises Violation."""
         if self._plan is None:
             return
         for copier in self._copiers:

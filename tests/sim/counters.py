@@ -10,7 +10,7 @@ from functools import partial
 from types import CellType, FunctionType, MethodType
 from typing import Any, Final
 
-#: Class -> its counters -> by how much the counter differs from what it counts.
+#: Class -> counter name -> a function that returns the counter's error.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "ConnectionQuotas": {"_total": lambda it: it._total - sum(it._by_host.values())},
     "ClientConnection": {
@@ -28,7 +28,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},
     "MetadataLog": {
         "_record_count": lambda it: it._record_count - sum(len(held.entry.records) for held in it._history),
-        # One for each of the three brokers at most.
+        # At most one for each of the three brokers.
         "_watchers": lambda it: max(0, it._watchers - 3) + min(0, it._watchers),
     },
     "OffsetStore": {
@@ -44,7 +44,7 @@ _OURS: Final = ("broker.", "controller.", "blumfeld.broker.", "blumfeld.controll
 
 
 def leaks(server: object) -> list[str]:
-    """The counters of `server` that are off, in words."""
+    """Describe each counter of `server` that has drifted."""
     return [
         f"{type(part).__name__}.{counter} is off by {off}"
         for part in parts_of(server)
@@ -54,7 +54,7 @@ def leaks(server: object) -> list[str]:
 
 
 def parts_of(server: object) -> Iterator[object]:
-    """The objects of the broker or controller packages that `server` refers to, however indirectly."""
+    """Yield all objects of the broker and controller packages that are reachable from `server`."""
     seen, stack = {id(server)}, [server]
     while stack:
         part = stack.pop()

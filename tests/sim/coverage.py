@@ -1,4 +1,4 @@
-"""What a run of many seeds must have come by, or it has proven less than it says."""
+"""The situations that a run of many seeds must reach for its result to be meaningful."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -7,7 +7,7 @@ from typing import Final
 from tests.sim.run import Result
 from tests.sim.schedule import FaultKind
 
-#: Fewer seeds than that may miss something.
+#: Coverage is required only from this many seeds on.
 SEEDS_MIN: Final = 100
 
 REQUIRED: Final = (
@@ -70,5 +70,5 @@ def total(results: Iterable[Result]) -> Counter[str]:
 
 
 def missing(counted: Counter[str]) -> list[str]:
-    """What was required and never happened."""
+    """Return the required situations that never occurred."""
     return [what for what in REQUIRED if not counted[what]]

@@ -1,4 +1,4 @@
-"""What happens to the members of a simulated group: they leave, die, pause and lose the network until faults end."""
+"""Faults of simulated group members: they leave, crash, pause and lose the network until the fault phase ends."""
 
 import asyncio
 import random
@@ -36,10 +36,10 @@ class MemberFates:
 
     def start(self) -> None:
         for slot in range(self.plan.members):
-            self._fates.append(self._world.act(self._fate(slot), f"{self.plan.group_id} member {slot}"))
+            self._fates.append(self._world.act(self._run_incarnations(slot), f"{self.plan.group_id} member {slot}"))
 
     async def calm(self) -> None:
-        """From now on every member is there and stays."""
+        """Stop the member faults, and keep every member running from now on."""
         self._strikes.is_calm = True
         for fate in self._fates:
             fate.cancel()
@@ -69,15 +69,15 @@ class MemberFates:
         self._tasks[slot] = self._watch(process, member.run())
         self._count("member joins")
 
-    async def _fate(self, slot: int) -> None:
-        """Life after life, until it is cancelled."""
+    async def _run_incarnations(self, slot: int) -> None:
+        """Run one incarnation of the member after another, until cancelled."""
         rng = self._random
         while True:
             await asyncio.sleep(rng.uniform(0.0, 1.0))
             if slot not in self._members:
                 self._enter(slot)
             await asyncio.sleep(rng.uniform(*self.plan.stay_s))
-            await rng.choice((self._depart, self._die, self._pause, self._part))(slot)
+            await rng.choice((self._depart, self._die, self._pause, self._disconnect))(slot)
 
     def _kill(self, slot: int) -> None:
         member = self._members.pop(slot)
@@ -104,8 +104,8 @@ class MemberFates:
         await asyncio.sleep(self._random.uniform(*_APART_S))
         self._world.loop.resume(process)
 
-    async def _part(self, slot: int) -> None:
-        """It loses the network."""
+    async def _disconnect(self, slot: int) -> None:
+        """Disconnect the member from the network for a while."""
         self._count("member loses the network")
         machine = self._members[slot].process.machine
         pairs = [pair for node in NODES for pair in ((machine, f"node-{node}"), (f"node-{node}", machine))]

@@ -1,9 +1,10 @@
-"""What the members of one group were told by its coordinators, and what must never follow from it (S19).
+"""Records the responses that the members of one group received, and checks them for consistency (S19).
 
-Owns three claims. No partition has two owners in one generation or member epoch; and nobody is given what somebody else
-certainly holds still. Of commits, what is read is the last one that was acknowledged, or one whose outcome nobody was
-told and that nothing has overtaken. A commit is refused once another member was told a later generation. Sees answers
-only, never the state of a coordinator.
+- No partition has two owners in one generation or member epoch, or is assigned while another member certainly holds it.
+- An offset fetch returns the last acknowledged commit, or one with an unknown outcome that was not superseded.
+- A commit is rejected once another member has received a later generation.
+
+The ledger sees only responses, never a coordinator's state.
 """
 
 from collections.abc import Collection, Mapping
@@ -14,41 +15,40 @@ from cluster.ids import TopicPartition
 from tests.sim.loop import Violation
 
 _FOR_EVER: Final = float("inf")
-#: Commits of one partition that may be read, told in a violation.
+#: The maximum number of acceptable commits listed in a violation message.
 _EXAMPLES_MAX: Final = 5
-#: Nobody waits longer for what is committed, and no coordinator sleeps for longer: what was overtaken before is
-#: forgotten.
+#: Longer than any offset fetch or coordinator pause. Commits superseded longer ago than this are forgotten.
 _READ_S_MAX: Final = 60.0
 
 
 @dataclass(slots=True, eq=False)
 class Holder:
-    """One member, in one life of it. `owner` is the same for every life of a static member."""
+    """One incarnation of a member. All incarnations of a static member have the same `owner`."""
 
     name: str
     owner: str
-    #: When the last request left that was answered well.
+    #: The send time of its last successful request.
     alive_s: float = -_FOR_EVER
-    #: What it was told to have and did not say that it gave up -> when the request left to which that was the answer.
+    #: Each partition that it was assigned and has not released -> the send time of the request that got it.
     held: dict[TopicPartition, float] = field(default_factory=dict)
-    #: Generation or member epoch of what it was told; -1 for none.
+    #: The generation or member epoch of its assignment, or -1.
     generation: int = -1
 
 
 @dataclass(slots=True, eq=False)
 class Commit:
-    """One offset of one commit; `offset` alone may be committed twice, `token` never is."""
+    """One partition's offset in one commit. The same `offset` may be committed twice, but `token` is unique."""
 
     partition: TopicPartition
     offset: int
     token: str
     begun_s: float
-    #: When it was acknowledged; for ever while nobody told what became of it.
+    #: The time of the acknowledgement; infinity while the outcome is unknown.
     ended_s: float = _FOR_EVER
 
 
 class GroupLedger:
-    """`session_s` and `rebalance_s` are the timeouts of all members: before them no member is given up."""
+    """`session_s` and `rebalance_s` are the members' timeouts, before which no member may be removed."""
 
     def __init__(
         self, group_id: str, session_s: float, rebalance_s: float, *, classic: bool, renumbers: bool = False
@@ -56,14 +56,14 @@ class GroupLedger:
         self.group_id = group_id
         self._session_s = session_s
         self._rebalance_s = rebalance_s
-        #: Whether a generation is the whole group's; a member epoch is one member's.
+        #: A classic generation belongs to the whole group, but a member epoch to one member.
         self._classic = classic
-        #: Whether an empty group may change its kind, and begins at generation 1 again: no number says anything then.
+        #: Whether an empty group may change its type and restart at generation 1, which makes generations incomparable.
         self._renumbers = renumbers
-        #: In the order of their coming.
+        #: The live members, in join order.
         self._holders: dict[Holder, None] = {}
         self._owners: dict[tuple[int, TopicPartition], str] = {}
-        #: (generation, owner) of the latest that each partition was given to.
+        #: Partition -> (generation, owner) of its latest assignment.
         self._latest: dict[TopicPartition, tuple[int, str]] = {}
         self._generation = -1
         self._commits: dict[TopicPartition, list[Commit]] = {}
@@ -73,7 +73,7 @@ class GroupLedger:
     # Ownership.
 
     def enter(self, name: str, owner: str) -> Holder:
-        """A member begins to live. An earlier life of the same owner is over."""
+        """Register a new incarnation of a member, which ends any earlier one with the same owner."""
         for known in tuple(self._holders):
             if known.owner == owner:
                 del self._holders[known]
@@ -82,37 +82,37 @@ class GroupLedger:
         return holder
 
     def exit(self, holder: Holder) -> None:
-        """It reads and commits nothing any more."""
+        """Record that the member no longer reads or commits."""
         self._holders.pop(holder, None)
 
     def gives_up(self, holder: Holder, kept: Collection[TopicPartition] = ()) -> None:
-        """It is about to say, or knows, that it has nothing but `kept`."""
+        """Record that the member has released, or is about to release, all partitions except `kept`."""
         holder.held = {partition: since_s for partition, since_s in holder.held.items() if partition in kept}
 
-    def is_confirmed(self, holder: Holder, reported: Collection[TopicPartition], asked_s: float) -> None:
-        """A request that left at `asked_s` was answered well: it is to have `reported`, as before."""
-        holder.alive_s = asked_s
+    def is_confirmed(self, holder: Holder, reported: Collection[TopicPartition], sent_s: float) -> None:
+        """A request that left at `sent_s` was answered well: it is to have `reported`, as before."""
+        holder.alive_s = sent_s
         for partition in reported:
             if partition in holder.held:
-                holder.held[partition] = asked_s
+                holder.held[partition] = sent_s
 
-    def is_greeted(self, holder: Holder, asked_s: float) -> None:
-        """A classic heartbeat that left at `asked_s` was answered well.
+    def is_greeted(self, holder: Holder, sent_s: float) -> None:
+        """Record that a classic heartbeat sent at `sent_s` succeeded.
 
-        A coordinator that is still loading says so without looking. Whoever is certainly a member then is given a whole
-        session when it has loaded; to somebody who may have been given up before, the answer means nothing.
+        A loading coordinator accepts every heartbeat without checking it. A member that was certainly alive gets a full
+        session after loading; for one that may have expired already, the response proves nothing.
         """
-        if all(asked_s < self._until_s(holder, partition) for partition in holder.held):
-            self.is_confirmed(holder, holder.held, asked_s)
+        if all(sent_s < self._until_s(holder, partition) for partition in holder.held):
+            self.is_confirmed(holder, holder.held, sent_s)
 
     def is_told(
-        self, holder: Holder, generation: int, reported: Collection[TopicPartition], asked_s: float, now_s: float
+        self, holder: Holder, generation: int, reported: Collection[TopicPartition], sent_s: float, now_s: float
     ) -> None:
-        """The answer to what left at `asked_s`. What is missing in `reported` stays until it says that it gave that up.
+        """The answer to what left at `sent_s`. What is missing in `reported` stays until it says that it gave that up.
 
-        Raises Violation.
+        The member keeps partitions that are missing from it until it releases them.
         """
-        holder.alive_s, holder.generation = asked_s, generation
+        holder.alive_s, holder.generation = sent_s, generation
         self._generation = max(self._generation, generation)
         for partition in sorted(reported):
             first = self._owners.setdefault((generation, partition), holder.owner)
@@ -120,13 +120,13 @@ class GroupLedger:
                 raise Violation(
                     f"S19: {self.group_id} gave {partition} of generation {generation} to {first} and {holder.owner}"
                 )
-            holder.held[partition] = asked_s
+            holder.held[partition] = sent_s
             self._latest[partition] = max(self._latest.get(partition, (-1, "")), (generation, holder.owner))
             if now_s < self._until_s(holder, partition):
                 self._check_alone(holder, partition, now_s)
 
     def _until_s(self, holder: Holder, partition: TopicPartition) -> float:
-        """Before then no coordinator may take `partition` away unless `holder` says that it gave it up."""
+        """Return the earliest time at which a coordinator may take `partition` away unless `holder` releases it."""
         return min(holder.alive_s + self._session_s, holder.held[partition] + self._rebalance_s)
 
     def _check_alone(self, holder: Holder, partition: TopicPartition, now_s: float) -> None:
@@ -148,11 +148,11 @@ class GroupLedger:
         return begun
 
     def refused(self, commit: Commit) -> None:
-        """It certainly was not carried out, and never will be."""
+        """Record that a commit was rejected and will never be applied."""
         self._commits[commit.partition].remove(commit)
 
     def floor(self, partition: TopicPartition, owner: str) -> int:
-        """A commit of `owner` that begins now and is of an earlier generation must be refused."""
+        """Return the lowest generation that may be accepted for a commit that `owner` starts now."""
         if self._renumbers:
             return -1
         if self._classic:
@@ -161,11 +161,11 @@ class GroupLedger:
         return generation if latest_owner != owner else -1
 
     def is_acknowledged(self, commit: Commit, generation: int, floor: int, now_s: float) -> None:
-        """`generation` is what it was sent with, `floor` was asked for when it began. Raises Violation."""
+        """Record an acknowledged commit, sent with `generation`. `floor` is from when it started. Raises Violation."""
         if generation < floor:
             raise Violation(
                 f"S19: {self.group_id} took a commit of {commit.partition} of generation {generation}, "
-                f"while a member had been told of generation {floor}"
+                f"while a member had been assigned of generation {floor}"
             )
         commit.ended_s = now_s
         self.acknowledged += 1
@@ -183,10 +183,9 @@ class GroupLedger:
         *,
         of_deposed: bool = False,
     ) -> bool:
-        """Somebody asked at `begun_s`, and hears that `offset` is committed; -1 for nothing.
+        """Check an offset fetch that started at `begun_s` and returned `offset` (-1 for none). Raises Violation.
 
-        False where that was overtaken before, as a coordinator may answer that was deposed and does not know it. Raises
-        Violation.
+        Return False if that offset was already superseded, which only a deposed coordinator may return.
         """
         commits = self._commits.get(partition, [])
         settled = [commit for commit in commits if commit.ended_s < begun_s]

@@ -1,7 +1,7 @@
-"""One member of a simulated group: the client library's membership, its talking and its search for coordinators.
+"""One member of a simulated group, built on the client library's membership and coordinator lookup.
 
-Owns what such a member does with its partitions: it goes on from what is committed, counts upwards in place of reading,
-and commits what it has counted. Whatever it asks and hears of its coordinators goes to the ledger of its group.
+The member resumes from the committed offsets, increments its positions instead of reading records, and commits them.
+All its requests and responses are reported to the group's ledger.
 """
 
 import asyncio
@@ -42,14 +42,14 @@ HEARTBEAT_MS: Final = 600
 REQUEST_MS: Final = 1500
 _PAUSE_S: Final = (0.02, 0.4)
 _READ_MAX: Final = 5
-#: Of a round that commits, and of one that reads what is committed.
+#: The probabilities that a round commits offsets, and that it fetches them.
 _COMMIT_SHARE: Final = 0.5
 _FETCH_SHARE: Final = 0.1
-#: Of what is given up; how long such a commit was on its way.
+#: The probability of a delayed commit for revoked partitions, and the range of its delay.
 _LATE_SHARE: Final = 0.4
 _LATE_S: Final = (0.05, 2.0)
 
-#: The commit is certainly nowhere, and the membership must hear of it.
+#: Errors that mean the commit was not applied, and that must be passed on to the membership.
 _REFUSED: Final = (
     ErrorCode.UNKNOWN_MEMBER_ID,
     ErrorCode.ILLEGAL_GENERATION,
@@ -64,9 +64,9 @@ _FENCED: Final = (
     ErrorCode.FENCED_INSTANCE_ID,
     ErrorCode.FENCED_MEMBER_EPOCH,
 )
-#: What a static member meets that comes back before its earlier life is over, or as that ends; and a member that was
-#: given up, so that the group went back to the classic protocol without it.
-_COMES_AGAIN_AFTER: Final = (
+#: Errors after which a member restarts: a static member returned before its previous incarnation was gone, or the
+#: member expired and the group was downgraded to the classic protocol.
+_RESTART_ERRORS: Final = (
     ErrorCode.UNRELEASED_INSTANCE_ID,
     ErrorCode.FENCED_INSTANCE_ID,
     ErrorCode.GROUP_ID_NOT_FOUND,
@@ -81,8 +81,8 @@ _STEPS: Final = {
 }
 
 
-class Ear:
-    """Hears what one member and its coordinators say to each other. `on_step` is told what leaves."""
+class ProtocolObserver:
+    """Observes one member's requests and its coordinators' responses. `on_step` is called for each request."""
 
     def __init__(
         self,
@@ -100,13 +100,13 @@ class Ear:
         self._coordinator = coordinator
         self._request: GroupRequest | None = None
         self._asked_s = 0.0
-        #: What the coordinator said last.
-        self._last_told: frozenset[TopicPartition] = frozenset()
-        #: Who answered well last, and in which generation.
+        #: The assignment in the last response.
+        self._last_assignment: frozenset[TopicPartition] = frozenset()
+        #: The coordinator and the generation of the last successful response.
         self._known_at: tuple[int | None, int] = (None, -1)
 
-    def asked(self, request: GroupRequest | None, kept: Collection[TopicPartition]) -> None:
-        """`kept` is what the member has while the request is under way."""
+    def on_request(self, request: GroupRequest | None, kept: Collection[TopicPartition]) -> None:
+        """Record a request. `kept` holds the member's partitions while it is in flight."""
         if request is None:
             return
         self._request, self._asked_s = request, self._world.loop.time()
@@ -137,7 +137,7 @@ class Ear:
                 self._ledger.gives_up(holder)
             return
         if not self._coordinator.was_true:
-            # Others may have been given by now what it says.
+            # The response is stale: its partitions may have been assigned to others by now.
             return
         match response:
             case SyncGroupResponse():
@@ -168,7 +168,7 @@ class Ear:
         self._world.observer.count("groups assignments")
 
     def _answered(self, generation: int) -> None:
-        """Another coordinator than before knows the member as it was."""
+        """Record a successful response, and count it if a new coordinator kept the member's generation."""
         at = (self._coordinator.node_id, generation)
         if self._known_at[0] not in (None, at[0]) and self._known_at[1] == generation:
             self._world.observer.count("groups loaded with members")
@@ -184,14 +184,14 @@ class Ear:
         )
 
 
-class _HeardClassic(ClassicMembership):
-    def __init__(self, settings: MembershipSettings, ear: Ear) -> None:
+class _ObservedClassic(ClassicMembership):
+    def __init__(self, settings: MembershipSettings, protocol_observer: ProtocolObserver) -> None:
         super().__init__(settings)
-        self._ear = ear
+        self._protocol_observer = protocol_observer
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
         request = super().next_request(now_ms)
-        self._ear.asked(request, self.owned)
+        self._protocol_observer.on_request(request, self.owned)
         return request
 
     def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
@@ -200,18 +200,18 @@ class _HeardClassic(ClassicMembership):
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
-        self._ear.asked(request, ())
+        self._protocol_observer.on_request(request, ())
         return request
 
 
-class _HeardReconciled(ConsumerProtocolMembership):
-    def __init__(self, settings: MembershipSettings, member_id: str, ear: Ear) -> None:
+class _ObservedReconciled(ConsumerProtocolMembership):
+    def __init__(self, settings: MembershipSettings, member_id: str, protocol_observer: ProtocolObserver) -> None:
         super().__init__(settings, member_id)
-        self._ear = ear
+        self._protocol_observer = protocol_observer
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
         request = super().next_request(now_ms)
-        self._ear.asked(request, self.owned)
+        self._protocol_observer.on_request(request, self.owned)
         return request
 
     def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
@@ -220,12 +220,12 @@ class _HeardReconciled(ConsumerProtocolMembership):
 
     def leave(self) -> GroupRequest | None:
         request = super().leave()
-        self._ear.asked(request, ())
+        self._protocol_observer.on_request(request, ())
         return request
 
 
 class Member:
-    """One life of a member, in a process of its own; `watch` runs a coroutine in it."""
+    """One incarnation of a member, in its own process. `watch` runs a coroutine in that process."""
 
     def __init__(
         self,
@@ -261,7 +261,9 @@ class Member:
         )
         self._cluster = Cluster(config, clock=SimClock(world.loop), rng=self._rng)
         self._coordinator = WatchedCoordinator(self._cluster, plan.group_id, world.observer)
-        self._ear = Ear(world, ledger, process.name, instance_id or process.name, self._coordinator, on_step)
+        self._protocol_observer = ProtocolObserver(
+            world, ledger, process.name, instance_id or process.name, self._coordinator, on_step
+        )
         settings = MembershipSettings(
             group_id=plan.group_id,
             group_instance_id=instance_id or None,
@@ -275,9 +277,9 @@ class Member:
         )
         self.membership: Membership
         if protocol == "consumer":
-            self.membership = _HeardReconciled(settings, format_uuid(self._rng.uuid()), self._ear)
+            self.membership = _ObservedReconciled(settings, format_uuid(self._rng.uuid()), self._protocol_observer)
         else:
-            self.membership = _HeardClassic(settings, self._ear)
+            self.membership = _ObservedClassic(settings, self._protocol_observer)
         self._session = GroupSession(
             self._cluster,
             self._coordinator,
@@ -286,12 +288,12 @@ class Member:
             exclude_internal=True,
             notify=lambda: None,
         )
-        #: Where each partition goes on; those whose beginning is not known yet are missing.
+        #: The next offset of each partition whose committed offset has been fetched.
         self._positions: dict[TopicPartition, int] = {}
         self.committed_s = -1.0
 
     async def run(self) -> None:
-        """For as long as it is left to. Raises Violation."""
+        """Run until cancelled. Raises Violation."""
         self._session.subscribe(self._plan.topics)
         while True:
             self._session.begin_poll()
@@ -306,15 +308,15 @@ class Member:
                 await self._read_committed(self.membership.owned)
 
     async def depart(self) -> None:
-        """Leave as one should."""
+        """Leave the group gracefully."""
         await self._session.stop()
         await self._commit(self._positions, self.membership.identity)
         await self._session.leave(self._cluster.deadline(REQUEST_MS))
         self.is_gone()
 
     def is_gone(self) -> None:
-        """Its process is about to end."""
-        self._ledger.exit(self._ear.holder)
+        """Record that the member's process is about to exit."""
+        self._ledger.exit(self._protocol_observer.holder)
 
     def _uniform(self, low: float, high: float) -> float:
         return low + (high - low) * self._rng.random()
@@ -324,7 +326,7 @@ class Member:
             raise self._session.background_error
         error = self.membership.error
         if error is not None:
-            if error.code not in _COMES_AGAIN_AFTER:
+            if error.code not in _RESTART_ERRORS:
                 raise Violation(f"L5: {self.process.name} cannot be a member: {error}")
             self._world.observer.count(f"groups member {error.code.name}")
             self._session.subscribe(self._plan.topics)
@@ -335,7 +337,7 @@ class Member:
                     for partition, position in self._positions.items()
                     if partition in callback.partitions
                 }
-                # Also of partitions that are lost: that must be refused, or is as good as before.
+                # Commit lost partitions too. Such a commit must be rejected or harmless.
                 await self._commit(given_up, self.membership.identity)
                 if self._rng.random() < _LATE_SHARE:
                     self._commit_late(given_up)
@@ -351,7 +353,7 @@ class Member:
             self._positions[partition] += self._rng.randint(0, _READ_MAX)
 
     async def _read_committed(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
-        """Where to go on; nothing when nobody could be asked. Raises Violation."""
+        """Fetch the committed offsets, or return none if the coordinator is unreachable. Raises Violation."""
         if not partitions:
             return {}
         begun_s = self._world.loop.time()
@@ -377,7 +379,7 @@ class Member:
         return self.membership.identity if isinstance(self.membership, ConsumerProtocolMembership) else None
 
     def _commit_late(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """A commit of a while ago arrives when the group may have moved on."""
+        """Send a delayed commit, which may arrive after a rebalance."""
         identity = self.membership.identity
 
         async def commit() -> None:
@@ -387,10 +389,10 @@ class Member:
         self._watch(self.process, commit())
 
     async def _commit(self, offsets: Mapping[TopicPartition, int], identity: Identity) -> None:
-        """One attempt, as `identity`. Raises Violation."""
+        """Try to commit once as `identity`. Raises Violation."""
         if not offsets or identity.generation < 0:
             return
-        owner, now_s = self._ear.holder.owner, self._world.loop.time()
+        owner, now_s = self._protocol_observer.holder.owner, self._world.loop.time()
         commits = self._ledger.begin_commits(dict(sorted(offsets.items())), now_s)
         floors = {partition: self._ledger.floor(partition, owner) for partition in offsets}
         self._on_step("commit")

@@ -1,6 +1,6 @@
-"""The members of a simulated group as they come and go, and the faults that strike its coordinator at given steps.
+"""A simulated consumer group, with faults that hit its coordinator at given protocol steps.
 
-Judges whether a group has come to rest: each partition with one member, as all of them see it.
+Also checks whether the group is stable: all members agree that each partition has one owner.
 """
 
 import asyncio
@@ -19,12 +19,12 @@ from tests.sim.schedule import Fault
 from tests.sim.strikes import Strikes
 from tests.sim.world import World
 
-#: The longest time for a group to come to rest: whoever is gone is given up, the others join and are answered.
+#: The time limit for a group to stabilize: dead members expire, and the others rejoin and get their assignments.
 REST_S: Final = (SESSION_MS + REBALANCE_MS + 5000 + 2000) / 1000
 
 
 class GroupLife(MemberFates):
-    """One group of a run. `strike` carries out a fault; `watch` runs a coroutine in a process."""
+    """One group of a run. `strike` injects a fault, and `watch` runs a coroutine in a process."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class GroupLife(MemberFates):
         )
 
     def is_at_rest(self) -> bool:
-        """Whether each partition of the subscribed topics is with one member, and nobody expects a change."""
+        """Return whether each subscribed partition has one owner and no rebalance is pending."""
         memberships = [member.membership for member in self._members.values()]
         if len(memberships) < self.plan.members or not all(each.is_stable for each in memberships):
             return False
@@ -53,7 +53,7 @@ class GroupLife(MemberFates):
         return len(owned) == len(set(owned)) and set(owned) >= self._needed()
 
     def has_committed_since(self, since_s: float) -> bool:
-        """Whether every member that has anything could commit it."""
+        """Return whether every member with an assignment has committed since `since_s`."""
         return all(member.committed_s > since_s for member in self._members.values() if member.membership.owned)
 
     def __str__(self) -> str:
@@ -65,11 +65,11 @@ class GroupLife(MemberFates):
         return f"{self.plan.group_id} of {len(self._needed())} partitions: {members}"
 
     def _needed(self) -> set[TopicPartition]:
-        """What must have an owner.
+        """Return the partitions that must have an owner.
 
-        A static member that comes back takes over what its earlier life was given, without a rebalance (KIP-345,
-        KIP-814): what that life still had to give up cooperatively goes to nobody, and if it led, nobody notices that
-        there are more partitions by now.
+        A returning static member takes over its previous assignment without a rebalance (KIP-345, KIP-814). Partitions
+        that it was still revoking cooperatively then stay unassigned, and if it was the leader, new partitions go
+        unnoticed.
         """
         plan = self.plan
         if plan.static_members and "classic" in plan.protocols:
@@ -117,7 +117,7 @@ class Groups:
             life.leave()
 
     def is_at_rest(self, since_s: float) -> bool:
-        """Whether every group is, and commits."""
+        """Return whether every group is stable and has committed since `since_s`."""
         return all(life.is_at_rest() and life.has_committed_since(since_s) for life in self.lives)
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Records what clients of one run did and saw, as operations for the history checker. Concludes nothing by itself."""
+"""Records the clients' operations in one run for the history checker."""
 
 from dataclasses import dataclass, field
 from typing import Final
@@ -6,13 +6,13 @@ from typing import Final
 from client.verify.history import Kind, Operation
 from cluster.ids import TopicPartition
 
-#: Who reads everything when all is over.
+#: The name of the process that reads everything at the end.
 FINAL: Final = "final"
 
 
 @dataclass(slots=True)
 class Write:
-    """One batch that is under way."""
+    """One batch in flight."""
 
     process: str
     partition: TopicPartition
@@ -26,25 +26,25 @@ class History:
     reads: int = 0
     acknowledged: int = 0
     _next_value: int = 0
-    #: In the order of their beginnings.
+    #: The writes in flight, in start order.
     _open: dict[tuple[int, ...], Write] = field(default_factory=dict)
 
     def begin(self, process: str, partition: TopicPartition, count: int, now_s: float) -> Write:
-        """A write of `count` new values."""
+        """Start a write of `count` new values."""
         values = tuple(range(self._next_value, self._next_value + count))
         self._next_value += count
         write = self._open[values] = Write(process, partition, values, now_s)
         return write
 
     def end(self, write: Write, kind: Kind, offset: int | None, now_s: float) -> None:
-        """`offset` is that of the first value; None without an acknowledgement, or when that named none."""
+        """Complete a write. `offset` is the base offset, or None if no acknowledgement contained one."""
         del self._open[write.values]
         if kind is Kind.OK:
             self.acknowledged += len(write.values)
         self.operations.append(_operation(write, kind, offset, now_s))
 
     def on_poll(self, process: str, partition: TopicPartition, records: list[tuple[int, int]]) -> None:
-        """`records` are (offset, value) of one answer."""
+        """Record the (offset, value) pairs of one fetch response."""
         self.reads += len(records)
         name = str(partition)
         reads = tuple((name, offset, value) for offset, value in records)
@@ -54,7 +54,7 @@ class History:
         self.operations.append(Operation(process=process, kind=Kind.OK, latest=((str(partition), end_offset),)))
 
     def all(self, now_s: float) -> list[Operation]:
-        """With what is still under way, whose outcome nobody will know."""
+        """Return all operations. Writes still in flight have an unknown outcome."""
         return [*self.operations, *(_operation(write, Kind.INFO, None, now_s) for write in self._open.values())]
 
 

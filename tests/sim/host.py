@@ -1,4 +1,4 @@
-"""Clock, chance and tasks of one simulated process: the small adapters of the seams."""
+"""The clock, random source and task spawner of one simulated process."""
 
 import asyncio
 import random
@@ -13,7 +13,7 @@ WALL_START_MS: Final = 1_800_000_000_000
 
 
 class SimClock:
-    """Virtual time. The zero points differ between machines; `wall_skew_ms` may jump while it is used."""
+    """Virtual time. Each machine has its own zero point, and `wall_skew_ms` may change at any time."""
 
     def __init__(self, loop: SimLoop, zero_ms: int = 0) -> None:
         self._loop = loop
@@ -34,7 +34,7 @@ class SimClock:
 
 
 class SimRng:
-    """Chance from a seed."""
+    """A seeded random source."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
@@ -59,7 +59,7 @@ class SimSpawner:
         self._loop = loop
         self._process = process
         self._on_failure = on_failure
-        #: In the order of their making.
+        #: The running tasks, in creation order.
         self._tasks: dict[asyncio.Task[None], None] = {}
 
     def spawn(self, coroutine: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:

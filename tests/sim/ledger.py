@@ -1,6 +1,6 @@
-"""The ledger of long runs: how long each version of the code was simulated, and what came of it.
+"""The ledger of long runs: how long each version of the code was simulated, and the result.
 
-A line grows until the code changes: a run that was ended, by a violation apart, goes on with the seed after its last.
+A line is extended until the code changes. An interrupted run resumes with the next seed, unless it found a violation.
 """
 
 import datetime
@@ -14,15 +14,15 @@ from tests.sim.run import Result
 PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
 _HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations"
 _ROOT: Final = PATH.parents[2]
-#: What is simulated, and what simulates.
+#: The directories with the simulated code and the simulator.
 _CODE: Final = ("broker", "client", "cluster", "controller", "tests/sim", f":!{PATH.relative_to(_ROOT)}")
-#: Ends the name of a commit from which files differ. What they were, nobody knows later.
+#: The suffix for a commit with uncommitted changes. Such code cannot be identified later.
 _CHANGED: Final = "+"
 
 
 @dataclass(slots=True)
 class Line:
-    """Of the seeds from `first_seed` up to `next_seed`. `commit` is the last one that changed the code."""
+    """The results of the seeds from `first_seed` up to `next_seed`. `commit` is the last one that changed the code."""
 
     date: str
     commit: str
@@ -45,7 +45,7 @@ class Line:
         return "\t".join((self.date, self.commit, seeds, f"{self.simulated_h:.2f}", *map(str, counts)))
 
     def add(self, result: Result) -> None:
-        """What came of `next_seed`."""
+        """Add the result of `next_seed`."""
         assert result.seed == self.next_seed
         self.next_seed += 1
         self.simulated_h += result.simulated_s / 3600
@@ -55,7 +55,7 @@ class Line:
 
 
 def resume(path: Path = PATH, commit: str | None = None) -> Line:
-    """The line that goes on with `commit`, the present one by default: the last, or a new one."""
+    """Return the line to extend for `commit` (by default the current one): the last line, or a new one."""
     today, commit = datetime.datetime.now(datetime.UTC).date().isoformat(), commit or _commit()
     lines = _lines(path)
     if not lines:
@@ -67,7 +67,7 @@ def resume(path: Path = PATH, commit: str | None = None) -> Line:
 
 
 def write(line: Line, path: Path = PATH) -> None:
-    """`line` takes the place of what was known of its seeds, or comes last."""
+    """Replace the stored line for the same seeds with `line`, or append it."""
     known = [each for each in _lines(path) if each.first_seed != line.first_seed]
     path.write_text("".join(f"{each}\n" for each in (_HEADER, *known, line)))
 

@@ -1,9 +1,8 @@
 """An asyncio event loop in virtual time, on which processes can be killed and paused at any await.
 
-Owns time, the order of steps, and which process a step belongs to. A context variable carries the process, so that
-whatever a process schedules (tasks, timers, callbacks of futures) belongs to it unasked: after `kill` none of its steps
-runs any more, not even a `finally`; while paused its steps are held, and run when it is resumed. Never reads the
-machine's clock, never uses threads: what is meant for one runs on the loop.
+A context variable holds the current process, so the tasks, timers and future callbacks that a process schedules belong
+to it automatically. After `kill`, none of its steps runs, not even a `finally` block. While it is paused, its steps are
+queued until it resumes. The loop never reads the real clock, and runs executor jobs itself instead of in threads.
 """
 
 import asyncio
@@ -19,28 +18,28 @@ from mypy_extensions import mypyc_attr
 
 PROCESS: Final[contextvars.ContextVar["Process | None"]] = contextvars.ContextVar("process", default=None)
 
-#: Steps without any time passing, after which somebody is taken to spin.
+#: This many steps without time advancing count as a busy loop.
 STEPS_AT_ONCE_MAX: Final = 200_000
-#: Finished tasks are forgotten when a process has so many.
+#: Finished tasks are pruned when a process has this many tasks.
 _TASKS_SWEEP: Final = 512
-#: Cancelled timers are forgotten each time that so many timers were set.
+#: Cancelled timers are pruned after this many new timers.
 _TIMERS_SWEEP: Final = 1024
-#: What a thread takes, in virtual time.
+#: The virtual duration of an executor job.
 _THREAD_S: Final = 0.05
 
 
 @mypyc_attr(native_class=False)  # mypyc cannot compile subclasses of these two exceptions.
 class Violation(AssertionError):
-    """What must always hold does not. The text begins with the name of the invariant."""
+    """An invariant does not hold. The message begins with the invariant's name."""
 
 
 @mypyc_attr(native_class=False)
 class ProcessExit(BaseException):
-    """The current process ends in the middle of a step; nothing outside of it may change any more."""
+    """Ends the current process in the middle of a step. The process must have no further external effects."""
 
 
 class Step:
-    """A callback that waits for its turn. It stands in for asyncio's handles, which cost several times as much."""
+    """A scheduled callback. It replaces asyncio's handles, which are several times slower."""
 
     __slots__ = ("arguments", "callback", "context")
 
@@ -66,13 +65,13 @@ class Process:
         self.alive = True
         self.paused = False
         self.held: deque[Step] = deque()
-        #: Strong references: a dead coroutine that is collected would run its `finally`.
+        #: Strong references, because collecting a killed coroutine would run its `finally` blocks.
         self.tasks: list[asyncio.Task[Any]] = []
         #: Called after each step of the process.
         self.on_step: Callable[[], None] | None = None
-        #: It dies in the middle of a step, with what it was changing half done.
+        #: Whether the process died in the middle of a step, leaving its changes half done.
         self.dies_in_step = False
-        #: Called once, when it ceases to be alive.
+        #: Callbacks that run once when the process dies.
         self.on_death: list[Callable[[], None]] = []
         #: Ends the process from within, in the middle of a step.
         self.crash: Callable[[], None] = lambda: None
@@ -83,28 +82,28 @@ class Process:
         return self.name
 
     def context(self) -> contextvars.Context:
-        """A context that makes what runs in it a part of this process."""
+        """Return a context whose code belongs to this process."""
         return self._context.copy()
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """Time stands still while a step runs, and jumps to the next timer when nobody has anything to do."""
+    """Time stands still while a step runs, and jumps to the next timer when no step is ready."""
 
-    # Of asyncio's own loop.
+    # Attributes of asyncio's base class.
     _stopping: bool
 
     def __init__(self) -> None:
         super().__init__()
         self._now_s = 0.0
         self.steps = 0
-        #: A checksum of everything that was noted: equal for equal seeds.
+        #: A checksum of all noted events. Runs of the same seed have the same trace.
         self.trace = 0
-        #: Raised out of the loop before its next step.
+        #: An exception that the loop raises before its next step.
         self.failure: BaseException | None = None
         #: Serves `create_server` and `create_connection`.
         self.tcp: Any = None
         self._steps_at_once = 0
-        #: What runs in the next turn.
+        #: The steps of the next iteration.
         self._due: list[Step] = []
         #: (time, number, timer): timers of one instant run in the order in which they were set.
         self._timers: list[Any] = []
@@ -116,7 +115,7 @@ class SimLoop(asyncio.BaseEventLoop):
         return self._now_s
 
     def note(self, *event: object) -> None:
-        """Make `event` a part of the trace."""
+        """Add `event` to the trace."""
         self.trace = zlib.crc32(repr((round(self._now_s, 9), *event)).encode(), self.trace)
 
     # Processes
@@ -131,7 +130,7 @@ class SimLoop(asyncio.BaseEventLoop):
         return self.create_task(coroutine, name=name, context=process.context())
 
     def kill(self, process: Process) -> None:
-        """End `process` at once and without a trace of politeness."""
+        """End `process` at once, without running any of its cleanup."""
         if process.alive:
             process.alive = False
             process.held.clear()
@@ -148,7 +147,7 @@ class SimLoop(asyncio.BaseEventLoop):
         process.held.clear()
 
     def dispose(self) -> None:
-        """Let go of everything after the run; whatever coroutines do about that has no effect."""
+        """Release everything after the run. Cleanup code in coroutines has no effect."""
         self.set_exception_handler(lambda _loop, _context: None)
         for process in self._processes:
             process.alive = False
@@ -165,7 +164,7 @@ class SimLoop(asyncio.BaseEventLoop):
     def _make_task(
         self, loop: asyncio.AbstractEventLoop, coro: Any, *, context: contextvars.Context | None = None, **options: Any
     ) -> asyncio.Task[Any]:
-        """`options` are more from one Python to the next: names, from 3.14 on."""
+        """Create a task. `options` depends on the Python version; it includes the name from 3.14 on."""
         task: asyncio.Task[Any] = asyncio.Task(coro, loop=loop, context=context, **options)
         process = PROCESS.get() if context is None else context.get(PROCESS)
         if process is not None:
@@ -175,7 +174,7 @@ class SimLoop(asyncio.BaseEventLoop):
                 tasks[:] = [each for each in tasks if not each.done()]
         return task
 
-    # What asyncio asks of a loop
+    # The event loop interface of asyncio.
 
     def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> Step:
         step = Step(callback, args, context)
@@ -206,7 +205,7 @@ class SimLoop(asyncio.BaseEventLoop):
         return step
 
     def _run_once(self) -> None:
-        """All turns until the loop is stopped: there are no sockets to look at between them."""
+        """Run all iterations until the loop is stopped, since there are no sockets to poll between them."""
         while True:
             if self.failure is not None:
                 raise self.failure
@@ -218,7 +217,7 @@ class SimLoop(asyncio.BaseEventLoop):
                 return
 
     def _take_timers(self) -> None:
-        """Make due the timers whose time has come. If nothing else is due, time jumps to the first one."""
+        """Schedule the timers that are due. If no step is ready, advance time to the first timer."""
         timers, due = self._timers, self._due
         while timers:
             at_s: float = timers[0][0]
@@ -263,7 +262,9 @@ class SimLoop(asyncio.BaseEventLoop):
             raise self.failure
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *arguments: Any) -> Any:
-        """Run `func` at once, as nobody else touches what threads get, and tell later, as a thread does."""
+        """Run `func` at once, which is safe as its data is not shared, and deliver the result later as a thread
+        would.
+        """
         done = self.create_future()
         try:
             deliver = functools.partial(done.set_result, func(*arguments))
@@ -288,5 +289,5 @@ def _end(coroutine: Coroutine[Any, Any, Any]) -> None:
     try:
         coroutine.close()
     except BaseException:
-        # A `finally` of a process that is long dead failed: nobody is left whom that could concern.
+        # Ignore a failure in the `finally` block of a killed process.
         pass

@@ -1,8 +1,8 @@
 """The Net seam on the simulated network.
 
-As over gRPC: a call is one question and one answer, its handler is cancelled when the caller gives up; a stream exists
-when the other side has accepted it, has a window of unread bytes, and breaks as a whole. Keepalive notices a silent
-peer within about two seconds.
+It behaves like gRPC. A call is one request and one response, and its handler is cancelled when the caller gives up. A
+stream opens when the peer accepts it, has a flow control window, and breaks in both directions at once. Keepalive
+detects a silent peer within about two seconds.
 """
 
 import asyncio
@@ -15,9 +15,9 @@ from cluster.seams import CallHandler, NetError, Stream, StreamBroken, StreamHan
 from tests.sim.loop import Process, SimLoop
 from tests.sim.wire import End, Listener, Network
 
-#: Unread bytes of one direction of a stream, from which its sender waits.
+#: The sender blocks when this many bytes are unread in its direction.
 WINDOW_BYTES: Final = 4 * 2**20
-#: How long a handler may go on after its stream broke.
+#: How long a handler may keep running after its stream broke.
 _HANDLER_END_S: Final = 5.0
 
 
@@ -95,7 +95,7 @@ class SimStream(Stream):
 
 
 class SimNet:
-    """The `Net` of one process, known to others as `name`. `on_error` is told what a handler raised."""
+    """The `Net` of one process, which peers see as `name`. `on_error` is called with exceptions from handlers."""
 
     max_message_bytes: ClassVar[int] = 128 * 2**20
 
@@ -175,7 +175,7 @@ class SimNet:
             stream.abort()
         await asyncio.sleep(0)
 
-    # Serving. Runs on nobody's behalf until a task of this process takes over.
+    # The server side. It runs outside any process until it starts a task of this one.
 
     def _accept(self, end: End, hello: tuple[Any, ...]) -> None:
         kind, method, caller, *rest = hello

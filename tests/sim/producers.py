@@ -1,9 +1,9 @@
-"""Producers of the simulated cluster, on the wire.
+"""Simulated producers that use the wire protocol.
 
-Owns what a producer may conclude from an answer: acknowledged, certainly refused, or unknown; a write without an answer
-stays unknown for ever. One without idempotence never repeats a batch. An idempotent one has several batches of each
-partition under way. As librdkafka does, it sends all that were not acknowledged again, under their old sequences and in
-their order, once nothing is under way, and takes a batch for written when a later one is.
+Each write ends as acknowledged, rejected or unknown; without a response it stays unknown. A non-idempotent producer
+never retries a batch. An idempotent one has several batches per partition in flight. Like librdkafka, it waits until
+none is in flight, resends all unacknowledged batches in order with their old sequences, and considers a batch written
+when a later one is acknowledged.
 """
 
 import asyncio
@@ -29,22 +29,22 @@ from tests.sim.host import WALL_START_MS
 from tests.sim.invariants import Observer
 from tests.sim.loop import Violation
 
-#: How long an idempotent producer repeats one batch.
-PATIENCE_S: Final = 8.0
+#: How long an idempotent producer retries one batch.
+DELIVERY_TIMEOUT_S: Final = 8.0
 BATCH_RECORDS_MAX: Final = 5
-#: A producer rests after so many writes. Only fast ones come to that: most of what their writes meet, they met by then.
+#: A producer pauses after this many writes. Only fast producers get that far, and more writes would add little.
 WRITES_BEFORE_REST: Final = 200
 REST_S: Final = (3.0, 12.0)
-#: Requests that a producer without idempotence sends at once. Brokers serve those that arrive together as a burst.
-AT_ONCE: Final = (1, 1, 1, 1, 1, 1, 1, 1, 1, 5)
-#: Batches that an idempotent producer has for one partition, one soon after the other.
-SALVO: Final = (1, 1, 1, 1, 1, 8)
-SALVO_GAP_S: Final = (0.0, 0.01)
-#: Until it sends again. Who comes soon meets brokers that have not heard yet what others know.
+#: Choices for the number of requests that a non-idempotent producer sends at once. Brokers handle them as a burst.
+CONCURRENT_REQUESTS: Final = (1, 1, 1, 1, 1, 1, 1, 1, 1, 5)
+#: Choices for the number of batches that an idempotent producer sends to one partition in quick succession.
+BATCHES_IN_A_ROW: Final = (1, 1, 1, 1, 1, 8)
+BATCH_GAP_S: Final = (0.0, 0.01)
+#: Choices for the retry backoff. A fast retry reaches brokers whose metadata is still stale.
 RETRY_S: Final = (0.0005, 0.005, 0.05)
 VALUE_PADDING_MAX: Final = 200
 
-#: After these the batch is certainly in no log.
+#: Errors that guarantee that the batch was not appended.
 _REFUSED: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -52,7 +52,7 @@ _REFUSED: Final = (
     ErrorCode.RECORD_LIST_TOO_LARGE,
     ErrorCode.INVALID_TIMESTAMP,
 )
-#: No leader tells these to somebody who keeps the order.
+#: Errors that the current leader must never return to a producer that keeps its sequence order.
 _SEQUENCE_LOST: Final = (
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
     ErrorCode.UNKNOWN_PRODUCER_ID,
@@ -61,7 +61,7 @@ _SEQUENCE_LOST: Final = (
 
 
 class Producer:
-    """Writes until it is told to stop; mostly one batch at a time."""
+    """Writes until it is stopped, usually one batch at a time."""
 
     def __init__(self, client: Client, history: History, partitions: list[TopicPartition]) -> None:
         self._client = client
@@ -73,16 +73,16 @@ class Producer:
         self.acknowledged_s: dict[TopicPartition, float] = {}
 
     async def run(self) -> None:
-        async for partition in self._occasions():
-            writes = [self._begin(partition) for _ in range(self._client.random.choice(AT_ONCE))]
+        async for partition in self._partitions_to_write():
+            writes = [self._begin(partition) for _ in range(self._client.random.choice(CONCURRENT_REQUESTS))]
             responses = await self._send_once(partition, writes)
             for write, waiting in zip(writes, responses, strict=False):
-                self._finish(write, *await self._judge(partition, waiting))
+                self._finish(write, *await self._outcome(partition, waiting))
             for write in writes[len(responses) :]:
                 self._finish(write, Kind.FAIL, None)
 
-    async def _occasions(self) -> AsyncIterator[TopicPartition]:
-        """Whenever something is to be written: to which partition."""
+    async def _partitions_to_write(self) -> AsyncIterator[TopicPartition]:
+        """Yield a partition whenever it is time for a write."""
         client = self._client
         pause_s = client.world.scenario.pause_s
         for number in count(1):
@@ -101,7 +101,7 @@ class Producer:
     async def _send_once(
         self, partition: TopicPartition, writes: list[Write]
     ) -> "list[asyncio.Future[ProduceResponse]]":
-        """The answers to come, for as many of `writes` as could be sent."""
+        """Send as many of `writes` as possible, and return their pending responses."""
         client = self._client
         responses = []
         with suppress(ClientError):
@@ -111,10 +111,10 @@ class Producer:
                 responses.append(connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY))
         return responses
 
-    async def _judge(
+    async def _outcome(
         self, partition: TopicPartition, waiting: "asyncio.Future[ProduceResponse]"
     ) -> tuple[Kind, int | None]:
-        """What the answer says of a write, and its offset."""
+        """Return the outcome and the offset of a write from its response."""
         try:
             response = (await waiting).responses[0].partition_responses[0]
         except ClientError:
@@ -145,7 +145,7 @@ class Producer:
                 self._check_committed(write, offset)
 
     def _check_committed(self, write: Write, offset: int) -> None:
-        """S13: what is acknowledged is below some leader's high watermark."""
+        """S13: an acknowledged record is below some leader's high watermark."""
         end = self._observer.committed_end(write.partition)
         if offset + len(write.values) > end:
             raise Violation(f"S13: {write} acknowledged at {offset}, committed is {end}")
@@ -155,59 +155,59 @@ class Producer:
 class _Batch:
     write: Write
     base_sequence: int
-    #: What is known of it.
+    #: The outcome as known so far.
     outcome: Kind = Kind.FAIL
 
 
 @dataclass(slots=True)
-class _Lane:
-    """What one producer has for one partition."""
+class _PartitionState:
+    """One producer's state for one partition."""
 
     partition: TopicPartition
     next_sequence: int = 0
-    #: Not acknowledged yet, in their order.
+    #: The unacknowledged batches, in order.
     batches: deque[_Batch] = field(default_factory=deque)
-    #: The first of them, with the answers to come.
-    under_way: "deque[tuple[_Batch, asyncio.Future[ProduceResponse]]]" = field(default_factory=deque)
-    #: To the leader; None while nothing more may be sent.
+    #: The batches in flight, with their pending responses.
+    in_flight: "deque[tuple[_Batch, asyncio.Future[ProduceResponse]]]" = field(default_factory=deque)
+    #: The connection to the leader, or None while sending is suspended.
     connection: Connection | None = None
-    #: Who is asked, and who led when that was chosen, in which epoch.
+    #: The broker that receives the requests, and the true leader and epoch at the time it was chosen.
     asked: str = ""
     leadership: tuple[int, int] | None = None
     delivery: "asyncio.Task[None] | None" = None
 
 
 class IdempotentProducer(Producer):
-    """Has several batches of each partition under way. Takes another producer id when its patience has ended."""
+    """Keeps several batches per partition in flight. Gets a new producer id after a delivery timeout."""
 
     def __init__(self, client: Client, history: History, partitions: list[TopicPartition]) -> None:
         super().__init__(client, history, partitions)
         self._producer_id = -1
         self._producer_epoch = -1
-        self._lanes: dict[TopicPartition, _Lane] = {}
+        self._states: dict[TopicPartition, _PartitionState] = {}
         self._gave_up = False
 
     async def run(self) -> None:
-        async for partition in self._occasions():
+        async for partition in self._partitions_to_write():
             if self._gave_up:
                 await self._end()
             if self._producer_id < 0 and not await self._get_producer_id():
                 continue
-            lane = self._lanes.setdefault(partition, _Lane(partition))
-            for place in range(self._client.random.choice(SALVO)):
+            state = self._states.setdefault(partition, _PartitionState(partition))
+            for place in range(self._client.random.choice(BATCHES_IN_A_ROW)):
                 if place:
-                    await asyncio.sleep(self._client.random.uniform(*SALVO_GAP_S))
-                self._add(lane)
+                    await asyncio.sleep(self._client.random.uniform(*BATCH_GAP_S))
+                self._add(state)
         await self._end()
 
-    def _add(self, lane: _Lane) -> None:
-        write = self._begin(lane.partition)
-        lane.batches.append(_Batch(write, lane.next_sequence))
-        lane.next_sequence += len(write.values)
-        if lane.delivery is None or lane.delivery.done():
-            lane.delivery = self._client.world.act(self._deliver(lane), f"{self._client.name} {lane.partition}")
+    def _add(self, state: _PartitionState) -> None:
+        write = self._begin(state.partition)
+        state.batches.append(_Batch(write, state.next_sequence))
+        state.next_sequence += len(write.values)
+        if state.delivery is None or state.delivery.done():
+            state.delivery = self._client.world.act(self._deliver(state), f"{self._client.name} {state.partition}")
         else:
-            self._send(lane)
+            self._send(state)
 
     async def _get_producer_id(self) -> bool:
         try:
@@ -220,75 +220,75 @@ class IdempotentProducer(Producer):
         return True
 
     async def _end(self) -> None:
-        """Forget the producer id when nothing is under way any more."""
-        for lane in self._lanes.values():
-            if lane.delivery is not None:
-                await lane.delivery
-            for batch in lane.batches:
+        """Drop the producer id once no batch is in flight."""
+        for state in self._states.values():
+            if state.delivery is not None:
+                await state.delivery
+            for batch in state.batches:
                 self._finish(batch.write, batch.outcome, None)
-        self._lanes.clear()
+        self._states.clear()
         self._producer_id, self._gave_up = -1, False
 
-    async def _deliver(self, lane: _Lane) -> None:
-        """Returns when everything is acknowledged, or the patience for any partition has ended."""
-        while lane.batches and not self._gave_up:
-            if self._client.now_s() > lane.batches[0].write.invoked_s + PATIENCE_S:
+    async def _deliver(self, state: _PartitionState) -> None:
+        """Return when all batches are acknowledged, or delivery has timed out on any partition."""
+        while state.batches and not self._gave_up:
+            if self._client.now_s() > state.batches[0].write.invoked_s + DELIVERY_TIMEOUT_S:
                 self._gave_up = True
                 return
-            await self._converse(lane)
-            if lane.batches:
+            await self._send_and_receive(state)
+            if state.batches:
                 await asyncio.sleep(self._client.random.choice(RETRY_S))
 
-    async def _converse(self, lane: _Lane) -> None:
-        """Returns when everything is acknowledged; or something is not, and nothing is under way."""
+    async def _send_and_receive(self, state: _PartitionState) -> None:
+        """Return when all batches are acknowledged, or when one has failed and none is in flight."""
         try:
-            lane.connection, _ = await self._client.leader(lane.partition)
+            state.connection, _ = await self._client.leader(state.partition)
         except ClientError:
             return
-        lane.asked = lane.connection.endpoint.host
-        lane.leadership = self._observer.leadership(lane.partition)
-        self._send(lane)
-        while lane.under_way:
-            batch, waiting = lane.under_way[0]
-            outcome, offset = await self._judge(lane.partition, waiting)
-            lane.under_way.popleft()
+        state.asked = state.connection.endpoint.host
+        state.leadership = self._observer.leadership(state.partition)
+        self._send(state)
+        while state.in_flight:
+            batch, waiting = state.in_flight[0]
+            outcome, offset = await self._outcome(state.partition, waiting)
+            state.in_flight.popleft()
             if outcome is Kind.OK:
-                self._acknowledge(lane, batch, offset)
-                self._send(lane)
+                self._acknowledge(state, batch, offset)
+                self._send(state)
                 continue
-            lane.connection = None
+            state.connection = None
             if outcome is Kind.INFO:
                 batch.outcome = outcome
-        lane.connection = None
+        state.connection = None
 
-    def _send(self, lane: _Lane) -> None:
-        """What may be sent now."""
-        while lane.connection is not None and len(lane.under_way) < min(WINDOW, len(lane.batches)):
-            batch = lane.batches[len(lane.under_way)]
+    def _send(self, state: _PartitionState) -> None:
+        """Send the batches that may be sent now."""
+        while state.connection is not None and len(state.in_flight) < min(WINDOW, len(state.batches)):
+            batch = state.batches[len(state.in_flight)]
             try:
-                response = lane.connection.start(self._request_of(batch), version_max=NAMES_ONLY)
+                response = state.connection.start(self._request_of(batch), version_max=NAMES_ONLY)
             except ClientError:
-                lane.connection = None
+                state.connection = None
             else:
-                lane.under_way.append((batch, response))
+                state.in_flight.append((batch, response))
 
     def _on_lost_sequence(self, partition: TopicPartition, code: ErrorCode) -> None:
-        """Only a leader that was deposed, and has not heard of it, may miss what came before."""
-        lane, leadership = self._lanes[partition], self._observer.leadership(partition)
-        if leadership is not None and leadership == lane.leadership and lane.asked == f"node-{leadership[0]}":
+        """Check a sequence error. Only a deposed leader may be missing the previous batches."""
+        state, leadership = self._states[partition], self._observer.leadership(partition)
+        if leadership is not None and leadership == state.leadership and state.asked == f"node-{leadership[0]}":
             raise Violation(f"S15: {self._client.name} kept the order, and is told by {partition}: {code.name}")
 
-    def _acknowledge(self, lane: _Lane, batch: _Batch, offset: int | None) -> None:
+    def _acknowledge(self, state: _PartitionState, batch: _Batch, offset: int | None) -> None:
         if batch.outcome is Kind.INFO:
             self._observer.count("writes repeated after an unknown outcome")
-        while lane.batches[0] is not batch:
+        while state.batches[0] is not batch:
             self._observer.count("writes known by a later one")
-            self._finish(lane.batches.popleft().write, Kind.OK, None)
-        lane.batches.popleft()
+            self._finish(state.batches.popleft().write, Kind.OK, None)
+        state.batches.popleft()
         self._finish(batch.write, Kind.OK, offset)
 
     def _request_of(self, batch: _Batch) -> ProduceRequest:
-        """The same batch has the same bytes each time: a repetition is not another batch."""
+        """Build the request for a batch. A retry has exactly the same bytes."""
         return _request(
             batch.write,
             batch.write.values[0] % VALUE_PADDING_MAX,

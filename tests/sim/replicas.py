@@ -1,7 +1,7 @@
-"""What an observer knows of logs: a copy of each replica, and the committed log that all of them must agree with.
+"""The observer's view of the logs: a copy of each replica, and the committed log that all replicas must match.
 
-Owns the comparison of bytes. Reads the files of a replica by itself, from the simulated medium, and never through the
-code that is under test; of that it only asks where the log begins, ends and was cut.
+Replica files are read directly from the simulated disk, not through the code under test. That code is only asked where
+the log starts, ends and was truncated.
 """
 
 from bisect import bisect_right
@@ -18,7 +18,7 @@ from tests.sim.loop import Violation
 
 
 class StoredBatch(NamedTuple):
-    """One batch of a replica, and where its bytes are."""
+    """One batch of a replica, and its location on disk."""
 
     header: BatchHeader
     data: bytes
@@ -33,13 +33,13 @@ class Mirror:
         self.where = where
         self.medium = medium
         self.batches: list[StoredBatch] = []
-        #: Next offset of each batch: grows strictly.
+        #: The offset after each batch, strictly increasing.
         self.ends: list[int] = []
         #: (epoch, first offset) of each epoch that has records.
         self.epochs: list[tuple[int, int]] = []
-        #: Below it the copy was found equal to the committed log.
+        #: The copy is known to match the committed log below this offset.
         self.verified = 0
-        #: It may hold what was cut off before the power failed.
+        #: Whether the log may contain batches whose truncation was lost in a power cut.
         self.suspect = False
         self._segment = ""
         self._position = 0
@@ -49,7 +49,7 @@ class Mirror:
         return self.ends[-1] if self.ends else 0
 
     def cut(self, end: int) -> None:
-        """Forget the batches that reach beyond `end`, which is where one ends."""
+        """Drop the batches after `end`, which must be a batch boundary."""
         keep = bisect_right(self.ends, end)
         del self.batches[keep:]
         del self.ends[keep:]
@@ -61,7 +61,7 @@ class Mirror:
             raise Violation(f"S12: {self.where} was cut to {end}, which is inside of a batch or above its end")
 
     def follow(self, log: PartitionLog) -> None:
-        """Copy what was appended."""
+        """Copy the newly appended batches."""
         for segment in log._segments.from_offset(self.end):
             path = segment.path(names.LOG_SUFFIX)
             if path != self._segment:
@@ -82,20 +82,20 @@ class Mirror:
             raise Violation(f"S23: {self.where} ends at {self.end} in its files and at {log.log_end_offset} in memory")
 
     def index_of(self, offset: int) -> int:
-        """Place of the batch that holds `offset`."""
+        """Return the index of the batch that contains `offset`."""
         return bisect_right(self.ends, offset)
 
     def is_durable(self, place: int) -> bool:
-        """Whether the batch there would outlive a power cut, if those before it do."""
+        """Return whether the batch at this index would survive a power cut, assuming that the earlier ones do."""
         batch, before = self.batches[place], self.batches[max(place - 1, 0)]
-        # What is left behind the end of a segment hides the segments that follow.
+        # Leftover bytes after the end of a segment would hide the following segments from recovery.
         is_reached = before.path == batch.path or self.medium.durably_ends_at(
             before.path, before.position + len(before.data)
         )
         return is_reached and self.medium.durable(batch.path, batch.position, len(batch.data)) == batch.data
 
     def is_given_up(self, place: int) -> bool:
-        """Whether the batch there is only in memory, after a sync that failed."""
+        """Return whether the batch at this index exists only in the page cache, after a failed sync."""
         batch = self.batches[place]
         return self.medium.gave_up(batch.path, batch.position, len(batch.data))
 
@@ -113,7 +113,7 @@ class Mirror:
 
 @dataclass(slots=True)
 class Committed:
-    """The ghost log of a partition: every batch that some high watermark has passed."""
+    """The reference log of a partition: every batch that any high watermark has passed."""
 
     key: TopicIdPartition
     name: str
@@ -131,7 +131,7 @@ class Committed:
         return bisect_right(self.ends, offset)
 
     def common_end(self, mirror: Mirror, start: int) -> int:
-        """How far `mirror` is equal to the committed log, from `start` on, where it is known to be."""
+        """Return the offset up to which `mirror` matches the committed log. It is known to match up to `start`."""
         place = self.index_of(start)
         end = start
         while place < len(self.batches) and place < len(mirror.batches):
@@ -142,7 +142,7 @@ class Committed:
         return end
 
     def extend(self, batch: StoredBatch) -> None:
-        """A high watermark passes `batch` for the first time."""
+        """Append `batch`, which a high watermark has passed for the first time."""
         header = batch.header
         if header.base_offset != self.end:
             raise Violation(f"gap: {self.name} is committed from {header.base_offset} after {self.end}")
@@ -157,7 +157,7 @@ class Committed:
             raise Violation(f"S16: {self.name}: producer epoch {header.producer_epoch} after {epoch}")
         self.producer_epochs[header.producer_id] = header.producer_epoch
         if header.is_control or self.name.startswith(CONSUMER_OFFSETS):
-            # Coordinators write those, and count nothing.
+            # Coordinators write these batches, without sequence numbers.
             return
         key = (header.producer_id, header.producer_epoch)
         expected = self.sequences.get(key, 0)

@@ -1,4 +1,4 @@
-"""A share group whose workers use the client library's `ShareConsumer`. `share_ledger` checks what they are told."""
+"""A share group whose workers use the client library's `ShareConsumer`. `share_ledger` checks their responses."""
 
 import asyncio
 import random
@@ -121,7 +121,7 @@ class Worker:
         }
         cluster = _WatchedCluster(share_consumer_config(settings), world, seed, ledger, on_step)
         self._consumer = ShareConsumer(settings, cluster=cluster)
-        #: From then on it only accepts, so that the backlog ends.
+        #: Once this returns True, the worker accepts every record, so that the backlog drains.
         self.is_diligent = lambda: False
 
     async def run(self):

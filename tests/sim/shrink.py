@@ -1,7 +1,7 @@
-"""Makes a failing schedule of faults small: what is left is what the violation needs.
+"""Shrinks a failing fault schedule to the faults that cause the violation.
 
-Delta debugging (Zeller and Hildebrandt, 2002) over the faults of one seed. A smaller schedule counts when it breaks the
-same invariant.
+Uses delta debugging (Zeller and Hildebrandt, 2002) on the faults of one seed. A smaller schedule is accepted if it
+violates the same invariant.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ RUNS_MAX: Final = 150
 
 
 def shrink(scenario: Scenario, violation: str) -> tuple[Fault, ...]:
-    """The fewest faults found with which `scenario` still breaks what `violation` names."""
+    """Return the smallest set of faults found with which `scenario` still violates the same invariant."""
     invariant = name_of(violation)
 
     def fails(faults: Sequence[Fault]) -> bool:
@@ -29,12 +29,12 @@ def shrink(scenario: Scenario, violation: str) -> tuple[Fault, ...]:
 
 
 def name_of(violation: str) -> str:
-    """The invariant that a violation names."""
+    """Return the name of the invariant in a violation message."""
     return violation.partition(":")[0]
 
 
 def minimal(items: list[T], fails: Callable[[Sequence[T]], bool], tries_max: int) -> list[T]:
-    """A part of `items` that still fails, and no smaller one was found within `tries_max` tries."""
+    """Return the smallest failing subset of `items` that is found within `tries_max` tries."""
     tries = 0
     parts = 2
     if fails([]):

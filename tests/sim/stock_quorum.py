@@ -1,8 +1,8 @@
-"""The quorum as the library alone would be, in the place of ours, under the storms that ours has to stand.
+"""Runs the unmodified PySyncObj library through the same fault storms as our quorum, for comparison.
 
-Owns a rig whose voters are plain `SyncObj`s on a transport in memory. Everything outside of the algorithm is kinder to
-them than to ours: their journals are perfect, a power cut takes nothing, nobody's disk is replaced. Needs a second copy
-of the library, as ours alters the first one when it is imported.
+The voters are plain `SyncObj`s on an in-memory transport. Their conditions are easier than ours: journals are perfect,
+power cuts lose nothing, and disks are never replaced. This needs a second copy of the library, because importing our
+quorum patches the first.
 """
 
 import importlib
@@ -24,14 +24,14 @@ from controller.raft.voter import Connected, Disconnected
 from tests.unit.controller.raft.rig import Call, Checker, Rig, Violation
 
 TICK_MS: Final = 10
-#: What each look at the clock costs: the library's loops look at it to know when to stop.
-_LOOK_S: Final = 5e-5
-#: In one step of one voter.
-_LOOKS_MAX: Final = 20_000
+#: Each clock read advances time by this much, because the library's loops poll the clock to know when to stop.
+_CLOCK_READ_S: Final = 5e-5
+#: The maximum number of clock reads in one step of one voter.
+_CLOCK_READS_MAX: Final = 20_000
 
 
 def pristine_library() -> ModuleType:
-    """`pysyncobj`, imported anew, with its submodules; the copy that everybody else uses stays as it is."""
+    """Import a fresh copy of `pysyncobj` and its submodules, without affecting the shared copy."""
     kept = {name: sys.modules.pop(name) for name in list(sys.modules) if name.partition(".")[0] == "pysyncobj"}
     try:
         return importlib.import_module("pysyncobj")
@@ -48,7 +48,7 @@ _journal_class: Any = _library.journal.MemoryJournal
 
 
 class _Clock:
-    """Seconds; set by the rig, and moved on a little by whoever looks."""
+    """A clock in seconds. The rig sets it, and each read advances it slightly."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -59,15 +59,15 @@ class _Clock:
         self._looks = 0
 
     def __call__(self) -> float:
-        self.now_s += _LOOK_S
+        self.now_s += _CLOCK_READ_S
         self._looks += 1
-        if self._looks > _LOOKS_MAX:
+        if self._looks > _CLOCK_READS_MAX:
             raise Violation("a voter goes round in circles")
         return self.now_s
 
 
 class _Peer(_node_class):  # type: ignore[misc]
-    """Its hash is the same in every process, and so is the order of sets of it."""
+    """A node with the same hash in every process, so that set order is deterministic."""
 
     def __hash__(self) -> int:
         return zlib.crc32(self.id.encode())
@@ -77,7 +77,7 @@ class _Peer(_node_class):  # type: ignore[misc]
 
 
 class _Journal(_journal_class):  # type: ignore[misc]
-    """Outlives the process, and forgets nothing."""
+    """A journal that survives restarts and never loses data."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -102,10 +102,10 @@ class _Transport(_transport_class):  # type: ignore[misc]
 
 
 class _Voter(_library.SyncObj):  # type: ignore[misc]
-    """The commands in the order of their application."""
+    """A voter that records the commands in the order applied."""
 
     def __init__(self, checker: Checker, node_id: int, transport: _Transport, options: Any) -> None:
-        # Before the library looks: what it finds here then is not a part of its snapshots.
+        # Set attributes before the library's constructor, which then excludes them from its snapshots.
         self._checker = checker
         self._node_id = node_id
         own = transport.peers[node_id]
@@ -135,7 +135,7 @@ class StockNode:
 
 
 class StockRig(Rig):
-    """To be closed. Only one at a time: the library's clock and chance are its globals."""
+    """Must be closed. Only one may exist at a time, because the library's clock and random source are globals."""
 
     def __init__(self, seed: int, size: int, settings: RaftSettings, *, is_synced: bool = True) -> None:
         self._folder = Path(tempfile.mkdtemp())
@@ -194,7 +194,7 @@ class StockRig(Rig):
         self.nodes.pop(node_id).is_alive = False
 
     def wipe(self, node_id: int) -> None:
-        """The library has no answer to that: it is spared."""
+        """Do nothing, because the library cannot handle a wiped disk."""
 
     def standing(self, node_id: int) -> VoterMembership:
         return VoterMembership.VOTER
@@ -235,7 +235,7 @@ class StockRig(Rig):
             node.transport._onNodeDisconnected(node.transport.peers[event.peer])
 
     def send_stock(self, source: int, target: int, message: Any) -> bool:
-        """Whether it is on its way."""
+        """Send a message, and return whether the network accepted it."""
         if not self._links[source, target].is_up:
             return False
         self.sent_messages += 1
@@ -253,7 +253,7 @@ class StockRig(Rig):
 
 
 def violation_of(storm: Callable[..., Rig], seed: int, duration_ms: int) -> str | None:
-    """What `storm` does to the library alone; None when it stands it."""
+    """Run `storm` on the unmodified library and return the violation, if any."""
     rigs: list[StockRig] = []
 
     def make(*arguments: Any, **options: Any) -> StockRig:

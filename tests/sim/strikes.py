@@ -1,4 +1,4 @@
-"""Faults that strike a coordinator when its clients ask for a certain step for the n-th time."""
+"""Injects a fault into a coordinator when its clients reach a given protocol step for the n-th time."""
 
 import random
 from collections import Counter
@@ -11,12 +11,12 @@ from tests.sim.scenario import Strike
 from tests.sim.schedule import Fault
 from tests.sim.world import World
 
-#: Between a step and the fault that it calls for: the request is on its way, at work, or answered.
+#: The delay from the step to the fault, so that the request is in flight, being handled or already answered.
 _DELAY_S: Final = (0.0, 0.02)
 
 
 class Strikes:
-    """Those of whoever coordinates `key`, which lives in the internal `topic`. `strike` carries out a fault."""
+    """The faults for the coordinator of `key` in the internal `topic`. `strike` injects one fault."""
 
     def __init__(
         self,
@@ -36,11 +36,11 @@ class Strikes:
         self._strike = strike
         self._count = count
         self._steps: Counter[str] = Counter()
-        #: Nothing strikes any more.
+        #: Set when no more faults may be injected.
         self.is_calm = False
 
     def on_step(self, step: str) -> None:
-        """A client is about to ask for `step`."""
+        """Record that a client is about to send the request for `step`."""
         self._steps[step] += 1
         for strike in self._planned:
             if (strike.step, strike.number) == (step, self._steps[step]):

@@ -1,7 +1,7 @@
-"""TCP of clients on the simulated network: what asyncio's `create_server` and `create_connection` give.
+"""Client TCP connections on the simulated network, for asyncio's `create_server` and `create_connection`.
 
-Bytes in order, cut anywhere and read together when several writes have arrived, with flow control. No keepalive: a
-silent peer is not noticed here, as by default in life.
+Bytes arrive in order with flow control, and writes may be split or coalesced. There is no keepalive, so a silent peer
+goes unnoticed, as with real sockets by default.
 """
 
 import asyncio
@@ -13,17 +13,17 @@ from tests.sim.bounds import ResponseOrder
 from tests.sim.loop import PROCESS, Process, SimLoop
 from tests.sim.wire import End, Listener, Network
 
-#: Bytes that the two operating systems hold before a writer's own buffer grows.
+#: The bytes that the two kernels buffer before the writer's own buffer grows.
 _KERNEL_BYTES: Final = 128 * 1024
 _ESTABLISHED: Final = object()
-#: Of arriving in two pieces.
+#: The probability that a write arrives in two pieces.
 _CUT: Final = 0.1
-#: Until a process reads what has arrived. What arrives meanwhile is read with it.
+#: The delay until a process reads new data. Data that arrives meanwhile is part of the same read.
 _WAKE_S: Final = 0.00005
 
 
 class SimTransport(asyncio.Transport):
-    """One side of a connection. Its protocol is called on behalf of the process that the side belongs to."""
+    """One side of a connection. Its protocol's callbacks run in the process that owns this side."""
 
     def __init__(self, loop: SimLoop, network: Network, process: Process, end: End, peername: Endpoint) -> None:
         super().__init__({"peername": (peername.host, peername.port)})
@@ -31,11 +31,11 @@ class SimTransport(asyncio.Transport):
         self._network = network
         self._process = process
         self._end = end
-        #: Of the server's side.
+        #: Set on the server side only.
         self.order: ResponseOrder | None = None
         self._protocol: asyncio.BufferedProtocol | None = None
         self._inbox = b""
-        #: How the other side ended it: "" is the polite way.
+        #: The reason why the peer ended the connection; "" means a graceful close.
         self._broken: str | None = "reset" if end.broken else None
         self._closing = False
         self._lost = False
@@ -48,12 +48,12 @@ class SimTransport(asyncio.Transport):
         end.on_consumed = self._on_consumed
 
     def begin(self, protocol: asyncio.BufferedProtocol) -> None:
-        """The connection is there; called on behalf of its process."""
+        """Attach the protocol once the connection is established. Runs in the owning process."""
         self._protocol = protocol
         protocol.connection_made(self)
         self._schedule()
 
-    # What a protocol calls
+    # Called by the protocol.
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if self._closing or not data:
@@ -105,7 +105,7 @@ class SimTransport(asyncio.Transport):
             self._end.close(in_order=in_order)
             self._soon(self._lose, None)
 
-    # What the network calls, on nobody's behalf
+    # Called by the network, outside any process.
 
     def _on_data(self, payload: bytes, _size: int) -> None:
         self._inbox += payload
@@ -119,7 +119,7 @@ class SimTransport(asyncio.Transport):
         if self._writing_paused and self.get_write_buffer_size() <= self._low:
             self._soon(self._resume_writing)
 
-    # On behalf of the process
+    # Run in the owning process.
 
     def _schedule(self) -> None:
         if not self._feeding and self._protocol is not None:
@@ -139,7 +139,7 @@ class SimTransport(asyncio.Transport):
         protocol = self._protocol
         assert protocol is not None
         if self._broken:
-            # A reset overtakes what was not read yet.
+            # A reset discards unread data.
             self._closing = True
             self._lose(ConnectionResetError(104, self._broken))
             return
@@ -168,12 +168,12 @@ class _Socket:
         self._endpoint = endpoint
 
     def getsockname(self) -> tuple[str, int]:
-        # A real socket tells an IP address. Simulated machines have only names.
+        # A real socket returns an IP address, but simulated machines have only names.
         return "0.0.0.0", self._endpoint.port
 
 
 class SimServer:
-    """What `create_server` returns, as far as listeners use it."""
+    """The result of `create_server`, with only the methods that listeners use."""
 
     def __init__(self, tcp: "SimTcp", process: Process, factory: Callable[[], Any], endpoint: Endpoint) -> None:
         self._tcp = tcp
@@ -201,7 +201,7 @@ class SimServer:
 
 
 class SimTcp:
-    """Serves one loop."""
+    """The TCP implementation of one loop."""
 
     def __init__(self, loop: SimLoop, network: Network) -> None:
         self.loop = loop

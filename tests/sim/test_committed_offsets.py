@@ -1,4 +1,4 @@
-"""Committed offsets under the faults of a few seeds: what was acknowledged is read back (S19)."""
+"""Acknowledged offset commits survive the faults of a few seeds (S19)."""
 
 import asyncio
 from contextlib import suppress
@@ -22,7 +22,7 @@ DURATION_S = 15.0
 START_S = 30.0
 RECOVERY_S = 30.0
 COMMITTERS = 4
-#: Few partitions, so that each coordinator has something to do; and a promise that no fault of a seed may break.
+#: Few partitions, so that every coordinator is used, and durability settings that no fault may defeat.
 PROPERTIES = {
     "offsets.topic.num.partitions": "2",
     "min.insync.replicas": "2",
@@ -31,14 +31,14 @@ PROPERTIES = {
 
 
 @pytest.mark.parametrize("seed", range(1, 6))
-def test_an_acknowledged_commit_is_read_back_whatever_happens(seed: int) -> None:
+def test_an_acknowledged_commit_survives_all_faults(seed: int) -> None:
     drawn = draw(seed, DURATION_S)
     commits = run(replace(drawn, properties={**drawn.properties, **PROPERTIES}, chores_s=None))
     assert commits > 0
 
 
-def test_a_coordinator_that_slept_through_its_deposition_answers_from_what_it_knew() -> None:
-    """As Kafka's do. What was acknowledged is with the new one; an old answer of that one is a violation."""
+def test_a_paused_and_deposed_coordinator_responds_from_stale_state() -> None:
+    """Kafka does the same. A stale response from the new coordinator, however, is a violation."""
     drawn = draw(3, DURATION_S)
     world = World(replace(drawn, properties={**drawn.properties, **PROPERTIES}, weather=Weather(), faults=()))
     run_story(world, _deposition(world, Workload(world)))
@@ -54,17 +54,17 @@ async def _deposition(world: World, workload: Workload) -> None:
 
 
 async def _depose(world: World, committer: Committer) -> None:
-    """Let a coordinator sleep until there is another one, and ask both."""
+    """Pause a coordinator until it is replaced, and then query both."""
     await _commit(committer)
     deposed = committer.coordinator
     assert deposed is not None
     old = world.machines[deposed.broker_id]
     sleeper = old.running["broker"].process
-    # Else the news would wait for it in its sockets.
+    # Otherwise the metadata update would be waiting in its sockets when it resumes.
     for other in world.machines.values():
         world.network.cut(other.name, old.name)
     world.loop.pause(sleeper)
-    # Nor may a commit wait there: until that is committed, which never happens, the sleeper would answer nothing.
+    # A queued commit could never complete there, and would block the old coordinator's later responses.
     assert await world.wait_for(lambda: not coordinates(world.observer, old.node, committer.group_id), START_S)
     committer.coordinator = None
     await _commit(committer)
@@ -79,7 +79,7 @@ async def _depose(world: World, committer: Committer) -> None:
 
 
 async def _commit(committer: Committer) -> None:
-    """Until one more is acknowledged."""
+    """Retry until one more commit is acknowledged."""
     before = committer.commits
     while committer.commits == before:
         await asyncio.sleep(0.05)
@@ -88,7 +88,7 @@ async def _commit(committer: Committer) -> None:
 
 
 def run(scenario: Scenario) -> int:
-    """Commits that were acknowledged. Raises Violation."""
+    """Run the scenario and return the number of acknowledged commits. Raises Violation."""
     world = World(scenario)
     committers: list[Committer] = []
     run_story(world, _story(world, Workload(world), committers))

@@ -1,4 +1,4 @@
-"""Transactions under the faults of a few seeds: what is copied is there once, in order (T1 to T3)."""
+"""Transactional copies are exactly-once and in order under the faults of a few seeds (T1 to T3)."""
 
 import pytest
 
@@ -9,7 +9,7 @@ DURATION_S = 12.0
 
 
 @pytest.mark.parametrize("seed", range(201, 205))
-def test_copies_are_there_once_whatever_happens(seed: int) -> None:
+def test_records_are_copied_exactly_once_under_faults(seed: int) -> None:
     result = run(draw_with_copiers(seed, DURATION_S))
     assert result.violation is None
     assert result.coverage["copier commits"]

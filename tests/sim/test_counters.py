@@ -1,4 +1,4 @@
-"""The invariant about counters covers all of them, and sees them."""
+"""The counter invariant has a rule for every counter, and each rule is exercised."""
 
 import ast
 from pathlib import Path
@@ -48,5 +48,5 @@ def test_the_rules_find_their_objects(monkeypatch):
     monkeypatch.setattr(counters, "parts_of", watched)
     for scenario in (draw_with_groups(1, 6), draw_with_copiers(1, 6)):
         assert run(scenario).violation is None
-    # Connections of clients are mostly gone by then.
+    # Most client connections are closed by then.
     assert counters.LEAKS.keys() - found <= {"ClientConnection"}

@@ -1,4 +1,4 @@
-"""Groups with members under the faults of a few seeds: one owner a partition, and no commit is lost (S19, L5)."""
+"""Groups under the faults of a few seeds: each partition has one owner, and no commit is lost (S19, L5)."""
 
 from contextlib import nullcontext
 
@@ -15,7 +15,7 @@ P0 = TopicPartition("orders", 0)
 
 
 @pytest.mark.parametrize("seed", range(101, 105))
-def test_groups_share_partitions_and_keep_commits_whatever_happens(seed: int) -> None:
+def test_groups_share_partitions_and_keep_commits_under_faults(seed: int) -> None:
     result = run(draw_with_groups(seed, DURATION_S))
     assert result.violation is None
     assert result.coverage["groups assignments"]
@@ -27,7 +27,7 @@ def test_a_seed_with_groups_runs_the_same_way_twice() -> None:
     assert (first.trace, first.steps, first.messages) == (second.trace, second.steps, second.messages)
 
 
-# The ledger notices what it is for.
+# The ledger detects violations.
 
 
 def _ledger(*, classic: bool = True) -> GroupLedger:
@@ -52,7 +52,7 @@ def test_a_partition_that_is_taken_from_a_living_owner_is_noticed() -> None:
 
 
 @pytest.mark.parametrize("gives_up", [True, False])
-def test_a_partition_moves_on_from_who_gave_it_up_or_fell_silent(gives_up: bool) -> None:
+def test_a_partition_may_move_after_its_owner_released_it_or_expired(gives_up: bool) -> None:
     ledger = _ledger()
     one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
     ledger.is_told(one, 3, [P0], 1.0, 1.1)
@@ -63,8 +63,8 @@ def test_a_partition_moves_on_from_who_gave_it_up_or_fell_silent(gives_up: bool)
 
 
 @pytest.mark.parametrize("asked_s", [4.9, 5.1])
-def test_a_heartbeat_that_is_answered_well_proves_nothing_for_who_may_have_been_given_up(asked_s: float) -> None:
-    """While a coordinator loads its groups it answers every heartbeat so (seed 57 of 15 s)."""
+def test_a_successful_heartbeat_proves_nothing_for_a_member_that_may_have_expired(asked_s: float) -> None:
+    """A coordinator accepts every heartbeat while it loads its groups (seed 57, 15 s)."""
     ledger = _ledger()
     one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
     ledger.is_told(one, 3, [P0], 1.0, 1.1)
@@ -73,7 +73,7 @@ def test_a_heartbeat_that_is_answered_well_proves_nothing_for_who_may_have_been_
         ledger.is_told(two, 4, [P0], 5.2, 5.3)
 
 
-def test_the_next_life_of_a_static_member_takes_the_place_of_the_last_one() -> None:
+def test_a_restarted_static_member_replaces_its_previous_incarnation() -> None:
     ledger = _ledger()
     ledger.is_told(ledger.enter("one", "instance"), 3, [P0], 1.0, 1.1)
     again = ledger.enter("two", "instance")
@@ -90,7 +90,7 @@ def test_a_commit_of_an_earlier_generation_is_noticed() -> None:
         ledger.is_acknowledged(commit, 3, ledger.floor(P0, "one"), 2.1)
 
 
-def test_an_acknowledged_commit_must_be_read_until_another_one_overtakes_it() -> None:
+def test_an_acknowledged_commit_must_be_read_until_it_is_superseded() -> None:
     ledger = _ledger()
     first = ledger.begin_commits({P0: 7}, 1.0)[P0]
     ledger.is_acknowledged(first, 1, -1, 1.1)
@@ -105,7 +105,7 @@ def test_an_acknowledged_commit_must_be_read_until_another_one_overtakes_it() ->
         ledger.is_read(P0, 7, first.token, 4.0, 4.1)
 
 
-def test_who_was_deposed_may_answer_what_was_overtaken_and_nothing_else() -> None:
+def test_a_deposed_coordinator_may_return_a_superseded_commit_but_no_unknown_one() -> None:
     ledger = _ledger()
     first = ledger.begin_commits({P0: 7}, 1.0)[P0]
     ledger.is_acknowledged(first, 1, -1, 1.1)

@@ -1,4 +1,4 @@
-"""The ledger of long runs: what a line says, and when it goes on."""
+"""The ledger of long runs: the content of a line, and when it is extended."""
 
 import subprocess
 from dataclasses import replace
@@ -35,7 +35,7 @@ def test_a_line_grows_until_the_code_changes(tmp_path: Path) -> None:
     ]
 
 
-def test_nothing_is_added_to_what_failed_or_to_code_that_nobody_can_find_again(tmp_path: Path) -> None:
+def test_a_line_is_not_extended_after_a_violation_or_for_uncommitted_code(tmp_path: Path) -> None:
     path = tmp_path / "ledger.tsv"
     _run(path, "abc", 1, violation="S1: lost")
     _run(path, "abc", 1)

@@ -1,4 +1,4 @@
-"""Every rule that is broken on purpose is noticed: by a few seeds of the simulation, or by the test that is named."""
+"""Every mutant is detected, either by a few seeds of the simulation or by its named test."""
 
 import subprocess
 import sys

@@ -1,15 +1,15 @@
-"""The storms have teeth: what ours stands breaks the library alone, with the same seeds, and with a better disk."""
+"""The fault storms are effective: with the same seeds they break the unmodified library, but not our quorum."""
 
 import pytest
 
 from tests.sim.stock_quorum import violation_of
 from tests.unit.controller.raft.storm import storm
 
-#: Of the first twenty; some of the others only keep a voter from ever catching up.
+#: The seeds below 20 that make the library diverge. Some others only keep a voter from catching up.
 SEEDS = (3, 11, 13, 17, 18, 19)
 
 
-def test_storms_make_voters_of_the_library_alone_apply_different_commands() -> None:
+def test_storms_make_voters_of_the_unmodified_library_apply_different_commands() -> None:
     violations = [violation_of(storm, seed, 60_000) for seed in SEEDS]
     assert sum("elsewhere" in (violation or "") for violation in violations) >= 4, violations
 

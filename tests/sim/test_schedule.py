@@ -1,4 +1,4 @@
-"""Schedules: what is drawn can be written down and read again, and what fails can be made small."""
+"""Fault schedules can be formatted, parsed and shrunk."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ from tests.sim.shrink import minimal
 
 
 @pytest.mark.parametrize("seed", range(1, 40))
-def test_a_schedule_is_the_same_after_it_was_written_down(seed: int) -> None:
+def test_a_schedule_round_trips_through_text(seed: int) -> None:
     faults = draw(seed).faults
     assert parse_schedule(format_schedule(faults)) == faults
 
@@ -47,12 +47,12 @@ def test_a_schedule_reads_as_a_script() -> None:
         "at 1 kill node 2 for 1 for 2",
     ],
 )
-def test_a_line_that_is_no_fault_is_named(line: str) -> None:
+def test_an_invalid_line_is_named_in_the_error(line: str) -> None:
     with pytest.raises(ValueError, match="line 2"):
         parse_schedule(f"at 1 kill node 1\n{line}\n")
 
 
-def test_what_fails_is_cut_down_to_what_it_needs() -> None:
+def test_a_failing_schedule_is_shrunk_to_the_necessary_faults() -> None:
     def fails(items: Sequence[int]) -> bool:
         return {3, 17} <= set(items)
 

@@ -1,4 +1,4 @@
-"""A few seeds of the simulation, on every run of the tests. `make sim SEED=n` runs others, or one of these alone."""
+"""A few seeds of the simulation for every test run. `make sim SEED=n` runs a single seed."""
 
 from dataclasses import replace
 
@@ -13,20 +13,20 @@ DURATION_S = 15.0
 
 
 @pytest.mark.parametrize("seed", range(1, 11))
-def test_nothing_acknowledged_is_lost_whatever_happens(seed: int) -> None:
-    """Under the faults of a seed every invariant holds, and the cluster is whole again soon after them."""
+def test_no_acknowledged_record_is_lost_under_faults(seed: int) -> None:
+    """Every invariant holds during the faults, and the cluster recovers soon afterwards."""
     result = run(draw(seed, DURATION_S))
     assert result.violation is None, f"make sim SEED={seed} DURATION={DURATION_S}: {result.violation}"
     assert result.acknowledged > 0
 
 
 def test_a_sync_that_fails_at_a_start_loses_only_what_was_never_acknowledged() -> None:
-    """Only some kills leave an unsynced tail, so the faults are moved until one does."""
+    """Only some kills leave an unsynced tail, so the fault times are shifted until one does."""
 
     def loses_a_tail(slow_at_s: int) -> bool:
         lines = [f"at {slow_at_s} slow disk {node} for 2.0 s" for node in (1, 2, 3)]
         lines.append(f"at {slow_at_s + 1} kill all for 3.0 s")
-        # An odd millisecond chooses the broker's disk.
+        # An odd millisecond selects the broker's disk.
         lines += [f"at {slow_at_s + 2}.001 sync error {node} for 3.0 s" for node in (1, 2, 3)]
         result = run(replace(draw(15085, slow_at_s + 8.0), faults=parse_schedule("\n".join(lines))))
         assert result.violation is None

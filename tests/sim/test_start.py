@@ -19,7 +19,7 @@ def calm_world(seed):
 
 
 def start_with_a_late_controller(world, late_s):
-    """All that does not run starts now, except for the controller of node 3."""
+    """Start all stopped processes now, except the controller of node 3."""
     for machine in world.machines.values():
         world.start_role(machine, "broker")
         if machine.node != 3:
@@ -66,7 +66,7 @@ def test_a_controller_came_back_with_an_empty_and_slow_disk(late_s, victim):
         kill_for_good(world, 3)
         await until_in_service(world, (1, 2))
         disk = world.machines[3].media["controller"] = Medium(1)
-        # It answers questions long before it has a vote.
+        # The controller responds to requests long before it may vote.
         disk.health.sync_s = (0.3, 0.3)
         start_with_a_late_controller(world, late_s)
         await until_in_service(world, NODES)

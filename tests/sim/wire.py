@@ -1,9 +1,8 @@
-"""Connections between processes on machines: delay, loss, cuts, resets, silence.
+"""Simulated connections between processes, with delay, loss, partitions and resets.
 
-Owns who listens where, which machines hear each other, and every connection. A connection carries payloads in order in
-both directions until it breaks; what breaks it may swallow a suffix of what was on its way. A cut holds payloads back
-(as retransmission does) until it heals or somebody's keepalive gives up; a process that is killed resets its
-connections at once, a machine without power says nothing.
+A connection delivers payloads in order in both directions until it breaks, which may drop the last payloads in flight.
+A partition (a cut) delays payloads, as retransmission does, until it heals or a keepalive times out. Killing a process
+resets its connections at once, but a machine without power sends nothing.
 """
 
 import contextvars
@@ -15,10 +14,10 @@ from typing import Any, Final
 from cluster.ids import Endpoint
 from tests.sim.loop import Process, SimLoop
 
-#: Between two looks at whether the other side still answers; the second failure in a row breaks a connection.
+#: The keepalive interval. Two consecutive failures break the connection.
 KEEPALIVE_S: Final = 1.0
 _KEEPALIVE_SPREAD_S: Final = 0.3
-#: After a cut heals, until what was held back is sent again.
+#: The delay from healing a cut to retransmitting the blocked payloads.
 _RETRANSMIT_S: Final = (0.01, 0.6)
 _EPHEMERAL_PORT_FIRST: Final = 32768
 _GAP_S: Final = 1e-7
@@ -26,34 +25,34 @@ _GAP_S: Final = 1e-7
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Weather:
-    """How bad the network is. Times in seconds, the rest are probabilities for each payload."""
+    """Network conditions. Times are in seconds, and the other fields are probabilities per payload."""
 
     delay_s: tuple[float, float] = (0.0001, 0.001)
-    #: Of being thirty times as slow.
+    #: The probability of a thirtyfold delay.
     slow: float = 0.005
-    #: Of being lost and sent again.
+    #: The probability of loss and retransmission.
     loss: float = 0.0
-    #: Of breaking the connection.
+    #: The probability of a connection reset.
     reset: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """`accept(end, hello)` is called on nobody's behalf when a connection arrives."""
+    """`accept(end, hello)` is called outside any process when a connection arrives."""
 
     process: Process
     accept: Callable[["End", Any], None]
 
 
 class End:
-    """One side of a connection. `on_data` and `on_broken` are called on nobody's behalf."""
+    """One side of a connection. `on_data` and `on_broken` are called outside any process."""
 
     def __init__(self, network: "Network", process: Process | None, *, keepalive: bool) -> None:
         self.peer: End
         self.process = process
         self.machine = process.machine if process is not None else ""
         self.keepalive = keepalive
-        #: Closed here, or told that the other side is gone.
+        #: Whether this side was closed or has learned that the peer is gone.
         self.broken = False
         #: Bytes that the other side has not consumed yet.
         self.outstanding = 0
@@ -67,7 +66,7 @@ class End:
         self._deaf = False
 
     def send(self, payload: Any, size: int) -> None:
-        """Put `payload` on its way, behind what was sent before."""
+        """Send `payload` after all earlier ones."""
         if self.broken or not self._is_running():
             return
         self.outstanding += size
@@ -77,12 +76,12 @@ class End:
         self._travel(lambda: self._deliver(payload, size))
 
     def consumed(self, size: int) -> None:
-        """This side has taken up `size` bytes of what the other side sent."""
+        """Record that this side has consumed `size` bytes from the peer."""
         self.peer.outstanding -= size
         self.peer.on_consumed()
 
     def close(self, *, in_order: bool | None = None) -> None:
-        """End the connection here and tell the other side, behind what was sent (`in_order`) or ahead of it."""
+        """Close the connection and notify the peer, either after the payloads in flight (`in_order`) or before them."""
         if self.broken:
             return
         self.broken = True
@@ -92,21 +91,21 @@ class End:
         self._network.forget_when_over(self)
 
     def fail(self, reason: str) -> None:
-        """The connection turns out to be gone."""
+        """Mark the connection as broken."""
         if not self.broken:
             self.broken = True
             self._network.forget_when_over(self)
             self.on_broken(reason)
 
     def on_process_death(self) -> None:
-        """The operating system of a machine that lives closes what the process had open."""
+        """Close the connection as the operating system does when a process dies."""
         self.broken = True
         if self._network.has_power(self.machine):
             self._travel(lambda: self.peer.fail("reset: the process ended"), in_order=self._network.chance(0.5))
         self._network.forget_when_over(self)
 
     def is_answered(self) -> bool:
-        """Whether a keepalive ping would come back."""
+        """Return whether a keepalive ping would get a reply."""
         peer, network = self.peer, self._network
         if peer.process is None:
             return True
@@ -114,7 +113,7 @@ class End:
         return peer.process.alive and not peer.process.paused and not peer.broken and not cut
 
     def flush(self) -> None:
-        """Send again what a cut held back."""
+        """Retransmit the payloads that a cut has blocked."""
         if self._network.is_cut(self.machine, self.peer.machine):
             return
         stalled, self._stalled = self._stalled, []
@@ -132,7 +131,7 @@ class End:
         network = self._network
         at_s = network.now_s() + network.delay()
         if in_order:
-            # Timers of the same instant have no order.
+            # Keep delivery times distinct, to preserve their order.
             at_s = self._last_s = max(self._last_s + _GAP_S, at_s)
         network.at(at_s, lambda: self._arrive(action))
 
@@ -152,7 +151,7 @@ class End:
         if self._deaf or not network.has_power(peer.machine):
             return
         if peer.broken or peer.process is None or not peer.process.alive:
-            # Nobody is there: the operating system says so.
+            # Nothing listens on the port, so the operating system refuses the connection.
             self._deaf = True
             peer._travel(lambda: self.fail("reset: nobody is there"), in_order=False)
             return
@@ -161,7 +160,7 @@ class End:
 
 
 class Network:
-    """All machines and everything between them."""
+    """All machines and the connections between them."""
 
     def __init__(self, loop: SimLoop, seed: int, weather: Weather | None = None) -> None:
         self.weather = weather if weather is not None else Weather()
@@ -172,7 +171,7 @@ class Network:
         self._cuts: dict[tuple[str, str], int] = {}
         self._dark: set[str] = set()
         self._ends: dict[End, None] = {}
-        #: Processes of which the network will hear when they end.
+        #: The processes whose death the network is notified of.
         self._known: dict[Process, None] = {}
         self._context = contextvars.Context()
         self._next_port = _EPHEMERAL_PORT_FIRST
@@ -181,7 +180,7 @@ class Network:
     # Faults
 
     def cut(self, source: str, target: str) -> None:
-        """From now on `target` hears nothing of `source`. Cuts add up: each must be healed."""
+        """Block traffic from `source` to `target`. Cuts are counted, and each must be healed."""
         self._cuts[source, target] = self._cuts.get((source, target), 0) + 1
 
     def heal(self, source: str, target: str) -> None:
@@ -198,7 +197,7 @@ class Network:
         return (source, target) in self._cuts
 
     def switch_off(self, machine: str) -> None:
-        """The machine falls silent. Its processes must be killed after this, not before."""
+        """Disconnect a machine silently. Its processes must be killed after this call, not before."""
         self._dark.add(machine)
 
     def switch_on(self, machine: str) -> None:
@@ -225,7 +224,9 @@ class Network:
             del self.listeners[endpoint]
 
     def connect(self, process: Process, target: Endpoint, hello: Any, size: int, *, keepalive: bool) -> End:
-        """The near end of a connection that is on its way. It breaks when it is refused; silence is not reported."""
+        """Start connecting and return the local end. It breaks if the connection is refused, but not if the peer is
+        silent.
+        """
         near = End(self, process, keepalive=keepalive)
         far = End(self, None, keepalive=keepalive)
         near.peer, far.peer = far, near
@@ -235,7 +236,7 @@ class Network:
         return near
 
     def open_ends(self) -> Iterator[tuple[Process, int]]:
-        """Each side of each connection: its process, and the bytes that the other side has not taken up."""
+        """Yield, for each side of each connection, its process and the bytes that the peer has not consumed."""
         for end in self._ends:
             if end.process is not None and not end.broken:
                 yield end.process, end.outstanding
@@ -284,7 +285,7 @@ class Network:
                 continue
             end.strikes = 0 if end.is_answered() else end.strikes + 1
             if end.strikes >= 2:
-                self.at(self.now_s() + self._random.uniform(0, _KEEPALIVE_SPREAD_S), _GiveUp(end))
+                self.at(self.now_s() + self._random.uniform(0, _KEEPALIVE_SPREAD_S), _KeepaliveTimeout(end))
         self._is_ticking = bool(self._ends)
         if self._is_ticking:
             self.at(self.now_s() + KEEPALIVE_S, self._tick)
@@ -295,13 +296,13 @@ class Network:
             if Endpoint(host, port) not in self.listeners:
                 return port
 
-    # Time and chance
+    # Time and randomness.
 
     def now_s(self) -> float:
         return self._loop.time()
 
     def at(self, at_s: float, action: Callable[[], None]) -> None:
-        """Run `action` on nobody's behalf."""
+        """Schedule `action` outside any process."""
         self._loop.call_at(at_s, action, context=self._context.copy())
 
     def chance(self, probability: float) -> bool:
@@ -324,8 +325,8 @@ class Network:
         self._loop.note(source, target, size)
 
 
-class _GiveUp:
-    """A keepalive that has waited long enough."""
+class _KeepaliveTimeout:
+    """A keepalive timeout."""
 
     def __init__(self, end: End) -> None:
         self._end = end
