@@ -37,15 +37,15 @@ def outcomes(bootstrap: str, prefix: str) -> dict[str, tuple[str, ...]]:
         name, scene_name = cell
         client = SocketGroupClient((host, int(port)), f"{prefix} {name} {scene_name}")
         try:
-            scene = classic_table.SCENES[scene_name](client, f"{prefix} {name} {scene_name}")
-            return classic_table.outcome_of(client, scene, classic_table.REQUESTS[name])
+            state = classic_table.GROUP_STATES[scene_name](client, f"{prefix} {name} {scene_name}")
+            return classic_table.outcome_of(client, state, classic_table.REQUESTS[name])
         finally:
             client.close()
 
-    cells = [(name, scene) for name in classic_table.REQUESTS for scene in classic_table.SCENES]
+    cells = [(name, state) for name in classic_table.REQUESTS for state in classic_table.GROUP_STATES]
     with ThreadPoolExecutor(8) as pool:
         found = dict(zip(cells, pool.map(outcome, cells), strict=True))
-    return {name: tuple(found[name, scene] for scene in classic_table.SCENES) for name in classic_table.REQUESTS}
+    return {name: tuple(found[name, state] for state in classic_table.GROUP_STATES) for name in classic_table.REQUESTS}
 
 
 def test_group_responses_match_the_table(request: pytest.FixtureRequest) -> None:

@@ -85,27 +85,27 @@ class GroupLedger:
         """Record that the member no longer reads or commits."""
         self._holders.pop(holder, None)
 
-    def gives_up(self, holder: Holder, kept: Collection[TopicPartition] = ()) -> None:
+    def on_release(self, holder: Holder, kept: Collection[TopicPartition] = ()) -> None:
         """Record that the member has released, or is about to release, all partitions except `kept`."""
         holder.held = {partition: since_s for partition, since_s in holder.held.items() if partition in kept}
 
-    def is_confirmed(self, holder: Holder, reported: Collection[TopicPartition], sent_s: float) -> None:
+    def on_confirmation(self, holder: Holder, reported: Collection[TopicPartition], sent_s: float) -> None:
         """A request that left at `sent_s` was answered well: it is to have `reported`, as before."""
         holder.alive_s = sent_s
         for partition in reported:
             if partition in holder.held:
                 holder.held[partition] = sent_s
 
-    def is_greeted(self, holder: Holder, sent_s: float) -> None:
+    def on_heartbeat_ok(self, holder: Holder, sent_s: float) -> None:
         """Record that a classic heartbeat sent at `sent_s` succeeded.
 
         A loading coordinator accepts every heartbeat without checking it. A member that was certainly alive gets a full
         session after loading; for one that may have expired already, the response proves nothing.
         """
         if all(sent_s < self._until_s(holder, partition) for partition in holder.held):
-            self.is_confirmed(holder, holder.held, sent_s)
+            self.on_confirmation(holder, holder.held, sent_s)
 
-    def is_told(
+    def on_assignment(
         self, holder: Holder, generation: int, reported: Collection[TopicPartition], sent_s: float, now_s: float
     ) -> None:
         """The answer to what left at `sent_s`. What is missing in `reported` stays until it says that it gave that up.
@@ -160,7 +160,7 @@ class GroupLedger:
         generation, latest_owner = self._latest.get(partition, (-1, ""))
         return generation if latest_owner != owner else -1
 
-    def is_acknowledged(self, commit: Commit, generation: int, floor: int, now_s: float) -> None:
+    def on_commit_acknowledged(self, commit: Commit, generation: int, floor: int, now_s: float) -> None:
         """Record an acknowledged commit, sent with `generation`. `floor` is from when it started. Raises Violation."""
         if generation < floor:
             raise Violation(
@@ -173,7 +173,7 @@ class GroupLedger:
         overtaken_s = max((each.begun_s for each in commits if each.ended_s < now_s - _READ_S_MAX), default=0.0)
         commits[:] = [each for each in commits if each.ended_s >= overtaken_s]
 
-    def is_read(
+    def check_read(
         self,
         partition: TopicPartition,
         offset: int,

@@ -111,14 +111,14 @@ class ProtocolObserver:
             return
         self._request, self._asked_s = request, self._world.loop.time()
         if isinstance(request, JoinGroupRequest):
-            self._ledger.gives_up(self.holder, kept if request.member_id else ())
+            self._ledger.on_release(self.holder, kept if request.member_id else ())
         elif isinstance(request, LeaveGroupRequest):
-            self._ledger.gives_up(self.holder)
+            self._ledger.on_release(self.holder)
         elif isinstance(request, ConsumerGroupHeartbeatRequest):
             if request.member_epoch <= 0:
-                self._ledger.gives_up(self.holder)
+                self._ledger.on_release(self.holder)
             elif request.topic_partitions is not None:
-                self._ledger.gives_up(self.holder, kept)
+                self._ledger.on_release(self.holder, kept)
         self._on_step(_STEPS[type(request)])
 
     def heard(self, response: Response | KafkaError) -> None:
@@ -134,7 +134,7 @@ class ProtocolObserver:
                 self._world.observer.count(f"groups coordinator gone during {step}")
             elif code in _FENCED:
                 self._world.observer.count("groups member fenced")
-                self._ledger.gives_up(holder)
+                self._ledger.on_release(holder)
             return
         if not self._coordinator.was_true:
             # The response is stale: its partitions may have been assigned to others by now.
@@ -146,11 +146,11 @@ class ProtocolObserver:
             case HeartbeatResponse():
                 assert isinstance(request, HeartbeatRequest)
                 if request.generation_id == holder.generation:
-                    self._ledger.is_greeted(holder, self._asked_s)
+                    self._ledger.on_heartbeat_ok(holder, self._asked_s)
                     self._answered(holder.generation)
             case ConsumerGroupHeartbeatResponse() if response.member_epoch > 0:
                 if response.assignment is None:
-                    self._ledger.is_confirmed(holder, self._last_told, self._asked_s)
+                    self._ledger.on_confirmation(holder, self._last_told, self._asked_s)
                     holder.generation = response.member_epoch
                 else:
                     self._told(response.member_epoch, self._named(response))
@@ -164,7 +164,7 @@ class ProtocolObserver:
         self._last_told = reported
         now_s = self._world.loop.time()
         self._world.loop.note(self.holder.name, generation, sorted(reported))
-        self._ledger.is_told(self.holder, generation, reported, self._asked_s, now_s)
+        self._ledger.on_assignment(self.holder, generation, reported, self._asked_s, now_s)
         self._world.observer.count("groups assignments")
 
     def _answered(self, generation: int) -> None:
@@ -368,7 +368,7 @@ class Member:
         positions = {}
         for partition in sorted(partitions):
             committed = found.get(partition, OffsetAndMetadata(-1))
-            if not self._ledger.is_read(
+            if not self._ledger.check_read(
                 partition, committed.offset, committed.metadata, begun_s, now_s, of_deposed=of_deposed
             ):
                 self._world.observer.count(STALE_ANSWERS)
@@ -410,7 +410,7 @@ class Member:
         now_s = self._world.loop.time()
         for partition, result in results.items():
             if result is None:
-                self._ledger.is_acknowledged(commits[partition], identity.generation, floors[partition], now_s)
+                self._ledger.on_commit_acknowledged(commits[partition], identity.generation, floors[partition], now_s)
                 self.committed_s = now_s
             elif result.code in _REFUSED:
                 self._ledger.refused(commits[partition])

@@ -107,7 +107,7 @@ SERVED: tuple[Api, ...] = (
 _REQUEST_SIZE_MAX = 100 * 2**20
 
 
-class Mishap(Enum):
+class InjectedFault(Enum):
     """A fault that replaces the response to a request."""
 
     SILENCE = auto()
@@ -204,7 +204,7 @@ class FakeCluster:
         self.controllers = dict.fromkeys(self.brokers, 0)
         #: (node id, request), in the order of arrival.
         self.requests: list[tuple[int, Request[Any]]] = []
-        self.scripts: dict[Api, deque[Answer | Mishap]] = defaultdict(deque)
+        self.scripts: dict[Api, deque[Answer | InjectedFault]] = defaultdict(deque)
         self.appended = asyncio.Event()
         self.next_producer_id = 1000
 
@@ -233,7 +233,7 @@ class FakeCluster:
         )
         return self.topics[name]
 
-    def script(self, api: Api, *steps: Answer | Mishap) -> None:
+    def script(self, api: Api, *steps: Answer | InjectedFault) -> None:
         """Queue one step for each of the next requests of `api`. Later requests get the normal response."""
         self.scripts[api].extend(steps)
 
@@ -314,9 +314,9 @@ class FakeBroker:
         self.cluster.requests.append((self.node_id, request))
         scripts = self.cluster.scripts[api]
         step = scripts.popleft() if scripts else None
-        if step is Mishap.CLOSE:
+        if step is InjectedFault.CLOSE:
             return False
-        if step is Mishap.SILENCE:
+        if step is InjectedFault.SILENCE:
             return True
         if login is not None and not login.admits(api):
             return False
@@ -329,7 +329,7 @@ class FakeBroker:
             handler = _HANDLERS.get(api) or others[api]
             handled = handler(self, request)
             response = await handled if asyncio.iscoroutine(handled) else handled
-        if step is Mishap.CLOSE_AFTER:
+        if step is InjectedFault.CLOSE_AFTER:
             return False
         if not (isinstance(request, produce.ProduceRequest) and request.acks == 0):
             writer.writelines(encode_response(response, version, header.correlation_id))

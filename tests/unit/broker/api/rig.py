@@ -164,7 +164,7 @@ class VerificationParams(NamedTuple):
     done: Callable[[ErrorCode], None]
 
 
-class SilentEnlistment:
+class FakeTxnVerifier:
     """Collects verification requests, which the test completes with `answer`."""
 
     def __init__(self) -> None:
@@ -296,7 +296,7 @@ class Broker:
         self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.unsent_bytes = 0
-        self.txn_verifier = SilentEnlistment()
+        self.txn_verifier = FakeTxnVerifier()
         self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
         self.replicas = Replicas(folder, self.controller)

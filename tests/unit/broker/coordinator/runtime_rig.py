@@ -31,10 +31,10 @@ from tests.fakes.clocks import ManualClock
 from tests.sim.host import SimRng
 from tests.unit.broker.api.rig import (
     Awaited,
+    FakeTxnVerifier,
     LoopSpawner,
     Replicas,
     ScriptedController,
-    SilentEnlistment,
     cluster_image,
     commit,
     partition_image,
@@ -82,7 +82,7 @@ class Rig:
         self.context = GroupContext(config or GroupConfig(initial_rebalance_delay_ms=0), SimRng(0))
         self.groups = self._coordinator()
         self.created: list[str] = []
-        self.txn_verifier = SilentEnlistment()
+        self.txn_verifier = FakeTxnVerifier()
         self.handlers = (
             CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}),
             CommittedOffsetsApi(groups=self.groups),

@@ -30,7 +30,7 @@ RIGHT, INVALID_CREDENTIALS = b"\0alice\0alice-secret", b"\0alice\0wrong"
 ResponseT = TypeVar("ResponseT", bound=Response)
 
 
-class Guest(Client):
+class SaslClient(Client):
     """A client of a SASL listener. By default the listener accepts alice with PLAIN."""
 
     def __init__(self, backoff: LoginBackoff | None = None, session_ms: int = 0, mechanisms=None) -> None:
@@ -71,85 +71,85 @@ def alone(token: bytes) -> bytes:
 
 @on_loop
 async def test_an_authenticated_client_is_served_under_its_principal() -> None:
-    guest = Guest()
-    guest.send(sent(ApiVersionsRequest(), 0, 0) + shake() + prove() + heartbeat(3))
-    assert guest.answered == [0, 1, 2, 3]
-    assert guest.handlers.contexts[0].principal == "User:alice"
-    assert not guest.transport.closed
+    client = SaslClient()
+    client.send(sent(ApiVersionsRequest(), 0, 0) + shake() + prove() + heartbeat(3))
+    assert client.answered == [0, 1, 2, 3]
+    assert client.handlers.contexts[0].principal == "User:alice"
+    assert not client.transport.closed
 
 
 @on_loop
 async def test_other_requests_are_rejected_before_authentication() -> None:
     for before in (b"", shake()):
-        guest = Guest()
-        guest.send(before + heartbeat(3) + shake() + prove())
-        assert guest.transport.closed
-        assert guest.handlers.seen == []
-        (error_text,) = guest.owner.complaints
+        client = SaslClient()
+        client.send(before + heartbeat(3) + shake() + prove())
+        assert client.transport.closed
+        assert client.handlers.seen == []
+        (error_text,) = client.owner.complaints
         assert "Heartbeat is rejected because the client has not logged in" in error_text
         assert "security.protocol=SASL_PLAINTEXT" in error_text
 
 
 @on_loop
 async def test_request_size_is_limited_before_authentication() -> None:
-    guest = Guest()
-    guest.send(prove(b"x" * 1000))
-    assert guest.transport.closed
-    assert "larger than the limit of 1000" in guest.owner.complaints[0]
+    client = SaslClient()
+    client.send(prove(b"x" * 1000))
+    assert client.transport.closed
+    assert "larger than the limit of 1000" in client.owner.complaints[0]
 
 
 @on_loop
 async def test_large_requests_are_accepted_after_authentication() -> None:
-    guest = Guest()
-    guest.send(shake() + prove() + heartbeat(3, "g" * 5000))
-    assert guest.answered == [1, 2, 3]
+    client = SaslClient()
+    client.send(shake() + prove() + heartbeat(3, "g" * 5000))
+    assert client.answered == [1, 2, 3]
 
 
 @on_loop
 async def test_a_failure_response_is_delayed_and_closes_the_connection() -> None:
-    guest = Guest()
-    guest.send(shake() + prove(INVALID_CREDENTIALS) + prove())
-    assert guest.answered == [1]
-    await guest.after(FAILURE_MS - 1)
-    assert guest.answered == [1]
-    await guest.after(1)
-    response = guest.last(SaslAuthenticateResponse, 1)
+    client = SaslClient()
+    client.send(shake() + prove(INVALID_CREDENTIALS) + prove())
+    assert client.answered == [1]
+    await client.after(FAILURE_MS - 1)
+    assert client.answered == [1]
+    await client.after(1)
+    response = client.last(SaslAuthenticateResponse, 1)
     assert (response.error_code, response.error_message) == (
         ErrorCode.SASL_AUTHENTICATION_FAILED, "Authentication failed: Invalid username or password",
     )  # fmt: skip
-    assert guest.transport.closed
-    assert guest.answered == [1, 2]
-    assert guest.handlers.seen == []
-    assert guest.owner.complaints == [
+    assert client.transport.closed
+    assert client.answered == [1, 2]
+    assert client.handlers.seen == []
+    assert client.owner.complaints == [
         "client 10.0.0.9:50000 on PLAINTEXT: login failed: wrong password for user 'alice'"
     ]
 
 
 @on_loop
 async def test_a_disconnect_cancels_the_delayed_failure_response() -> None:
-    guest = Guest()
-    guest.send(shake() + prove(INVALID_CREDENTIALS))
-    guest.lose()
-    assert guest.clock.pending == 0
+    client = SaslClient()
+    client.send(shake() + prove(INVALID_CREDENTIALS))
+    client.lose()
+    assert client.clock.pending == 0
 
 
 @on_loop
 async def test_an_unknown_mechanism_is_rejected_with_the_enabled_mechanisms() -> None:
-    guest = Guest()
-    guest.send(shake(mechanism="GSSAPI"))
-    await guest.after(FAILURE_MS)
-    response = guest.last(SaslHandshakeResponse, 1)
+    client = SaslClient()
+    client.send(shake(mechanism="GSSAPI"))
+    await client.after(FAILURE_MS)
+    response = client.last(SaslHandshakeResponse, 1)
     assert (response.error_code, response.mechanisms) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, ["PLAIN"])
-    assert guest.transport.closed
+    assert client.transport.closed
 
 
 @on_loop
 async def test_a_client_that_does_not_authenticate_in_time_is_disconnected() -> None:
-    guest = Guest()
-    guest.send(shake())
-    await guest.after(LOGIN_MS_MAX)
-    assert guest.transport.closed
-    assert "the client did not log in within 60 s" in guest.owner.complaints[0]
+    client = SaslClient()
+    client.send(shake())
+    await client.after(LOGIN_MS_MAX)
+    assert client.transport.closed
+    assert "the client did not log in within 60 s" in client.owner.complaints[0]
 
 
 # SaslHandshake version 0: raw tokens without a request header.
@@ -157,21 +157,21 @@ async def test_a_client_that_does_not_authenticate_in_time_is_disconnected() -> 
 
 @on_loop
 async def test_raw_tokens_are_accepted_after_handshake_version_0() -> None:
-    guest = Guest()
-    guest.send(shake(0) + alone(RIGHT) + heartbeat(3))
-    assert frames(guest.received)[1] == b"", "a welcome of no words"
-    assert guest.handlers.contexts[0].principal == "User:alice"
+    client = SaslClient()
+    client.send(shake(0) + alone(RIGHT) + heartbeat(3))
+    assert frames(client.received)[1] == b"", "a welcome of no words"
+    assert client.handlers.contexts[0].principal == "User:alice"
 
 
 @on_loop
 @pytest.mark.parametrize("token", [INVALID_CREDENTIALS, b"", prove()[4:]])
 async def test_a_wrong_raw_token_gets_no_response(token: bytes) -> None:
-    guest = Guest()
-    guest.send(shake(0) + alone(token) + heartbeat(3))
-    assert not guest.transport.closed
-    await guest.after(FAILURE_MS)
-    assert guest.transport.closed
-    assert guest.answered == [1]
+    client = SaslClient()
+    client.send(shake(0) + alone(token) + heartbeat(3))
+    assert not client.transport.closed
+    await client.after(FAILURE_MS)
+    assert client.transport.closed
+    assert client.answered == [1]
 
 
 # Re-authentication.
@@ -180,41 +180,41 @@ async def test_a_wrong_raw_token_gets_no_response(token: bytes) -> None:
 @on_loop
 async def test_a_session_expires_unless_the_client_reauthenticates() -> None:
     """KIP-368."""
-    guest = Guest(session_ms=5000)
-    guest.send(shake() + prove())
-    assert guest.last(SaslAuthenticateResponse, 1).session_lifetime_ms == 5000
-    await guest.after(4000)
-    guest.send(heartbeat(3) + shake() + heartbeat(4) + prove())
-    assert guest.answered == [1, 2, 3, 1, 4, 2]
-    await guest.after(4999)
-    guest.send(heartbeat(5))
-    assert guest.answered[-1] == 5
-    await guest.after(1)
-    assert not guest.transport.closed
-    guest.send(shake() + prove() + heartbeat(6))
-    assert guest.answered[-1] == 6
-    await guest.after(5000)
-    guest.send(heartbeat(7))
-    assert guest.transport.closed
-    assert guest.answered[-1] == 6
-    assert "the session has expired" in guest.owner.complaints[0]
+    client = SaslClient(session_ms=5000)
+    client.send(shake() + prove())
+    assert client.last(SaslAuthenticateResponse, 1).session_lifetime_ms == 5000
+    await client.after(4000)
+    client.send(heartbeat(3) + shake() + heartbeat(4) + prove())
+    assert client.answered == [1, 2, 3, 1, 4, 2]
+    await client.after(4999)
+    client.send(heartbeat(5))
+    assert client.answered[-1] == 5
+    await client.after(1)
+    assert not client.transport.closed
+    client.send(shake() + prove() + heartbeat(6))
+    assert client.answered[-1] == 6
+    await client.after(5000)
+    client.send(heartbeat(7))
+    assert client.transport.closed
+    assert client.answered[-1] == 6
+    assert "the session has expired" in client.owner.complaints[0]
 
 
 @on_loop
 async def test_an_unsolicited_token_changes_nothing() -> None:
-    guest = Guest()
-    guest.send(shake() + prove() + prove() + heartbeat(3))
-    assert guest.answered == [1, 2, 2, 3]
+    client = SaslClient()
+    client.send(shake() + prove() + prove() + heartbeat(3))
+    assert client.answered == [1, 2, 2, 3]
 
 
 @on_loop
 async def test_a_failed_reauthentication_closes_the_connection() -> None:
     for again in (prove(INVALID_CREDENTIALS), shake(0)):
-        guest = Guest()
-        guest.send(shake() + prove())
-        guest.send(again if again == shake(0) else shake() + again)
-        await guest.after(FAILURE_MS)
-        assert guest.transport.closed
+        client = SaslClient()
+        client.send(shake() + prove())
+        client.send(again if again == shake(0) else shake() + again)
+        await client.after(FAILURE_MS)
+        assert client.transport.closed
 
 
 # Backoff after failed logins.
@@ -225,12 +225,12 @@ async def test_an_address_with_many_failed_logins_is_delayed_but_can_log_in() ->
     backoff = LoginBackoff(FAILURE_MS)
     for _ in range(1000):
         backoff.on_failure("10.0.0.9", 1000)
-    guest = Guest(backoff)
-    guest.send(shake() + prove() + heartbeat(3))
-    assert guest.answered == [1]
-    await guest.after(DELAY_INTERVALS_MAX * FAILURE_MS)
-    assert guest.answered == [1, 2, 3]
-    wrong = Guest(backoff)
+    client = SaslClient(backoff)
+    client.send(shake() + prove() + heartbeat(3))
+    assert client.answered == [1]
+    await client.after(DELAY_INTERVALS_MAX * FAILURE_MS)
+    assert client.answered == [1, 2, 3]
+    wrong = SaslClient(backoff)
     wrong.send(shake() + prove(INVALID_CREDENTIALS))
     await wrong.after(DELAY_INTERVALS_MAX * FAILURE_MS)
     assert wrong.answered == [1, 2]
@@ -241,7 +241,7 @@ async def test_an_address_with_many_failed_logins_is_delayed_but_can_log_in() ->
 async def test_failed_logins_are_counted_across_connections() -> None:
     backoff = LoginBackoff(FAILURE_MS)
     for _ in range(FREE_FAILURES + 1):
-        Guest(backoff).send(shake() + prove(INVALID_CREDENTIALS))
+        SaslClient(backoff).send(shake() + prove(INVALID_CREDENTIALS))
     assert backoff.wait_ms("10.0.0.9", 1000) == FAILURE_MS
 
 

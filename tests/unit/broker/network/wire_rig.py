@@ -124,7 +124,7 @@ class Owner:
         self.complaints.append(text)
 
 
-class Held(DeferredResponse[SyncGroupResponse]):
+class PendingSyncResponse(DeferredResponse[SyncGroupResponse]):
     """A SyncGroup response that stays pending until the test calls `finish`."""
 
     def __init__(self, name: str) -> None:
@@ -145,7 +145,7 @@ class Handlers:
     def __init__(self) -> None:
         self.seen: list[str] = []
         self.contexts: list[RequestContext] = []
-        self.held: list[Held] = []
+        self.held: list[PendingSyncResponse] = []
         self.payloads: list[bytes] = []
         self.payload_owners: list[object] = []
         self.gate = asyncio.Event()
@@ -164,7 +164,7 @@ class Handlers:
     @serves(SYNC_GROUP, "0-5")
     def later(self, request: SyncGroupRequest, context: RequestContext) -> HandlerResult[SyncGroupResponse]:
         self.seen.append(request.group_id)
-        self.held.append(Held(request.group_id))
+        self.held.append(PendingSyncResponse(request.group_id))
         return self.held[-1]
 
     @serves(LIST_GROUPS, "0-5")

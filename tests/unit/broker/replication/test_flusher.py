@@ -90,10 +90,10 @@ def test_a_failed_sync_is_distinguished_from_a_full_disk(tmp_path: Path) -> None
     asyncio.run(scene())
 
 
-class CrampedFile(HostFile):
+class FullableFile(HostFile):
     """A file that cannot grow while its disk is full, and that syncs without a thread."""
 
-    disk: "CrampedDisk"
+    disk: "FullableDisk"
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> int:
         if self.disk.full:
@@ -104,12 +104,12 @@ class CrampedFile(HostFile):
         self.sync()
 
 
-class CrampedDisk(HostDisk):
+class FullableDisk(HostDisk):
     full = False
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain = super().open(path, create=create)
-        file = CrampedFile(path, plain._descriptor, plain._threads)
+        file = FullableFile(path, plain._descriptor, plain._threads)
         file.disk = self
         return file
 
@@ -119,7 +119,7 @@ class CrampedDisk(HostDisk):
 
 def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -> None:
     async def scene() -> None:
-        disk = CrampedDisk(str(tmp_path))
+        disk = FullableDisk(str(tmp_path))
         log = grown_log(log_dir(disk))
         partition = Partition(
             topic="t",

@@ -16,7 +16,7 @@ from tests.fakes.virtual_loop import run
 from tests.unit.broker.replication.test_manager import OLD
 
 
-class Asking:
+class ProposingPartition:
     """A partition that proposes an ISR change until it gets a response."""
 
     topic = "t"
@@ -55,7 +55,7 @@ class Controller:
 def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
     async def scene():
         caplog.set_level("INFO", isr_updater.log.name)
-        partitions = dict.fromkeys(map(Asking, range(isr_updater.CHANGES_LOGGED_MAX + 50)))
+        partitions = dict.fromkeys(map(ProposingPartition, range(isr_updater.CHANGES_LOGGED_MAX + 50)))
         replicas = SimpleNamespace(
             image=MetadataImage(), active_partitions=SimpleNamespace(partitions=partitions), broker_epoch=101
         )

@@ -54,7 +54,7 @@ def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition) -> Lead
     )
 
 
-class Serving(FakeNet):
+class ServingNet(FakeNet):
     async def serve(self, method: str, peer: str, stream: Stream) -> None:
         await self._streams[method](peer, stream)
 
@@ -66,7 +66,7 @@ def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1), now_ms=0)
         partition.append(records("a"), 1, WALL_MS)
-        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
         leader_streams(net, spawner, partition)
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
         hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
@@ -80,7 +80,7 @@ def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
     run(scene)
 
 
-class AttentiveStream(Stream):
+class RecordingStream(Stream):
     """A stream to a follower that acknowledges each record immediately and records what it receives and when."""
 
     def __init__(self) -> None:
@@ -111,7 +111,7 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
     async def scene() -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
-        net, spawner, stream = Serving(Hub(), "broker-1"), Spawner(), AttentiveStream()
+        net, spawner, stream = ServingNet(Hub(), "broker-1"), Spawner(), RecordingStream()
         leader_streams(net, spawner, partition)
         spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
         await asyncio.sleep(1)
@@ -171,7 +171,7 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
     """Otherwise the network layer would swallow the error, and the follower would reconnect and trigger it again."""
 
     async def scene() -> None:
-        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
 
         def find(key: TopicIdPartition) -> Partition:
             raise AssertionError("a rule is broken")
@@ -189,7 +189,7 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
 
 def test_a_stream_without_a_hello_times_out(tmp_path: Path) -> None:
     async def scene() -> None:
-        net, spawner = Serving(Hub(), "broker-1"), Spawner()
+        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
         leader_streams(net, spawner, replica(tmp_path, 1))
         stream = NarrowStream(b"")
         stream._frames.clear()

@@ -12,7 +12,7 @@ NOW_MS = 1_700_000_000_000
 USERS = {"alice": "alice-secret", "bob": "bob-secret", "zoë": "ключ"}
 
 
-class Asking:
+class TwoStepMechanism:
     """A test mechanism that expects a name and then `yes`. The credentials expire at `until_ms`."""
 
     def __init__(self, until_ms: int | None = None) -> None:
@@ -37,7 +37,7 @@ def login(session_ms: int = 0, until_ms: int | None = None) -> Login:
     return Login(
         {
             "PLAIN": Mechanism(begin=plain, session_ms_max=session_ms),
-            "ASKING": Mechanism(begin=lambda: Asking(until_ms), session_ms_max=session_ms),
+            "ASKING": Mechanism(begin=lambda: TwoStepMechanism(until_ms), session_ms_max=session_ms),
         }
     )
 

@@ -25,7 +25,7 @@ from cluster.wire.messages.list_offsets import LIST_OFFSETS, ListOffsetsRequest,
 from cluster.wire.messages.topics import CREATE_TOPICS, DELETE_TOPICS, CreatableTopicResult, CreateTopicsResponse
 from cluster.wire.messages.transactions import DESCRIBE_PRODUCERS, LIST_TRANSACTIONS, ProducerState
 from cluster.wire.schema import Api
-from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, Mishap, answer_list_offsets
+from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, InjectedFault, answer_list_offsets
 
 ORDERS = ConfigResource(ResourceType.TOPIC, "orders")
 
@@ -98,7 +98,7 @@ def test_each_topic_of_a_call_has_its_own_result() -> None:
 
 def test_topic_exists_after_a_lost_response_notes_that_the_first_attempt_may_have_created_it() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
-        fake.script(CREATE_TOPICS, Mishap.CLOSE_AFTER)
+        fake.script(CREATE_TOPICS, InjectedFault.CLOSE_AFTER)
         with pytest.raises(ClientError, match="this call may have created it, as an earlier response was lost"):
             await admin.create_topic(NewTopic(name="orders"))
 

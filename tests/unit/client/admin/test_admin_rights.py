@@ -27,7 +27,7 @@ from cluster.wire.messages.acls import (
 )
 from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS
 from tests.unit.client.admin.test_admin import run
-from tests.unit.client.fake_cluster import FakeCluster, Mishap
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
 
 def acl(principal: str = "User:alice", **changes: object) -> Acl:
@@ -152,7 +152,7 @@ def test_quotas_are_set_described_and_removed() -> None:
 
 def test_a_request_with_a_lost_response_is_retried() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
-        fake.script(ALTER_USER_SCRAM_CREDENTIALS, Mishap.CLOSE_AFTER)
+        fake.script(ALTER_USER_SCRAM_CREDENTIALS, InjectedFault.CLOSE_AFTER)
         await admin.alter_user_scram_credentials([NewScramCredential(user="alice", password="a")])
         assert len(fake.asked(ALTER_USER_SCRAM_CREDENTIALS)) == 2
 

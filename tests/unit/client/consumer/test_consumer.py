@@ -17,7 +17,7 @@ from cluster.wire.messages.fetch import FETCH
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.schema import Api
-from tests.unit.client.fake_cluster import FakeCluster, FakeLog, Mishap
+from tests.unit.client.fake_cluster import FakeCluster, FakeLog, InjectedFault
 
 A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
@@ -167,8 +167,8 @@ def test_reading_continues_at_the_new_leader() -> None:
 
 def test_lost_connections_and_responses_lose_no_records() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
-        fake.script(FETCH, Mishap.CLOSE, Mishap.CLOSE_AFTER, Mishap.CLOSE)
-        fake.script(LIST_OFFSETS, Mishap.CLOSE)
+        fake.script(FETCH, InjectedFault.CLOSE, InjectedFault.CLOSE_AFTER, InjectedFault.CLOSE)
+        fake.script(LIST_OFFSETS, InjectedFault.CLOSE)
         fill(fake.add_topic("orders").logs[0], *"abcdef")
         consumer.assign([A])
         assert await read(consumer, 6) == list("abcdef")

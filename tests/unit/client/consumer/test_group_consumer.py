@@ -14,7 +14,7 @@ from cluster.ids import TopicPartition
 from cluster.wire.messages.groups import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, HeartbeatResponse, JoinGroupResponse
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_FETCH
 from tests.unit.client.consumer.test_consumer import fill
-from tests.unit.client.fake_cluster import FakeCluster, Mishap
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
 A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
@@ -145,7 +145,7 @@ def test_a_listener_may_seek_and_its_exceptions_propagate_from_poll() -> None:
 
 def test_offsets_are_committed_manually_and_read_back() -> None:
     async def scenario(fake: FakeCluster) -> None:
-        fake.script(OFFSET_COMMIT, Mishap.CLOSE)
+        fake.script(OFFSET_COMMIT, InjectedFault.CLOSE)
         async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
             consumer.assign([A])
             await consumer.commit({A: 2, B: OffsetAndMetadata(1, "note")})
@@ -162,7 +162,7 @@ def test_a_manual_assignment_with_a_group_starts_at_the_committed_offsets() -> N
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake)) as consumer:
             await consumer.commit({A: 2})
-            fake.script(OFFSET_FETCH, Mishap.CLOSE)
+            fake.script(OFFSET_FETCH, InjectedFault.CLOSE)
             consumer.assign([A, B])
             assert sorted(await take(consumer, 4)) == ["c", "d", "e", "f"]
 

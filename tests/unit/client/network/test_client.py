@@ -15,7 +15,7 @@ from cluster.seams import Clock
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataResponse
 from tests.fakes.clocks import FastForwardClock
-from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, Mishap, answer_metadata
+from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, InjectedFault, answer_metadata
 
 ORDERS = TopicPartition("orders", 0)
 
@@ -52,7 +52,7 @@ def test_one_live_bootstrap_server_is_enough() -> None:
 def test_a_silent_bootstrap_server_does_not_hold_up_the_others() -> None:
     async def main() -> None:
         async with FakeCluster(2) as fake, asyncio.timeout(10):
-            fake.script(API_VERSIONS, Mishap.SILENCE)
+            fake.script(API_VERSIONS, InjectedFault.SILENCE)
             cluster = cluster_of(fake.bootstrap_servers, socket_connection_setup_timeout_ms=200)
             await cluster.open(5000)
             await cluster.close()
@@ -206,7 +206,7 @@ def test_background_refreshes_survive_failures_and_notify_listeners() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         received = asyncio.Event()
         cluster.subscribe(received.set)
-        fake.script(METADATA, Mishap.CLOSE, Mishap.CLOSE)
+        fake.script(METADATA, InjectedFault.CLOSE, InjectedFault.CLOSE)
         cluster.request_refresh()
         while not cluster.metadata.brokers:
             await received.wait()

@@ -17,7 +17,7 @@ from cluster.wire.messages.list_offsets import ListOffsetsResponse
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataRequestTopic, MetadataResponse
 from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.schema import Api
-from tests.unit.client.fake_cluster import FakeCluster, Mishap
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
 SETTINGS = ConnectionSettings(
     client_id="test", connect_timeout_ms=5000, request_timeout_ms=5000, frame_size_max=1_000_000
@@ -99,7 +99,7 @@ def test_responses_larger_than_the_shared_buffer_and_their_successors_arrive_int
 
 def test_a_timeout_closes_the_connection_and_fails_all_in_flight_requests() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
-        fake.script(METADATA, Mishap.SILENCE)
+        fake.script(METADATA, InjectedFault.SILENCE)
         late = connection.start(MetadataRequest(), timeout_ms=1)
         behind = connection.start(FetchRequest(max_wait_ms=5000))
         with pytest.raises(ClientError) as raised:
@@ -117,7 +117,7 @@ def test_a_timeout_closes_the_connection_and_fails_all_in_flight_requests() -> N
 
 def test_a_closed_connection_fails_every_in_flight_request_with_a_clear_error() -> None:
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
-        fake.script(METADATA, Mishap.CLOSE)
+        fake.script(METADATA, InjectedFault.CLOSE)
         first, second = connection.start(MetadataRequest()), connection.start(FetchRequest())
         for response, name in ((first, "Metadata"), (second, "Fetch")):
             with pytest.raises(ClientError, match=f"closed the connection; {name} v") as raised:

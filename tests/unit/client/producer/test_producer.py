@@ -28,7 +28,7 @@ from cluster.wire.messages.produce import (
 from cluster.wire.messages.transactions import INIT_PRODUCER_ID
 from cluster.wire.schema import Api
 from tests.fakes.clocks import FastForwardClock
-from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, Mishap, answer_produce
+from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, InjectedFault, answer_produce
 
 
 def run(
@@ -129,9 +129,16 @@ def test_pipelined_batches_are_written_once_and_in_order_despite_faults() -> Non
         fake.add_topic("orders")
         busy = refusal(ErrorCode.NOT_ENOUGH_REPLICAS)
         fake.script(
-            PRODUCE, answer_produce, Mishap.CLOSE_AFTER, busy, answer_produce, busy, Mishap.CLOSE, Mishap.CLOSE_AFTER
+            PRODUCE,
+            answer_produce,
+            InjectedFault.CLOSE_AFTER,
+            busy,
+            answer_produce,
+            busy,
+            InjectedFault.CLOSE,
+            InjectedFault.CLOSE_AFTER,
         )
-        fake.script(PRODUCE, busy, Mishap.CLOSE_AFTER, answer_produce, busy, busy, Mishap.CLOSE_AFTER)
+        fake.script(PRODUCE, busy, InjectedFault.CLOSE_AFTER, answer_produce, busy, busy, InjectedFault.CLOSE_AFTER)
         sent = [b"%d" % number + b"x" * 100 for number in range(60)]
         for value in sent:
             await producer.send("orders", value)
@@ -223,7 +230,7 @@ def test_a_delivery_timeout_reports_its_cause() -> None:
 def test_a_silent_leader_is_not_waited_for_longer_than_the_delivery_timeout() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
-        fake.script(PRODUCE, *[Mishap.SILENCE] * 20)
+        fake.script(PRODUCE, *[InjectedFault.SILENCE] * 20)
         with pytest.raises(ClientError):
             await producer.send_and_wait("orders", b"v")
 
@@ -315,7 +322,7 @@ def test_batches_are_compressed_as_configured(codec: str) -> None:
 def test_init_producer_id_is_retried_until_it_succeeds() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
-        fake.script(INIT_PRODUCER_ID, Mishap.CLOSE, Mishap.CLOSE_AFTER)
+        fake.script(INIT_PRODUCER_ID, InjectedFault.CLOSE, InjectedFault.CLOSE_AFTER)
         await producer.send_and_wait("orders", b"v")
         assert parse_header(fake.topics["orders"].logs[0].batches[0]).producer_id == 1002
 
@@ -345,7 +352,7 @@ def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
 def test_closing_without_waiting_fails_pending_records() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
-        fake.script(PRODUCE, Mishap.SILENCE)
+        fake.script(PRODUCE, InjectedFault.SILENCE)
         delivery = await producer.send("orders", b"v")
         await producer.close(timeout_ms=5)
         with pytest.raises(ClientError, match="the producer was closed before the broker acknowledged"):

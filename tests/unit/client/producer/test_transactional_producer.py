@@ -16,7 +16,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.messages.transactions import END_TXN, INIT_PRODUCER_ID, TXN_OFFSET_COMMIT
-from tests.unit.client.fake_cluster import FakeCluster, Mishap, answer_produce, answer_transaction
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault, answer_produce, answer_transaction
 from tests.unit.client.producer.test_producer import refusal, values
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
@@ -84,10 +84,12 @@ def test_a_block_is_committed_at_its_end_and_aborted_by_an_exception(version: in
 @BOTH
 def test_lost_connections_at_every_step_duplicate_neither_records_nor_commits(version: int) -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
-        fake.script(INIT_PRODUCER_ID, Mishap.CLOSE)
-        fake.script(PRODUCE, Mishap.CLOSE_AFTER, Mishap.CLOSE, answer_produce, Mishap.CLOSE_AFTER)
-        fake.script(END_TXN, Mishap.CLOSE_AFTER, Mishap.CLOSE, answer_transaction, Mishap.CLOSE_AFTER)
-        fake.script(TXN_OFFSET_COMMIT, Mishap.CLOSE_AFTER, Mishap.CLOSE)
+        fake.script(INIT_PRODUCER_ID, InjectedFault.CLOSE)
+        fake.script(PRODUCE, InjectedFault.CLOSE_AFTER, InjectedFault.CLOSE, answer_produce, InjectedFault.CLOSE_AFTER)
+        fake.script(
+            END_TXN, InjectedFault.CLOSE_AFTER, InjectedFault.CLOSE, answer_transaction, InjectedFault.CLOSE_AFTER
+        )
+        fake.script(TXN_OFFSET_COMMIT, InjectedFault.CLOSE_AFTER, InjectedFault.CLOSE)
         for number in range(5):
             async with producer.transaction():
                 await producer.send("orders", b"%d" % number, partition=0)
@@ -166,7 +168,7 @@ def test_a_send_too_late_for_a_commit_does_not_fail_the_commit() -> None:
         await producer.send("orders", b"v", partition=0)
         waiting = asyncio.ensure_future(producer.send("late", b"v"))
         await asyncio.sleep(0)
-        fake.script(END_TXN, Mishap.CLOSE_AFTER)
+        fake.script(END_TXN, InjectedFault.CLOSE_AFTER)
         committing = asyncio.ensure_future(producer.commit())
         fake.add_topic("late")
         with pytest.raises(ClientError, match="INVALID_TXN_STATE"):
@@ -194,7 +196,7 @@ def test_a_timed_out_commit_can_be_retried() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
-        fake.script(END_TXN, Mishap.SILENCE)
+        fake.script(END_TXN, InjectedFault.SILENCE)
         with pytest.raises(
             ClientError, match=r"REQUEST_TIMED_OUT t: the outcome .* unknown .* -> call commit\(\) again"
         ):
@@ -227,7 +229,7 @@ def test_a_concurrent_abort_is_reported_to_the_caller_waiting_for_the_commit() -
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
-        fake.script(PRODUCE, Mishap.SILENCE)
+        fake.script(PRODUCE, InjectedFault.SILENCE)
         committing = asyncio.ensure_future(producer.commit())
         await asyncio.sleep(0.01)
         await producer.abort()

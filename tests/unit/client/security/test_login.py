@@ -21,7 +21,7 @@ from cluster.ids import TopicPartition
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from tests.fakes.clocks import ManualClock
-from tests.unit.client.fake_cluster import FakeCluster, Mishap
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 from tests.unit.client.fake_logins import FakeLogins
 
 PASSWORDS = {"alice": "s3cret", "token": "t0ken"}
@@ -257,7 +257,7 @@ def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
 
 def test_a_connection_lost_during_reauthentication_fails_like_any_other() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
-        fake.script(SASL_HANDSHAKE, Mishap.CLOSE)
+        fake.script(SASL_HANDSHAKE, InjectedFault.CLOSE)
         clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match=r"Metadata v\d+ got no response") as lost:
             await connection.call(question("a"))

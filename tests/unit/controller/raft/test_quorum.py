@@ -461,7 +461,7 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
 def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
     """Otherwise a newly bootstrapped quorum would stall if its leader died within the first second."""
 
-    class GrudgingNet(MemoryNet):
+    class BackoffNet(MemoryNet):
         """A network that, like gRPC, backs off for 200 ms after a failed connection."""
 
         sulks_until_ms = 0
@@ -478,7 +478,7 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
     async def main() -> None:
         fabric, spawner = Fabric(), TaskSpawner(lambda _name, _error: None)
         voters = {1: Endpoint("host", 9001), 2: Endpoint("host", 9002)}
-        nets = {node_id: GrudgingNet(voter_name(node_id), fabric) for node_id in voters}
+        nets = {node_id: BackoffNet(voter_name(node_id), fabric) for node_id in voters}
         first, second = (
             StreamTransport(
                 node_id=node_id,

@@ -39,7 +39,7 @@ from tests.unit.controller.world import World, registration
 CONTEXT = RequestContext(1, "test", "PLAINTEXT", "10.0.0.9:5000")
 
 
-class Deciding:
+class ImmediateController:
     """A controller that applies commands immediately."""
 
     def __init__(self) -> None:
@@ -59,7 +59,7 @@ class Deciding:
 
 @on_loop
 async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> None:
-    controller = Deciding()
+    controller = ImmediateController()
     controller.world.disable_newer_features()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
@@ -72,7 +72,7 @@ async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> N
 @on_loop
 async def test_an_invalid_cidr_range_is_rejected_and_a_host_name_is_kept_as_in_kafka() -> None:
     """KIP-1276. A deny ACL with an invalid range would match no client."""
-    api = AclsApi(controller=Deciding(), enabled=True)
+    api = AclsApi(controller=ImmediateController(), enabled=True)
     creations = [_creation(host=host) for host in ("10.0.0.0/33", "10.0.0.0/8", "::1", "host-1")]
     results = (await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)).results
     assert [item.error_code for item in results] == [ErrorCode.INVALID_REQUEST, 0, 0, 0]
@@ -87,7 +87,7 @@ def _creation(**changes) -> AclCreation:
 
 @on_loop
 async def test_acls_are_created_described_by_resource_and_deleted():
-    api = AclsApi(controller=Deciding(), enabled=True)
+    api = AclsApi(controller=ImmediateController(), enabled=True)
     creations = [_creation(), _creation(operation=4), _creation(resource_type=99), _creation(resource_name="")]
     creations.append(_creation(host="10.0.0.0/33"))
     created = await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)
@@ -112,7 +112,7 @@ async def test_acls_are_created_described_by_resource_and_deleted():
 @on_loop
 async def test_acl_requests_are_rejected_without_an_authorizer():
     """Otherwise an operator would assume that a created ACL is enforced."""
-    api = AclsApi(controller=Deciding(), enabled=False)
+    api = AclsApi(controller=ImmediateController(), enabled=False)
     described = api.describe_acls(DescribeAclsRequest(), CONTEXT)
     created = await api.create_acls(CreateAclsRequest(creations=[_creation(), _creation()]), CONTEXT)
     deleted = await api.delete_acls(DeleteAclsRequest(filters=[DeleteAclsFilter()]), CONTEXT)
@@ -124,7 +124,7 @@ async def test_acl_requests_are_rejected_without_an_authorizer():
 
 @on_loop
 async def test_stored_scram_credentials_are_derived_on_the_broker():
-    controller = Deciding()
+    controller = ImmediateController()
     api = ScramCredentialsApi(controller=controller)
     sha = ScramMechanism.SCRAM_SHA_512
     salted = salted_password(sha, "secret", b"salt", 4096)
@@ -158,7 +158,7 @@ ALICE, EVERY_USER, CLIENT, ADDRESS = (
 
 @on_loop
 async def test_quotas_are_filtered_by_entity():
-    api = QuotasApi(controller=Deciding())
+    api = QuotasApi(controller=ImmediateController())
     limit = [QuotaOp(key="producer_byte_rate", value=1000.0)]
     connections = [QuotaOp(key="connection_creation_rate", value=5.0)]
     entries = [
@@ -203,5 +203,5 @@ def test_an_invalid_quota_filter_is_rejected(components, code):
     request = DescribeClientQuotasRequest(
         components=[QuotaComponent(entity_type=kind, match_type=how, match=name) for kind, how, name in components]
     )
-    response = QuotasApi(controller=Deciding()).describe_client_quotas(request, CONTEXT)
+    response = QuotasApi(controller=ImmediateController()).describe_client_quotas(request, CONTEXT)
     assert (response.error_code, response.entries) == (code, None)

@@ -54,7 +54,7 @@ def context(
 
 
 @dataclass(slots=True, eq=False)
-class Box:
+class StoringWaiter:
     """A waiter that stores its response. It also implements `classic_table.Pending`."""
 
     request: Request[Any]
@@ -97,7 +97,7 @@ def refusal(request: Request[Any], code: ErrorCode) -> Response:
 
 
 @dataclass(slots=True)
-class ShardTalk:
+class ShardClient:
     """A loaded shard. Replies are delivered immediately, as if every record were committed when written."""
 
     context: GroupContext = field(default_factory=context)
@@ -113,8 +113,8 @@ class ShardTalk:
     def now(self) -> Now:
         return Now(self.now_ms, WALL_MS + self.now_ms)
 
-    def send(self, request: Request[Any], version: int) -> Box:
-        waiter = Box(request)
+    def send(self, request: Request[Any], version: int) -> StoringWaiter:
+        waiter = StoringWaiter(request)
         try:
             self._run(iter([self._hand_over(request, version, waiter)]))
         except KafkaError as error:

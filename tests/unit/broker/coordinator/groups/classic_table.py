@@ -1,4 +1,4 @@
-"""A table of a classic group's responses in each state. It runs against any implementation of `Talk`.
+"""A table of a classic group's responses in each state. It runs against any implementation of `GroupClient`.
 
 The error codes are Apache Kafka's: `tests/e2e/test_groups.py` runs this table over sockets, and the table was recorded
 against Kafka 4.3. The group in every scene has three members: a leader, a follower and a static member.
@@ -54,7 +54,7 @@ class Pending(Protocol):
         ...
 
 
-class Talk(Protocol):
+class GroupClient(Protocol):
     """Sends requests to one group, each on a separate connection."""
 
     def send(self, request: Request[Any], version: int) -> Pending: ...
@@ -146,7 +146,7 @@ def code_of(response: Response) -> ErrorCode:
 
 
 @dataclass(slots=True)
-class Scene:
+class PreparedGroup:
     """A group in a prepared state. The member ids remain set after the members have left."""
 
     group_id: str
@@ -157,12 +157,12 @@ class Scene:
     generation: int
 
 
-def joined(talk: Talk, group_id: str, **options: Any) -> tuple[str, Pending]:
+def joined(client: GroupClient, group_id: str, **options: Any) -> tuple[str, Pending]:
     """Join a new member in two steps (KIP-394). Return its id and its pending JoinGroup."""
-    required = talk.send(join(group_id, **options), 9).answer()
+    required = client.send(join(group_id, **options), 9).answer()
     assert isinstance(required, JoinGroupResponse)
     assert required.error_code == ErrorCode.MEMBER_ID_REQUIRED
-    return required.member_id, talk.send(join(group_id, required.member_id, **options), 9)
+    return required.member_id, client.send(join(group_id, required.member_id, **options), 9)
 
 
 def generation_of(pending: Pending) -> JoinGroupResponse:
@@ -172,54 +172,54 @@ def generation_of(pending: Pending) -> JoinGroupResponse:
     return response
 
 
-def completing(talk: Talk, group_id: str) -> Scene:
+def completing(client: GroupClient, group_id: str) -> PreparedGroup:
     """Build a group in which all three members have joined but not synced. Requires an initial rebalance delay of 0."""
-    leader, first = joined(talk, group_id)
+    leader, first = joined(client, group_id)
     generation = generation_of(first).generation_id
-    assert code_of(talk.send(sync(group_id, leader, generation, assignments={leader: b"all"}), 5).answer()) == NONE
-    follower, second = joined(talk, group_id)
-    third = talk.send(join(group_id, instance_id=INSTANCE), 9)
+    assert code_of(client.send(sync(group_id, leader, generation, assignments={leader: b"all"}), 5).answer()) == NONE
+    follower, second = joined(client, group_id)
+    third = client.send(join(group_id, instance_id=INSTANCE), 9)
     assert second.waits()
     assert third.waits()
-    generation = generation_of(talk.send(join(group_id, leader), 9)).generation_id
+    generation = generation_of(client.send(join(group_id, leader), 9)).generation_id
     assert generation_of(second).generation_id == generation
-    return Scene(group_id, leader, follower, generation_of(third).member_id, generation)
+    return PreparedGroup(group_id, leader, follower, generation_of(third).member_id, generation)
 
 
-def stable(talk: Talk, group_id: str) -> Scene:
+def stable(client: GroupClient, group_id: str) -> PreparedGroup:
     """Build a group in which every member has an assignment."""
-    scene = completing(talk, group_id)
-    parts = {scene.leader: b"one", scene.follower: b"two", scene.static: b"three"}
-    for member_id in (scene.leader, scene.follower, scene.static):
-        instance_id = INSTANCE if member_id == scene.static else None
-        request = sync(group_id, member_id, scene.generation, instance_id=instance_id, assignments=parts)
-        response = talk.send(request, 5).answer()
+    prepared = completing(client, group_id)
+    parts = {prepared.leader: b"one", prepared.follower: b"two", prepared.static: b"three"}
+    for member_id in (prepared.leader, prepared.follower, prepared.static):
+        instance_id = INSTANCE if member_id == prepared.static else None
+        request = sync(group_id, member_id, prepared.generation, instance_id=instance_id, assignments=parts)
+        response = client.send(request, 5).answer()
         assert code_of(response) == NONE
         assert response.assignment == parts[member_id]  # type: ignore[attr-defined]
-    return scene
+    return prepared
 
 
-def preparing(talk: Talk, group_id: str) -> Scene:
+def preparing(client: GroupClient, group_id: str) -> PreparedGroup:
     """Build a group in which the leader has rejoined and waits for the other two members."""
-    scene = stable(talk, group_id)
-    assert talk.send(join(group_id, scene.leader), 9).waits()
-    return scene
+    prepared = stable(client, group_id)
+    assert client.send(join(group_id, prepared.leader), 9).waits()
+    return prepared
 
 
-def empty(talk: Talk, group_id: str) -> Scene:
+def empty(client: GroupClient, group_id: str) -> PreparedGroup:
     """Build a group that all three members have left."""
-    scene = stable(talk, group_id)
-    for member_id in (scene.leader, scene.follower, scene.static):
-        assert code_of(talk.send(leave(group_id, member_id), 5).answer()) == NONE
-    return scene
+    prepared = stable(client, group_id)
+    for member_id in (prepared.leader, prepared.follower, prepared.static):
+        assert code_of(client.send(leave(group_id, member_id), 5).answer()) == NONE
+    return prepared
 
 
-def unborn(talk: Talk, group_id: str) -> Scene:
+def unborn(client: GroupClient, group_id: str) -> PreparedGroup:
     """Return a scene for a group that no member has ever joined."""
-    return Scene(group_id, "leader", "follower", "static", 1)
+    return PreparedGroup(group_id, "leader", "follower", "static", 1)
 
 
-SCENES: Final[dict[str, Callable[[Talk, str], Scene]]] = {
+GROUP_STATES: Final[dict[str, Callable[[GroupClient, str], PreparedGroup]]] = {
     "unborn": unborn,
     "empty": empty,
     "preparing": preparing,
@@ -228,7 +228,7 @@ SCENES: Final[dict[str, Callable[[Talk, str], Scene]]] = {
 }
 
 #: Builds a request for a scene, and returns it with the version to send.
-Make = Callable[[Scene], tuple[Request[Any], int]]
+Make = Callable[[PreparedGroup], tuple[Request[Any], int]]
 
 REQUESTS: Final[dict[str, Make]] = {
     "join, version 3, no id": lambda s: (join(s.group_id), 3),
@@ -292,7 +292,7 @@ REQUESTS: Final[dict[str, Make]] = {
     "leave of nobody": lambda s: (leave(s.group_id, ""), 5),
 }
 
-#: Apache Kafka 4.3's response in each of `SCENES`, followed by the new group state if the state changes.
+#: Apache Kafka 4.3's response in each of `GROUP_STATES`, followed by the new group state if the state changes.
 EXPECTED: Final[dict[str, tuple[str, str, str, str, str]]] = {
     "join, version 3, no id": (
         "NONE",
@@ -566,18 +566,18 @@ EXPECTED: Final[dict[str, tuple[str, str, str, str, str]]] = {
 }
 
 
-def state_of(talk: Talk, group_id: str) -> str:
+def state_of(client: GroupClient, group_id: str) -> str:
     """Return the group state that DescribeGroups reports."""
-    response = talk.send(DescribeGroupsRequest(groups=[group_id]), 5).answer()
+    response = client.send(DescribeGroupsRequest(groups=[group_id]), 5).answer()
     state: str = response.groups[0].group_state  # type: ignore[attr-defined]
     return state
 
 
-def outcome_of(talk: Talk, scene: Scene, request: Make) -> str:
+def outcome_of(client: GroupClient, prepared: PreparedGroup, request: Make) -> str:
     """Send the request in the scene and return its outcome in the notation of `EXPECTED`."""
-    before = state_of(talk, scene.group_id)
-    pending = talk.send(*request(scene))
+    before = state_of(client, prepared.group_id)
+    pending = client.send(*request(prepared))
     code = WAITS if pending.waits() else code_of(pending.answer()).name
-    after = state_of(talk, scene.group_id)
+    after = state_of(client, prepared.group_id)
     # Whether a newly created group is already visible depends on timing.
     return code if before in (after, DEAD) else f"{code}: {after}"

@@ -37,7 +37,7 @@ def image_of(**partition_counts: int) -> MetadataImage:
     return cluster_image({name: [partition_image()] * count for name, count in partition_counts.items()})
 
 
-class Kept:
+class RecordingWaiter:
     """A waiter that records its responses and errors."""
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ class Kept:
 
 
 @dataclass(slots=True)
-class Bench:
+class OffsetsRig:
     """One shard, the records that it has written, and a manual clock."""
 
     config: GroupConfig = field(default_factory=GroupConfig)
@@ -113,7 +113,7 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        response = self.carry_out(self.shard.offsets.commit_offsets(self.now, caller, request, Kept()))
+        response = self.carry_out(self.shard.offsets.commit_offsets(self.now, caller, request, RecordingWaiter()))
         return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def commit_in_transaction(
@@ -138,7 +138,9 @@ class Bench:
             **fields,
         )
         caller = Caller("client", "/10.0.0.1", version)
-        response = self.carry_out(self.shard.offsets.commit_in_transaction(self.now, caller, request, Kept()))
+        response = self.carry_out(
+            self.shard.offsets.commit_in_transaction(self.now, caller, request, RecordingWaiter())
+        )
         return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def end_transaction(self, *, committed: bool, producer: Producer = PRODUCER) -> None:
@@ -160,11 +162,11 @@ class Bench:
                 )
             ],
         )
-        response = self.carry_out(self.shard.offsets.delete_offsets(request, Kept()))
+        response = self.carry_out(self.shard.offsets.delete_offsets(request, RecordingWaiter()))
         return ErrorCode(response.topics[0].partitions[0].error_code)
 
     def delete_group(self, group_id: str) -> Any:
-        return self.carry_out(*self.shard.delete_group(group_id, Kept()))
+        return self.carry_out(*self.shard.delete_group(group_id, RecordingWaiter()))
 
     def fetch(self, group_id: str, *partitions: int, topic: str = "orders") -> list[tuple[int, str]]:
         """Return (offset, metadata) for each of `partitions`."""
@@ -180,7 +182,9 @@ class Bench:
     def _fetched(self, group_id: str, topic: str, partitions: tuple[int, ...], *, require_stable: bool = False) -> Any:
         wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=partitions)]
         request = OffsetFetchRequestGroup(group_id=group_id, topics=wanted)
-        response = self.carry_out(self.shard.offsets.fetch_offsets(request, Kept(), require_stable=require_stable))
+        response = self.carry_out(
+            self.shard.offsets.fetch_offsets(request, RecordingWaiter(), require_stable=require_stable)
+        )
         return response.topics[0].partitions
 
     def replayed(self) -> GroupShard:
@@ -196,7 +200,7 @@ class Bench:
 
 def facts(shard: GroupShard) -> Any:
     """Return everything that clients can observe about a shard's groups and offsets, in a canonical order."""
-    kept = Kept()
+    kept = RecordingWaiter()
     shard_effects = [shard.list_groups(kept, (), ())]
     groups = sorted(group.group_id for group in shard_effects[0].replies[0].response)
     listed = sorted(

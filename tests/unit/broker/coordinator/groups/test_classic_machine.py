@@ -14,7 +14,7 @@ from cluster.wire.codec import decode_versioned
 from cluster.wire.messages.groups import JoinGroupResponse, LeaveGroupRequest, MemberIdentity, SyncGroupResponse
 from cluster.wire.messages.internal_records import GroupMetadataValue
 from tests.unit.broker.coordinator.groups import classic_table
-from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, Box, context
+from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, StoringWaiter, context
 
 GROUP = "group"
 SESSION_TIMEOUT_MS = 10_000
@@ -37,7 +37,7 @@ class ClassicGroups(RuleBasedStateMachine):
         self.group = ClassicGroup(GROUP, self.context)
         self.now = Now(0, WALL_MS)
         self.log: list[Record] = []
-        self.boxes: list[Box] = []
+        self.boxes: list[StoringWaiter] = []
         self.ids: list[str] = []
         self.replaced_by: dict[str, str] = {}
         #: Counts failovers. `assigned` is keyed by (life, generation).
@@ -177,8 +177,8 @@ class ClassicGroups(RuleBasedStateMachine):
     def pick(self, which: int) -> str:
         return self.ids[which % len(self.ids)] if self.ids else "stranger"
 
-    def box(self, request: object) -> Box:
-        box = Box(request)  # type: ignore[arg-type]
+    def box(self, request: object) -> StoringWaiter:
+        box = StoringWaiter(request)  # type: ignore[arg-type]
         self.boxes = [waiting for waiting in self.boxes if waiting.waits()] + [box]
         return box
 
@@ -204,7 +204,7 @@ class ClassicGroups(RuleBasedStateMachine):
             if isinstance(response, JoinGroupResponse) and not response.error_code:
                 self.on_joined(response)
             elif isinstance(response, SyncGroupResponse) and not response.error_code:
-                assert isinstance(waiter, Box)
+                assert isinstance(waiter, StoringWaiter)
                 self.on_assigned(waiter.request.member_id, response)  # type: ignore[attr-defined]
 
     def on_joined(self, response: JoinGroupResponse) -> None:

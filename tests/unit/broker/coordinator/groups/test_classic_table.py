@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.broker.coordinator.groups import classic_table
-from tests.unit.broker.coordinator.groups.classic_rig import ShardTalk
+from tests.unit.broker.coordinator.groups.classic_rig import ShardClient
 
 #: Requests that the handler rejects before it looks up the group.
 DECIDED_BEFORE_THE_GROUP = ("sync without a protocol",)
@@ -13,10 +13,10 @@ DECIDED_BEFORE_THE_GROUP = ("sync without a protocol",)
 def test_a_request_is_answered_as_kafka_answers_it(request_name: str) -> None:
     """In each scene, the error code and the resulting group state match Kafka's."""
     outcomes: list[str] = []
-    for build in classic_table.SCENES.values():
-        talk = ShardTalk()
-        scene = build(talk, "group")
-        outcomes.append(classic_table.outcome_of(talk, scene, classic_table.REQUESTS[request_name]))
+    for build in classic_table.GROUP_STATES.values():
+        client = ShardClient()
+        prepared = build(client, "group")
+        outcomes.append(classic_table.outcome_of(client, prepared, classic_table.REQUESTS[request_name]))
     expected = classic_table.EXPECTED[request_name]
     if request_name in DECIDED_BEFORE_THE_GROUP:
         assert outcomes[1:] == list(expected[1:])

@@ -28,7 +28,7 @@ ID = "tx"
 PARTITIONS = tuple(TopicPartition("t", number) for number in range(4))
 
 
-class Asker:
+class StoringWaiter:
     """A waiter that stores one response or error code."""
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ class Asker:
         self.code = code
 
 
-class Bin:
+class FakeMarkerSender:
     """Collects decisions in place of the marker sender."""
 
     def __init__(self) -> None:
@@ -64,7 +64,7 @@ class Log:
         self.time_ms = 0
         self.wall_ms = WALL_MS
         self.ids = iter(range(1000, 2000))
-        self.markers = Bin()
+        self.markers = FakeMarkerSender()
         image = MetadataImage(features={"transaction.version": level})
         self.context = TransactionContext(TransactionConfig(**config), lambda: next(self.ids), self.markers, image)
         self.records: list = []
@@ -90,38 +90,38 @@ class Log:
             for reply in step.replies:
                 reply.waiter.respond(reply.response)
 
-    def ask(self, event) -> Asker:
-        asker = Asker()
+    def ask(self, event) -> StoringWaiter:
+        waiter = StoringWaiter()
         try:
-            self.carry_out(event(asker))
+            self.carry_out(event(waiter))
         except KafkaError as error:
-            asker.fail(error.code)
-        return asker
+            waiter.fail(error.code)
+        return waiter
 
-    def init(self, timeout_ms: int = TIMEOUT_MS, **own) -> Asker:
+    def init(self, timeout_ms: int = TIMEOUT_MS, **own) -> StoringWaiter:
         request = InitProducerIdRequest(transactional_id=ID, transaction_timeout_ms=timeout_ms, **own)
-        return self.ask(lambda asker: self.shard.init_producer_id(self.now, request, asker))
+        return self.ask(lambda waiter: self.shard.init_producer_id(self.now, request, waiter))
 
     def begin(self) -> Producer:
         response = self.init().response
         return Producer(response.producer_id, response.producer_epoch)
 
-    def join(self, producer: Producer, *partitions: TopicPartition, version: int = 2) -> Asker:
+    def join(self, producer: Producer, *partitions: TopicPartition, version: int = 2) -> StoringWaiter:
         joining = AddPartitions(ID, producer, partitions, version)
-        return self.ask(lambda asker: self.shard.join(self.now, joining, "joined", asker))
+        return self.ask(lambda waiter: self.shard.join(self.now, joining, "joined", waiter))
 
-    def end(self, producer: Producer, *, commit: bool, version: int = 2) -> Asker:
+    def end(self, producer: Producer, *, commit: bool, version: int = 2) -> StoringWaiter:
         request = EndTxnRequest(
             transactional_id=ID,
             producer_id=producer.producer_id,
             producer_epoch=producer.producer_epoch,
             committed=commit,
         )
-        return self.ask(lambda asker: self.shard.end(self.now, request, version, asker))
+        return self.ask(lambda waiter: self.shard.end(self.now, request, version, waiter))
 
     def complete(self) -> None:
         """Report that all markers of the latest decision are written."""
-        assert self.ask(lambda asker: self.shard.complete(self.now, self.markers.decided[-1], asker)).code is None
+        assert self.ask(lambda waiter: self.shard.complete(self.now, self.markers.decided[-1], waiter)).code is None
 
     def advance(self, by_ms: int) -> None:
         until_ms = self.time_ms + by_ms
@@ -132,7 +132,7 @@ class Log:
 
     @property
     def state(self) -> str:
-        return self.ask(lambda asker: self.shard.describe(ID, asker)).response.transaction_state
+        return self.ask(lambda waiter: self.shard.describe(ID, waiter)).response.transaction_state
 
 
 def test_a_commit_is_sent_to_every_partition_and_acknowledged_immediately():
@@ -402,17 +402,17 @@ def test_an_idle_id_is_kept_until_its_expiration_time():
     log.advance(9999)
     assert log.state == "Empty"
     log.advance(1)
-    assert log.ask(lambda asker: log.shard.describe(ID, asker)).code is ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
+    assert log.ask(lambda waiter: log.shard.describe(ID, waiter)).code is ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
 
 
 def test_a_description_has_every_field_of_the_open_transaction():
     log = Log()
     log.begin()
     producer = log.begin()
-    assert log.ask(lambda asker: log.shard.describe(ID, asker)).response.transaction_start_time_ms == -1
+    assert log.ask(lambda waiter: log.shard.describe(ID, waiter)).response.transaction_start_time_ms == -1
     log.advance(5)
     log.join(producer, *PARTITIONS[:2])
-    found = log.ask(lambda asker: log.shard.describe(ID, asker)).response
+    found = log.ask(lambda waiter: log.shard.describe(ID, waiter)).response
     assert (found.transactional_id, found.producer_id, found.producer_epoch) == (ID, 1000, 1)
     assert (found.transaction_timeout_ms, found.transaction_start_time_ms) == (TIMEOUT_MS, WALL_MS + 5)
     assert [(topic.topic, list(topic.partitions)) for topic in found.topics] == [("t", [0, 1])]
