@@ -103,7 +103,7 @@ class Client:
                 if known is None or each.leader_epoch >= known.epoch:
                     self._leaders[partition] = Leader(each.leader_id, each.leader_epoch)
 
-    async def send_to_any_broker(self, request: Request[ResponseT]) -> ResponseT:
+    async def ask_anybody(self, request: Request[ResponseT]) -> ResponseT:
         """Send a request to any broker. Raises ClientError."""
         connection = await self.any_connection()
         return await connection.call(request)

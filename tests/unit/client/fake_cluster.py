@@ -237,7 +237,7 @@ class FakeCluster:
         """Queue one step for each of the next requests of `api`. Later requests get the normal response."""
         self.scripts[api].extend(steps)
 
-    def asked(self, api: Api) -> list[Any]:
+    def requests_of(self, api: Api) -> list[Any]:
         """Return the requests of `api` received so far."""
         return [request for _, request in self.requests if request.api is api]
 

@@ -29,7 +29,7 @@ class ScramServer:
         self._mechanism = mechanism
         self._passwords = passwords
         self._lie = lie
-        self._told = b""
+        self._auth_message = b""
         self._kept: ScramCredential | None = None
 
     def answer(self, message: bytes) -> bytes | None:
@@ -44,15 +44,15 @@ class ScramServer:
             salted = salted_password(self._mechanism, self._passwords[user], SALT, 4096)
             self._kept = credential(self._mechanism, salted, SALT, 4096)
             first = f"r={fields['r']}server,s={base64.b64encode(SALT).decode()},i=4096".encode()
-            self._told = bare + b"," + first
+            self._auth_message = bare + b"," + first
             return first
         final, _, proof = message.rpartition(b",p=")
-        self._told += b"," + final
-        signature = hmac_digest(self._mechanism, self._kept.stored_key, self._told)
+        self._auth_message += b"," + final
+        signature = hmac_digest(self._mechanism, self._kept.stored_key, self._auth_message)
         client_key = bytes(one ^ other for one, other in zip(base64.b64decode(proof), signature, strict=True))
         if hashlib.new(self._mechanism.hash_name, client_key).digest() != self._kept.stored_key:
             return None
-        shown = hmac.digest(self._kept.server_key, self._told, self._mechanism.hash_name)
+        shown = hmac.digest(self._kept.server_key, self._auth_message, self._mechanism.hash_name)
         return b"v=" + base64.b64encode(self._lie or shown)
 
 

@@ -48,7 +48,7 @@ def test_keys_are_accepted_with_dots_or_underscores() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "told"),
+    ("given", "expected"),
     [
         ({}, "bootstrap.servers is missing"),
         ({"bootstrap.servers": ""}, "bootstrap.servers is empty"),
@@ -63,8 +63,8 @@ def test_keys_are_accepted_with_dots_or_underscores() -> None:
         ),
     ],
 )
-def test_an_invalid_setting_is_named_in_the_error(given: dict[str, str | int | bool], told: str) -> None:
-    with pytest.raises(ConfigError, match=told.replace("?", r"\?")):
+def test_an_invalid_setting_is_named_in_the_error(given: dict[str, str | int | bool], expected: str) -> None:
+    with pytest.raises(ConfigError, match=expected.replace("?", r"\?")):
         producer_config(given)
 
 

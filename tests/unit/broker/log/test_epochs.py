@@ -17,14 +17,14 @@ def epochs_of(log: list[int]) -> LeaderEpochs:
     return epochs
 
 
-@given(log=logs, asked=st.integers(0, 8))
-def test_an_epoch_ends_after_its_last_record(log: list[int], asked: int) -> None:
-    response = epochs_of(log).end_offset_for(asked, len(log))
-    if not log or asked > log[-1]:
+@given(log=logs, requested_epoch=st.integers(0, 8))
+def test_an_epoch_ends_after_its_last_record(log: list[int], requested_epoch: int) -> None:
+    response = epochs_of(log).end_offset_for(requested_epoch, len(log))
+    if not log or requested_epoch > log[-1]:
         assert response == EpochEnd(-1, -1)
     else:
-        below = [epoch for epoch in log if epoch <= asked]
-        assert response == EpochEnd(below[-1] if below else asked, len(below))
+        below = [epoch for epoch in log if epoch <= requested_epoch]
+        assert response == EpochEnd(below[-1] if below else requested_epoch, len(below))
 
 
 @given(log=logs, end=st.integers(0, 30))

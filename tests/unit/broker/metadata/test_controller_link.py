@@ -326,21 +326,23 @@ def test_a_command_waits_for_a_controller_and_times_out_without_one() -> None:
 
 
 def test_a_broker_that_finds_no_controller_logs_the_nodes_it_tried(caplog: pytest.LogCaptureFixture) -> None:
-    def told() -> list[str]:
+    def logged_lines() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
 
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         controllers.group.elect(None)
         await asyncio.sleep(5)
-        assert len(told()) == 3
-        assert all("no leader among the controllers for 3 s: 2 of 3 must run" in sentence for sentence in told())
+        assert len(logged_lines()) == 3
+        assert all(
+            "no leader among the controllers for 3 s: 2 of 3 must run" in sentence for sentence in logged_lines()
+        )
         await controllers.kill(100)
         await controllers.kill(101)
         await asyncio.sleep(15)
-        assert len(told()) == 6
-        assert all("no majority of the controllers for 18 s" in sentence for sentence in told()[3:])
-        assert f"can be reached, not 100@{VOTERS[100]} (" in told()[-1]
+        assert len(logged_lines()) == 6
+        assert all("no majority of the controllers for 18 s" in sentence for sentence in logged_lines()[3:])
+        assert f"can be reached, not 100@{VOTERS[100]} (" in logged_lines()[-1]
         for each in brokers:
             await each.kill()
 

@@ -209,7 +209,7 @@ async def test_a_handler_gets_the_clients_request_context() -> None:
 
 
 @pytest.mark.parametrize(
-    ("data", "said"),
+    ("data", "expected_log"),
     [
         (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "a TLS client on a listener without TLS"),
         (b"GET / HTTP/1.1\r\n\r\n", "an HTTP client"),
@@ -223,12 +223,12 @@ async def test_a_handler_gets_the_clients_request_context() -> None:
     ],
 )
 @on_loop
-async def test_malformed_input_closes_the_connection_with_one_log_line(data: bytes, said: str) -> None:
+async def test_malformed_input_closes_the_connection_with_one_log_line(data: bytes, expected_log: str) -> None:
     client = Client()
     client.send(data)
     assert client.transport.closed
     (error_text,) = client.owner.complaints
-    assert said in error_text
+    assert expected_log in error_text
     assert "10.0.0.9:50000" in error_text
 
 

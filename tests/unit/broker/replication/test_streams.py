@@ -90,12 +90,12 @@ class RecordingStream(Stream):
         self._frames.put_nowait(encode_frame(hello))
         self._records = 0
         #: (ms, high watermark, whether a record came with it)
-        self.heard: list[tuple[float, int, bool]] = []
+        self.received_frames: list[tuple[float, int, bool]] = []
 
     async def send(self, message: bytes) -> None:
         _, parts = decode_leader_frame(message)
         for handle, high_watermark, _, batches in parts:
-            self.heard.append((asyncio.get_running_loop().time() * 1000, high_watermark, len(batches) > 0))
+            self.received_frames.append((asyncio.get_running_loop().time() * 1000, high_watermark, len(batches) > 0))
             if len(batches):
                 self._records += 1
                 self._frames.put_nowait(encode_frame(FollowerFrame(ack_handles=[handle], ack_offsets=[self._records])))
@@ -115,14 +115,17 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
         leader_streams(net, spawner, partition)
         spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
         await asyncio.sleep(1)
-        stream.heard.clear()
+        stream.received_frames.clear()
         for _ in range(10):
             partition.append(records("a"), 1, WALL_MS)
             last_ms = asyncio.get_running_loop().time() * 1000
             await asyncio.sleep(OFFSETS_DELAY_MS * 0.8 / 1000)
         await asyncio.sleep(1)
-        assert [received[1:] for received in stream.heard] == [*((offset, True) for offset in range(10)), (10, False)]
-        assert OFFSETS_DELAY_MS <= stream.heard[-1][0] - last_ms <= 2 * OFFSETS_DELAY_MS
+        assert [received[1:] for received in stream.received_frames] == [
+            *((offset, True) for offset in range(10)),
+            (10, False),
+        ]
+        assert OFFSETS_DELAY_MS <= stream.received_frames[-1][0] - last_ms <= 2 * OFFSETS_DELAY_MS
         await spawner.cancel_all()
 
     run(scene)

@@ -32,11 +32,11 @@ class Issuer:
 
     def __init__(self, *names: str) -> None:
         self.names: tuple[str, ...] | None = names
-        self.asked = 0
+        self.fetch_count = 0
 
     async def fetch(self, url: str) -> bytes:
         assert url == SETTINGS.url
-        self.asked += 1
+        self.fetch_count += 1
         if self.names is None:
             raise OSError("no route")
         return json.dumps({"keys": [{**KEY, "kid": name} for name in self.names]}).encode()
@@ -57,10 +57,10 @@ async def test_an_unknown_key_id_triggers_a_rate_limited_refresh() -> None:
     for _ in range(100):
         assert not keys.find("new")
         await turn()
-    assert issuer.asked == 1
+    assert issuer.fetch_count == 1
     clock.advance(UNKNOWN_KEY_INTERVAL_MS)
     await turn()
-    assert issuer.asked == 2
+    assert issuer.fetch_count == 2
     assert keys.find("new")
     task.cancel()
 
@@ -93,13 +93,13 @@ async def test_failed_fetches_are_retried_with_backoff(
     await turn()
     assert "OAUTHBEARER logins are not possible yet: no route" in caplog.text
     for pause_ms in (100, 200, 400, 400):
-        requested = issuer.asked
+        requested = issuer.fetch_count
         clock.advance(pause_ms - 1)
         await turn()
-        assert issuer.asked == requested
+        assert issuer.fetch_count == requested
         clock.advance(1)
         await turn()
-        assert issuer.asked == requested + 1
+        assert issuer.fetch_count == requested + 1
     issuer.names = ("key",)
     clock.advance(400)
     await turn()

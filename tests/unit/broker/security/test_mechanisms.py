@@ -18,7 +18,7 @@ class Images:
     image: MetadataImage
 
 
-def asked(credentials: MetadataCredentials, user: str, mechanism: ScramMechanism) -> tuple[int, int]:
+def scram_parameters(credentials: MetadataCredentials, user: str, mechanism: ScramMechanism) -> tuple[int, int]:
     """Return the salt size and the iteration count that a client receives."""
     step = ScramExchange(mechanism, credentials, lambda: "server").on_token(f"n,,n={user},r=client".encode(), 0)
     assert isinstance(step, Challenge)
@@ -35,7 +35,7 @@ def test_an_unknown_user_gets_the_most_common_salt_size_and_iterations() -> None
     users = {("a", SHA_256): kept(26, 8192), ("b", SHA_256): kept(26, 8192), ("c", SHA_256): kept(16, 4096)}
     images = Images(MetadataImage(scram_credentials=users))
     credentials = MetadataCredentials(lambda: images, ZERO_UUID)
-    assert asked(credentials, "nobody", SHA_256) == asked(credentials, "a", SHA_256) == (26, 8192)
-    assert asked(credentials, "nobody", SHA_512) == (16, 4096)
+    assert scram_parameters(credentials, "nobody", SHA_256) == scram_parameters(credentials, "a", SHA_256) == (26, 8192)
+    assert scram_parameters(credentials, "nobody", SHA_512) == (16, 4096)
     images.image = MetadataImage(scram_credentials={("c", SHA_256): users["c", SHA_256]})
-    assert asked(credentials, "nobody", SHA_256) == (16, 4096)
+    assert scram_parameters(credentials, "nobody", SHA_256) == (16, 4096)

@@ -73,7 +73,7 @@ def test_create_topic_applies_and_returns_the_requested_settings() -> None:
 def test_omitted_partition_and_replica_counts_are_left_to_the_broker() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         await admin.create_topic(NewTopic(name="orders"), validate_only=True)
-        (request,) = fake.asked(CREATE_TOPICS)
+        (request,) = fake.requests_of(CREATE_TOPICS)
         assert (request.topics[0].num_partitions, request.topics[0].replication_factor) == (-1, -1)
         assert not fake.topics
 
@@ -112,7 +112,7 @@ def test_not_controller_is_retried() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(CREATE_TOPICS, refuse)
         await admin.create_topic(NewTopic(name="orders"))
-        assert len(fake.asked(CREATE_TOPICS)) == 2
+        assert len(fake.requests_of(CREATE_TOPICS)) == 2
 
     run(scenario)
 

@@ -154,6 +154,6 @@ def test_a_request_with_a_lost_response_is_retried() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(ALTER_USER_SCRAM_CREDENTIALS, InjectedFault.CLOSE_AFTER)
         await admin.alter_user_scram_credentials([NewScramCredential(user="alice", password="a")])
-        assert len(fake.asked(ALTER_USER_SCRAM_CREDENTIALS)) == 2
+        assert len(fake.requests_of(ALTER_USER_SCRAM_CREDENTIALS)) == 2
 
     run(scenario)

@@ -148,7 +148,7 @@ def test_wait_reports_the_problems_on_timeout(fake: FakeCluster, run: Run) -> No
     fake.controllers = {1: 0, 2: 0, 3: 5000}
     code, reported = status(run, "--wait", "--timeout", "1s")
     assert (code, reported["problems"]) == (10, ["controller 3 is down"])
-    assert len(fake.asked(DESCRIBE_QUORUM)) > 1
+    assert len(fake.requests_of(DESCRIBE_QUORUM)) > 1
 
 
 def test_a_broker_without_replicas_that_is_down_is_shown_and_can_be_unregistered(fake: FakeCluster, run: Run) -> None:
@@ -157,7 +157,7 @@ def test_a_broker_without_replicas_that_is_down_is_shown_and_can_be_unregistered
     assert (code, reported["missing"]) == (10, [3])
     assert reported["problems"][0].endswith("blumfeld cluster unregister 3")
     assert run("cluster", "unregister", "3").stdout == "unregistered broker 3\n"
-    assert [request.broker_id for request in fake.asked(UNREGISTER_BROKER)] == [3]
+    assert [request.broker_id for request in fake.requests_of(UNREGISTER_BROKER)] == [3]
 
 
 def test_a_broker_that_runs_or_holds_replicas_is_not_unregistered_by_mistake(fake: FakeCluster, run: Run) -> None:
@@ -165,5 +165,5 @@ def test_a_broker_that_runs_or_holds_replicas_is_not_unregistered_by_mistake(fak
     assert "stop it first" in run("cluster", "unregister", "3", "--force").stderr
     fake.fenced.add(3)
     assert "blumfeld topic reassign orders" in run("cluster", "unregister", "3").stderr
-    assert not fake.asked(UNREGISTER_BROKER)
+    assert not fake.requests_of(UNREGISTER_BROKER)
     assert run("cluster", "unregister", "3", "--force").exit_code == 0

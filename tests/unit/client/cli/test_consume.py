@@ -89,7 +89,7 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "told"),
+    ("arguments", "code", "expected_text"),
     [
         (["absent"], 3, "UNKNOWN_TOPIC_OR_PARTITION absent: there is no such topic or partition -> list the topics"),
         (["orders", "-p", "7"], 3, "UNKNOWN_TOPIC_OR_PARTITION orders/7: the topic has 2 partitions, numbered from 0"),
@@ -101,13 +101,13 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
     ],
 )
 def test_a_missing_topic_partition_or_offset_is_an_error_and_creates_nothing(
-    fake: FakeCluster, run: Run, arguments: list[str], code: int, told: str
+    fake: FakeCluster, run: Run, arguments: list[str], code: int, expected_text: str
 ) -> None:
     filled(fake)
     fake.auto_create = True
     result = run("consume", *arguments, "-e")
     assert (result.exit_code, result.stdout) == (code, "")
-    assert result.stderr.startswith(told)
+    assert result.stderr.startswith(expected_text)
     assert list(fake.topics) == ["orders"]
 
 

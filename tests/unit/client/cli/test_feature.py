@@ -26,7 +26,7 @@ def test_a_feature_level_is_upgraded_or_downgraded_as_requested(run: Run, fake: 
     assert run("feature", "update", "transaction.version", "1", "--downgrade").exit_code == 0
     output = run("feature", "update", "transaction.version", "1", "--downgrade", "--dry-run").output
     assert output == "transaction.version could be at level 1\n"
-    requested = fake.asked(UPDATE_FEATURES)
+    requested = fake.requests_of(UPDATE_FEATURES)
     assert [request.validate_only for request in requested] == [False, False, True]
     assert [request.feature_updates for request in requested] == [
         [FeatureUpdateKey(feature="transaction.version", max_version_level=level, upgrade_type=kind)]

@@ -216,11 +216,11 @@ def test_the_description_explains_which_member_waits_for_which() -> None:
 
 
 @pytest.mark.parametrize(
-    ("milliseconds", "told"),
+    ("milliseconds", "expected"),
     [(850, "850ms"), (8100, "8.1s"), (600_000, "10m"), (4 * 3_600_000, "4h"), (9 * 86_400_000, "9d")],
 )
-def test_ages_are_shown_in_a_suitable_unit(milliseconds: int, told: str) -> None:
-    assert format_age(milliseconds) == told
+def test_ages_are_shown_in_a_suitable_unit(milliseconds: int, expected: str) -> None:
+    assert format_age(milliseconds) == expected
 
 
 def test_rebalance_reasons_are_listed_newest_last() -> None:

@@ -52,7 +52,7 @@ def test_partition_key_acks_and_compression_options_are_applied(fake: FakeCluste
     assert result.stderr == "1 record to orders: 1 acknowledged by the leader\n"
     (batch,) = fake.topics["orders"].logs[2].batches
     assert parse_header(batch).compression == CompressionType.ZSTD
-    assert fake.asked(PRODUCE)[0].acks == 1
+    assert fake.requests_of(PRODUCE)[0].acks == 1
     assert fake.topics["orders"].logs[2].records()[0][0] == b"k"
 
 

@@ -41,7 +41,7 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
 
 
 @pytest.mark.parametrize(
-    ("arguments", "given", "told"),
+    ("arguments", "given", "expected"),
     [
         ((), "", "the standard input is empty: a user needs a password"),
         ((), "\n", "the standard input is empty"),
@@ -55,10 +55,10 @@ def test_a_password_can_be_given_in_a_file_or_on_the_command_line(run: Run, fake
     ],
 )
 def test_an_invalid_password_is_rejected(
-    run: Run, fake: FakeCluster, arguments: tuple[str, ...], given: str | bytes, told: str
+    run: Run, fake: FakeCluster, arguments: tuple[str, ...], given: str | bytes, expected: str
 ) -> None:
     result = run("user", "create", "alice", *arguments, given=given)
-    assert (result.exit_code, told in result.output) == (2, True), result.output
+    assert (result.exit_code, expected in result.output) == (2, True), result.output
     assert "s3cret" not in result.output
     assert not fake.rights.users
 
@@ -179,7 +179,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
 
 
 @pytest.mark.parametrize(
-    ("options", "told"),
+    ("options", "expected"),
     [
         ("--topic orders", "specify a principal, such as --allow-principal alice"),
         ("--allow-principal alice", "specify a resource"),
@@ -199,9 +199,9 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
         ("--deny-principal alice --topic orders --allow-host 10.0.0.7", "--allow-host needs an --allow-principal"),
     ],
 )
-def test_invalid_acl_options_are_rejected(run: Run, fake: FakeCluster, options: str, told: str) -> None:
+def test_invalid_acl_options_are_rejected(run: Run, fake: FakeCluster, options: str, expected: str) -> None:
     result = run("acl", "add", *options.split())
-    assert (result.exit_code, told in " ".join(result.output.split())) == (2, True), result.output
+    assert (result.exit_code, expected in " ".join(result.output.split())) == (2, True), result.output
     assert not fake.rights.acls
 
 
@@ -264,7 +264,7 @@ def test_quotas_are_set_and_listed(run: Run, fake: FakeCluster) -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "told"),
+    ("options", "expected"),
     [
         ("producer_byte_rate=1M", "specify an entity"),
         ("--user alice", "nothing to change"),
@@ -279,7 +279,7 @@ def test_quotas_are_set_and_listed(run: Run, fake: FakeCluster) -> None:
         ("producer_byte_rate=1 --user alice --ip 10.0.0.1", "an address quota cannot be combined"),
     ],
 )
-def test_an_invalid_quota_is_rejected(run: Run, fake: FakeCluster, options: str, told: str) -> None:
+def test_an_invalid_quota_is_rejected(run: Run, fake: FakeCluster, options: str, expected: str) -> None:
     result = run("quota", "set", *options.split())
-    assert (result.exit_code, told in " ".join(result.output.split())) == (2, True), result.output
+    assert (result.exit_code, expected in " ".join(result.output.split())) == (2, True), result.output
     assert not fake.rights.quotas

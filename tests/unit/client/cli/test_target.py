@@ -33,15 +33,17 @@ def test_an_unreachable_cluster_is_reported_immediately_with_a_hint() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "environment", "asked"),
+    ("arguments", "environment", "expected_address"),
     [
         (["-b", "127.0.0.1:1", "-X", "bootstrap.servers=127.0.0.1:2"], "127.0.0.1:3", "127.0.0.1:1"),
         (["-X", "bootstrap.servers=127.0.0.1:2"], "127.0.0.1:3", "127.0.0.1:2"),
         ([], "127.0.0.1:3", "127.0.0.1:3"),
     ],
 )
-def test_a_flag_overrides_x_which_overrides_the_environment(arguments: list[str], environment: str, asked: str) -> None:
-    assert list_topics(*arguments, environment=environment)[1].startswith(f"NETWORK_EXCEPTION {asked}: ")
+def test_a_flag_overrides_x_which_overrides_the_environment(
+    arguments: list[str], environment: str, expected_address: str
+) -> None:
+    assert list_topics(*arguments, environment=environment)[1].startswith(f"NETWORK_EXCEPTION {expected_address}: ")
 
 
 def test_the_help_shows_the_local_default_server() -> None:
@@ -49,7 +51,7 @@ def test_the_help_shows_the_local_default_server() -> None:
 
 
 @pytest.mark.parametrize(
-    ("there", "asked"),
+    ("there", "expected_address"),
     [
         ((19092, 19093, 19094, 9092), "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094"),
         ((19094, 9092), "127.0.0.1:19094"),
@@ -58,7 +60,7 @@ def test_the_help_shows_the_local_default_server() -> None:
     ],
 )
 def test_the_local_cluster_is_found_through_any_of_its_nodes(
-    monkeypatch: pytest.MonkeyPatch, there: tuple[int, ...], asked: str
+    monkeypatch: pytest.MonkeyPatch, there: tuple[int, ...], expected_address: str
 ) -> None:
     def connect(address: tuple[str, int], _timeout: float) -> contextlib.AbstractContextManager[None]:
         if address[1] not in there:
@@ -66,7 +68,7 @@ def test_the_local_cluster_is_found_through_any_of_its_nodes(
         return contextlib.nullcontext()
 
     monkeypatch.setattr(options.socket, "create_connection", connect)
-    assert ",".join(options._local_servers()) == asked
+    assert ",".join(options._local_servers()) == expected_address
 
 
 def test_brokers_may_be_given_one_by_one_or_in_a_list() -> None:

@@ -226,16 +226,16 @@ def test_one_broker_that_is_down_does_not_lower_the_replication_factor(fake: Fak
 
 
 @pytest.mark.parametrize(
-    ("brokers", "told"),
+    ("brokers", "expected"),
     [
         ("3,2", "orders/0 moves to 3,2\n"),
         ("1,2,3", "orders/0 moves to 1,2,3: the number of replicas changes from 2 to 3"),
         ("3", "orders/0 moves to 3: the number of replicas changes from 2 to 1"),
     ],
 )
-def test_reassign_reports_a_change_of_the_replication_factor(fake: FakeCluster, run: Run, brokers, told):
+def test_reassign_reports_a_change_of_the_replication_factor(fake: FakeCluster, run: Run, brokers, expected):
     fake.add_topic("orders", rf=2)
-    assert run("topic", "reassign", "orders", "--to", brokers).stdout.startswith(told)
+    assert run("topic", "reassign", "orders", "--to", brokers).stdout.startswith(expected)
 
 
 def test_reassign_warns_when_one_broker_would_lead_all_partitions(fake: FakeCluster, run: Run) -> None:

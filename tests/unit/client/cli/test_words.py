@@ -14,7 +14,7 @@ from cluster.errors import ErrorCode
 
 
 @pytest.mark.parametrize(
-    ("copies", "needed", "told"),
+    ("copies", "needed", "expected_text"),
     [
         (1, 1, "one copy: records are unavailable while its broker is down, and lost with its disk."),
         (3, 1, "that may be the leader alone: its disk may then take acknowledged records with it"),
@@ -26,13 +26,13 @@ from cluster.errors import ErrorCode
     ],
 )
 def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
-    copies: int, needed: int, told: str
+    copies: int, needed: int, expected_text: str
 ) -> None:
-    assert told in Durability(replication_factor=copies, min_insync_replicas=needed).describe()
+    assert expected_text in Durability(replication_factor=copies, min_insync_replicas=needed).describe()
 
 
 @pytest.mark.parametrize(
-    ("copies", "needed", "ids", "combined", "told"),
+    ("copies", "needed", "ids", "combined", "expected_text"),
     [
         (3, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 down they stop and nothing acknowledged is lost."),
         (5, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 brokers down writes may stop for lack of controllers"),
@@ -45,9 +45,12 @@ def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
         (3, 3, (1, 2, 3), 3, "after the loss of 2 controllers' disks the records have to be salvaged"),
     ],
 )
-def test_the_guarantee_takes_the_controllers_into_account(copies, needed, ids, combined, told) -> None:
+def test_the_guarantee_takes_the_controllers_into_account(copies, needed, ids, combined, expected_text) -> None:
     controllers = Controllers(ids=ids, combined=combined)
-    assert told in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).describe()
+    assert (
+        expected_text
+        in Durability(replication_factor=copies, min_insync_replicas=needed, controllers=controllers).describe()
+    )
 
 
 def test_the_guarantee_mentions_the_controllers_even_if_they_are_unknown() -> None:
@@ -71,7 +74,7 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
 
 
 @pytest.mark.parametrize(
-    ("leader", "isr", "needed", "told"),
+    ("leader", "isr", "needed", "expected_text"),
     [
         (1, (1, 2, 3), 2, "ok"),
         (1, (1, 2), 2, "under-replicated: 3 not in sync, one more loss stops acks=all"),
@@ -80,8 +83,10 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
         (-1, (1,), 2, "no leader: it can be neither read nor written; see blumfeld topic elect --help"),
     ],
 )
-def test_the_state_of_a_partition_is_described(leader: int, isr: tuple[int, ...], needed: int, told: str) -> None:
-    assert format_state(PartitionMetadata(0, leader, 0, (1, 2, 3), isr), needed) == told
+def test_the_state_of_a_partition_is_described(
+    leader: int, isr: tuple[int, ...], needed: int, expected_text: str
+) -> None:
+    assert format_state(PartitionMetadata(0, leader, 0, (1, 2, 3), isr), needed) == expected_text
 
 
 def test_table_columns_are_aligned_without_trailing_spaces() -> None:
@@ -118,9 +123,11 @@ def test_an_invalid_start_position_is_rejected(text: str) -> None:
         parse_position(text, 0)
 
 
-@pytest.mark.parametrize(("text", "told"), [("%q", "'%q' at position 0"), ("ab\\x", r"at position 2"), ("a%", "'%'")])
-def test_an_invalid_format_string_is_rejected_with_the_position(text: str, told: str) -> None:
-    with pytest.raises(FormatError, match=told):
+@pytest.mark.parametrize(
+    ("text", "expected_text"), [("%q", "'%q' at position 0"), ("ab\\x", r"at position 2"), ("a%", "'%'")]
+)
+def test_an_invalid_format_string_is_rejected_with_the_position(text: str, expected_text: str) -> None:
+    with pytest.raises(FormatError, match=expected_text):
         compile_format(text)
 
 

@@ -227,7 +227,7 @@ def test_fetches_use_dedicated_connections() -> None:
         fake.add_topic("orders")
         consumer.assign([A])
         await consumer.position(A)
-        while not fake.asked(FETCH):
+        while not fake.requests_of(FETCH):
             await consumer.poll(1)
         async with asyncio.timeout(2):
             assert await consumer.end_offsets([A]) == {A: 0}
@@ -250,7 +250,7 @@ def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
         fill(fake.add_topic("orders").logs[0], "a")
         consumer.assign([A])
         assert await read(consumer, 1) == ["a"]
-        assert fake.asked(FETCH)[0].topics[0].topic == "orders"
+        assert fake.requests_of(FETCH)[0].topics[0].topic == "orders"
 
     run(scenario, versions={METADATA: range(9)})
 

@@ -21,16 +21,16 @@ A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
 class Listener(RebalanceListener):
     def __init__(self) -> None:
-        self.heard: list[tuple[str, list[TopicPartition]]] = []
+        self.callbacks: list[tuple[str, list[TopicPartition]]] = []
 
     def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
-        self.heard.append(("assigned", partitions))
+        self.callbacks.append(("assigned", partitions))
 
     async def on_partitions_revoked(self, partitions: list[TopicPartition]) -> None:
-        self.heard.append(("revoked", partitions))
+        self.callbacks.append(("revoked", partitions))
 
     async def on_partitions_lost(self, partitions: list[TopicPartition]) -> None:
-        self.heard.append(("lost", partitions))
+        self.callbacks.append(("lost", partitions))
 
 
 def settings(fake: FakeCluster, **more: Setting) -> dict[str, Setting]:
@@ -73,7 +73,7 @@ def test_a_group_reads_everything_and_resumes_where_it_stopped() -> None:
             assert sorted(await take(consumer, 6)) == list("abcdef")
         group = fake.groups.groups["billing"]
         assert {partition: offset for partition, (offset, _) in group.committed.items()} == {A: 3, B: 3}
-        assert len(fake.asked(LEAVE_GROUP)) == 1
+        assert len(fake.requests_of(LEAVE_GROUP)) == 1
         fill(fake.topics["orders"].logs[1], "g")
         async with Consumer(settings(fake)) as consumer:
             consumer.subscribe(["orders"])
@@ -101,9 +101,9 @@ def test_offsets_are_committed_before_partitions_are_revoked() -> None:
             consumer.subscribe(["orders"], listener)
             await take(consumer, 6)
             fake.script(HEARTBEAT, lambda broker, request: HeartbeatResponse(error_code=27))
-            while len(listener.heard) < 3:
+            while len(listener.callbacks) < 3:
                 await consumer.poll(50)
-        assert listener.heard[:3] == [("assigned", [A, B]), ("revoked", [A, B]), ("assigned", [A, B])]
+        assert listener.callbacks[:3] == [("assigned", [A, B]), ("revoked", [A, B]), ("assigned", [A, B])]
         order = [request.api for _, request in fake.requests if request.api in (JOIN_GROUP, OFFSET_COMMIT)]
         # Closing may add another commit if the consumer had time to read again.
         assert order[:4] == [JOIN_GROUP, JOIN_GROUP, OFFSET_COMMIT, JOIN_GROUP]
@@ -118,9 +118,9 @@ def test_an_unknown_member_gets_the_lost_callback_and_rejoins() -> None:
             consumer.subscribe(["orders"], listener)
             await take(consumer, 6)
             fake.script(HEARTBEAT, lambda broker, request: HeartbeatResponse(error_code=25))
-            while len(listener.heard) < 3:
+            while len(listener.callbacks) < 3:
                 await consumer.poll(50)
-        assert listener.heard[:3] == [("assigned", [A, B]), ("lost", [A, B]), ("assigned", [A, B])]
+        assert listener.callbacks[:3] == [("assigned", [A, B]), ("lost", [A, B]), ("assigned", [A, B])]
 
     run(scenario)
 

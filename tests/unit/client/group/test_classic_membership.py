@@ -35,7 +35,7 @@ class Member:
 
     def __init__(self, *assignors: str, instance: str | None = None, topics: Sequence[str] = ("a",)) -> None:
         self.now_ms = 1000
-        self.heard: list[object] = []
+        self.callbacks: list[object] = []
         self.it = ClassicMembership(
             MembershipSettings(
                 group_id="g",
@@ -54,11 +54,11 @@ class Member:
 
     def hear(self) -> list[object]:
         """Run all pending callbacks and return them."""
-        before = len(self.heard)
+        before = len(self.callbacks)
         while (callback := self.it.next_callback()) is not None:
-            self.heard.append(callback)
+            self.callbacks.append(callback)
             self.it.on_callback_done(callback)
-        return self.heard[before:]
+        return self.callbacks[before:]
 
     def says(self, kind: type[RequestT]) -> RequestT:
         request = self.it.next_request(self.now_ms)

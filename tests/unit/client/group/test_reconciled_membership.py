@@ -60,7 +60,7 @@ class Member:
             self.it.on_callback_done(callback)
         return received
 
-    def told(self, epoch: int, target: Mapping[Uuid, list[int]] | None = None) -> None:
+    def respond_with(self, epoch: int, target: Mapping[Uuid, list[int]] | None = None) -> None:
         assignment = None
         if target is not None:
             topics = [TopicPartitions(topic_id=topic_id, partitions=numbers) for topic_id, numbers in target.items()]
@@ -78,10 +78,10 @@ class Member:
     def join(self, target: Mapping[Uuid, list[int]]) -> None:
         """Join the group and acknowledge the first assignment."""
         self.says()
-        self.told(1, target)
+        self.respond_with(1, target)
         self.hear()
         assert owned(self.says()) == {topic_id: numbers for topic_id, numbers in target.items() if numbers}
-        self.told(1)
+        self.respond_with(1)
 
 
 def owned(request: ConsumerGroupHeartbeatRequest) -> dict[Uuid, list[int]] | None:
@@ -96,7 +96,7 @@ def test_the_first_heartbeat_has_all_fields_and_later_ones_only_changes() -> Non
     assert (first.member_id, first.member_epoch, first.rack_id) == ("me", 0, "r1")
     assert (first.subscribed_topic_names, first.server_assignor) == (["a"], "uniform")
     assert (first.rebalance_timeout_ms, owned(first)) == (MAX_POLL_MS, {})
-    member.told(1)
+    member.respond_with(1)
     assert member.is_silent()
     assert member.it.wake_ms(member.now_ms) == member.now_ms + INTERVAL_MS
     member.now_ms += INTERVAL_MS
@@ -107,7 +107,7 @@ def test_the_first_heartbeat_has_all_fields_and_later_ones_only_changes() -> Non
 def test_an_assignment_is_taken_and_acknowledged() -> None:
     member = Member()
     member.says()
-    member.told(3, {ID_A: [0, 1]})
+    member.respond_with(3, {ID_A: [0, 1]})
     assert member.hear() == [Assigned(frozenset({A0, A1}))]
     assert owned(member.says()) == {ID_A: [0, 1]}
     assert member.it.identity.generation == 3
@@ -119,7 +119,7 @@ def test_revocation_completes_before_it_is_acknowledged() -> None:
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
     member.says()
-    member.told(2, {ID_A: [1]})
+    member.respond_with(2, {ID_A: [1]})
     first = member.it.next_callback()
     assert first == Revoked(frozenset({A0}))
     assert member.is_silent()
@@ -132,7 +132,7 @@ def test_heartbeats_continue_during_the_revoke_callback() -> None:
     member.join({ID_A: [0]})
     member.now_ms += INTERVAL_MS
     member.says()
-    member.told(2, {ID_A: []})
+    member.respond_with(2, {ID_A: []})
     member.now_ms += INTERVAL_MS
     assert owned(member.says()) is None
 
@@ -140,12 +140,12 @@ def test_heartbeats_continue_during_the_revoke_callback() -> None:
 def test_a_target_that_changes_during_reconciliation_is_applied_afterwards() -> None:
     member = Member()
     member.says()
-    member.told(1, {ID_A: [0]})
+    member.respond_with(1, {ID_A: [0]})
     hearing = member.it.next_callback()
     assert hearing is not None
     member.now_ms += INTERVAL_MS
     member.says()
-    member.told(2, {ID_A: [1]})
+    member.respond_with(2, {ID_A: [1]})
     member.it.on_callback_done(hearing)
     assert member.hear() == [Revoked(frozenset({A0})), Assigned(frozenset({A1}))]
 
@@ -153,7 +153,7 @@ def test_a_target_that_changes_during_reconciliation_is_applied_afterwards() -> 
 def test_unknown_topic_ids_are_resolved_and_then_assigned() -> None:
     member = Member()
     member.says()
-    member.told(1, {ID_B: [0]})
+    member.respond_with(1, {ID_B: [0]})
     assert member.it.unresolved_topic_ids == {ID_B}
     assert member.hear() == []
     member.it.on_metadata({"b": 1}, {ID_B: "b"}, member.now_ms)
@@ -215,7 +215,7 @@ def test_a_non_retriable_error_is_fatal(code: ErrorCode) -> None:
 def test_a_regex_subscription_is_sent_to_the_coordinator() -> None:
     member = Member(regex="a.*")
     assert member.says().subscribed_topic_regex == "a.*"
-    member.told(1)
+    member.respond_with(1)
     member.it.subscribe(["a"])
     changed = member.says()
     assert (changed.subscribed_topic_regex, changed.subscribed_topic_names) == ("", ["a"])
@@ -236,7 +236,7 @@ def test_a_member_leaves_after_max_poll_interval_and_rejoins_on_the_next_poll() 
     member.it.on_poll_end(member.now_ms)
     member.now_ms += MAX_POLL_MS + 1
     assert member.says().member_epoch == -1
-    member.told(-1)
+    member.respond_with(-1)
     assert member.is_silent()
     member.it.on_poll_begin(member.now_ms)
     assert member.hear() == [Lost(frozenset({A0}))]

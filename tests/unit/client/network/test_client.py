@@ -150,7 +150,7 @@ def test_retries_end_at_the_deadline_with_the_last_error() -> None:
         deadline = cluster.deadline(20)
         with pytest.raises(ClientError, match="orders/0: the partition has no leader; gave up after 20 ms"):
             await cluster.retrying(lambda: cluster.leader_connection(ORDERS, deadline), deadline)
-        assert len(fake.asked(METADATA)) > 2
+        assert len(fake.requests_of(METADATA)) > 2
 
     run(scenario, clock=FastForwardClock())
 
@@ -161,7 +161,7 @@ def test_a_non_retriable_error_is_raised_immediately() -> None:
         with pytest.raises(ClientError) as raised:
             await cluster.retrying(lambda: cluster.leader_connection(ORDERS, deadline), deadline)
         assert raised.value.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        assert len(fake.asked(METADATA)) == 1
+        assert len(fake.requests_of(METADATA)) == 1
 
     run(scenario)
 
@@ -180,13 +180,13 @@ def test_a_topic_being_created_is_waited_for() -> None:
     async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
         def not_yet(broker: FakeBroker, request: MetadataRequest) -> MetadataResponse:
             response = answer_metadata(broker, request)
-            if len(fake.asked(METADATA)) == 2:
+            if len(fake.requests_of(METADATA)) == 2:
                 fake.add_topic("orders", 4)
             return response
 
         fake.script(METADATA, not_yet, not_yet)
         assert len((await cluster.wait_for_topic("orders", cluster.deadline())).partitions) == 4
-        assert len(fake.asked(METADATA)) == 3
+        assert len(fake.requests_of(METADATA)) == 3
 
     run(scenario)
 
@@ -211,7 +211,7 @@ def test_background_refreshes_survive_failures_and_notify_listeners() -> None:
         while not cluster.metadata.brokers:
             await received.wait()
             received.clear()
-        assert len(fake.asked(METADATA)) == 3
+        assert len(fake.requests_of(METADATA)) == 3
 
     run(scenario)
 
@@ -223,7 +223,7 @@ def test_old_metadata_is_refreshed() -> None:
             fake.add_topic("orders")
             for _ in range(3):
                 await cluster.topic("orders", cluster.deadline())
-            assert len(fake.asked(METADATA)) == 3
+            assert len(fake.requests_of(METADATA)) == 3
             await cluster.close()
 
     asyncio.run(main())

@@ -66,7 +66,7 @@ def test_api_versions_is_retried_at_an_older_version(highest: int) -> None:
 
     async def scenario(fake: FakeCluster, connection: Connection) -> None:
         assert connection.version_for(METADATA) == METADATA.versions.stop - 1
-        assert len(fake.asked(API_VERSIONS)) == 1
+        assert len(fake.requests_of(API_VERSIONS)) == 1
 
     run(scenario, versions={API_VERSIONS: range(highest + 1)})
 

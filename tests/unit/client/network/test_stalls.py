@@ -50,8 +50,8 @@ def fence_leader(fake):
 
 async def checks(fake, number):
     """Wait until the client has sent `number` more DescribeCluster requests."""
-    number += len(fake.asked(DESCRIBE_CLUSTER))
-    while len(fake.asked(DESCRIBE_CLUSTER)) < number:  # noqa: ASYNC110
+    number += len(fake.requests_of(DESCRIBE_CLUSTER))
+    while len(fake.requests_of(DESCRIBE_CLUSTER)) < number:  # noqa: ASYNC110
         await asyncio.sleep(0.005)
 
 

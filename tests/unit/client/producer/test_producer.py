@@ -95,7 +95,7 @@ def test_records_that_are_sent_together_share_a_batch_and_have_offsets_of_their_
         await producer.flush()
         assert all(delivery.done() for delivery in deliveries)
         assert [(await delivery).offset for delivery in deliveries] == list(range(100))
-        assert len(fake.asked(PRODUCE)) == 1
+        assert len(fake.requests_of(PRODUCE)) == 1
         assert (producer.counters.acknowledged, producer.counters.pending) == (100, 0)
 
     run(scenario, linger_ms=1000)
@@ -180,10 +180,10 @@ def test_a_leader_hint_avoids_a_metadata_request() -> None:
             return response
 
         fake.script(PRODUCE, answer)
-        questions = len(fake.asked(METADATA))
+        questions = len(fake.requests_of(METADATA))
         await producer.send_and_wait("orders", b"after")
         assert values(fake) == [b"before", b"after"]
-        assert len(fake.asked(METADATA)) == questions
+        assert len(fake.requests_of(METADATA)) == questions
 
     run(scenario)
 
@@ -289,8 +289,8 @@ def test_acks_1_batches_have_no_sequence_numbers() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         await producer.send_and_wait("orders", b"v")
-        assert fake.asked(PRODUCE)[0].acks == 1
-        assert fake.asked(INIT_PRODUCER_ID) == []
+        assert fake.requests_of(PRODUCE)[0].acks == 1
+        assert fake.requests_of(INIT_PRODUCER_ID) == []
 
     run(scenario, acks="1")
 
@@ -344,7 +344,7 @@ def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
         assert (await producer.send_and_wait("orders", b"v")).offset == 0
-        assert fake.asked(PRODUCE)[0].topic_data[0].name == "orders"
+        assert fake.requests_of(PRODUCE)[0].topic_data[0].name == "orders"
 
     run(scenario, versions={METADATA: range(9)})
 

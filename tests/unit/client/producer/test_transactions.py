@@ -53,7 +53,7 @@ class Producer:
             TransactionSettings(transactional_id="t", transaction_timeout_ms=60_000, retry_backoff_ms=BACKOFF_MS)
         )
         self.late: deque[Any] = deque()
-        self.asked: list[Any] = []
+        self.sent_requests: list[Any] = []
 
     def ask(self, *, is_drained: bool = True) -> Any:
         """Return the next request, advancing the clock past any backoff, or None if there is no request."""
@@ -63,7 +63,7 @@ class Producer:
             self.now_ms = wake_ms
             request = self.it.next_request(self.now_ms, is_drained=is_drained)
         if request is not None:
-            self.asked.append(request)
+            self.sent_requests.append(request)
         return request
 
     def settle(self, faults: deque[Fault] | None = None) -> None:
@@ -153,7 +153,7 @@ def test_version_1_adds_partitions_and_groups_before_anything_is_sent_for_them()
     producer.send_offsets(orders=7)
     producer.it.commit()
     producer.settle()
-    kinds = [type(request) for request in producer.asked]
+    kinds = [type(request) for request in producer.sent_requests]
     assert kinds == [
         InitProducerIdRequest,
         AddPartitionsToTxnRequest,
@@ -161,7 +161,7 @@ def test_version_1_adds_partitions_and_groups_before_anything_is_sent_for_them()
         TxnOffsetCommitRequest,
         EndTxnRequest,
     ]
-    assert [producer.it.version_max(request) for request in producer.asked] == [5, 3, 4, 4, 4]
+    assert [producer.it.version_max(request) for request in producer.sent_requests] == [5, 3, 4, 4, 4]
 
 
 def test_version_2_adds_partitions_implicitly_and_bumps_the_epoch_at_the_end() -> None:
@@ -174,12 +174,12 @@ def test_version_2_adds_partitions_implicitly_and_bumps_the_epoch_at_the_end() -
     producer.send_offsets(orders=7)
     producer.it.commit()
     producer.settle()
-    assert [type(request) for request in producer.asked] == [
+    assert [type(request) for request in producer.sent_requests] == [
         InitProducerIdRequest,
         TxnOffsetCommitRequest,
         EndTxnRequest,
     ]
-    assert [producer.it.version_max(request) for request in producer.asked] == [5, 5, 5]
+    assert [producer.it.version_max(request) for request in producer.sent_requests] == [5, 5, 5]
     assert producer.it.producer == before._replace(epoch=before.epoch + 1)
 
 
@@ -197,13 +197,13 @@ def test_end_txn_waits_for_the_last_record(version: int) -> None:
 def test_an_empty_transaction_ends_without_a_request(version: int) -> None:
     producer = Producer(version)
     producer.begin()
-    requested = len(producer.asked)
+    requested = len(producer.sent_requests)
     for end in (producer.it.commit, producer.it.abort):
         end()
         producer.settle()
         assert producer.it.phase is Phase.IDLE
         producer.begin()
-    assert len(producer.asked) == requested
+    assert len(producer.sent_requests) == requested
 
 
 @BOTH
@@ -214,7 +214,7 @@ def test_a_transaction_with_only_unsent_records_aborts_without_a_request(version
     producer.it.abort()
     producer.settle()
     assert producer.it.phase is Phase.IDLE
-    assert [type(request) for request in producer.asked] == [InitProducerIdRequest]
+    assert [type(request) for request in producer.sent_requests] == [InitProducerIdRequest]
 
 
 @BOTH
@@ -381,7 +381,7 @@ def test_an_expired_producer_gets_a_new_id_without_sending_end_txn(version: int)
     producer.coordinator.known.clear()
     producer.it.abort()
     producer.settle()
-    assert not any(isinstance(request, EndTxnRequest) for request in producer.asked)
+    assert not any(isinstance(request, EndTxnRequest) for request in producer.sent_requests)
     producer.begin()
     producer.write(A0)
 

@@ -79,11 +79,11 @@ def test_a_wrong_password_is_not_retried_on_other_brokers(mechanism: str) -> Non
         asyncio.run(main())
     assert refused.value.code is ErrorCode.SASL_AUTHENTICATION_FAILED
     assert "wr0ng" not in str(refused.value)
-    assert len(fake[0].asked(SASL_HANDSHAKE)) == 1
+    assert len(fake[0].requests_of(SASL_HANDSHAKE)) == 1
 
 
 @pytest.mark.parametrize(
-    ("logins", "settings", "told"),
+    ("logins", "settings", "expected"),
     [
         (
             FakeLogins(PASSWORDS, mechanisms=("GSSAPI", "SCRAM-SHA-512")),
@@ -110,9 +110,9 @@ def test_a_wrong_password_is_not_retried_on_other_brokers(mechanism: str) -> Non
     ],
 )
 def test_an_authentication_failure_is_raised_immediately_with_its_reason(
-    logins: FakeLogins | None, settings: dict[str, Any], told: str
+    logins: FakeLogins | None, settings: dict[str, Any], expected: str
 ) -> None:
-    with pytest.raises(AuthenticationError, match=told):
+    with pytest.raises(AuthenticationError, match=expected):
         ask(logins, settings)
 
 
@@ -122,7 +122,7 @@ def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
 
 
 @pytest.mark.parametrize(
-    ("settings", "told"),
+    ("settings", "expected"),
     [
         ({}, "sasl.mechanism is missing: expected one of PLAIN"),
         ({"sasl.mechanism": "GSSAPI"}, "one of PLAIN, SCRAM-SHA-256"),
@@ -135,8 +135,8 @@ def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
         ({"sasl.mechanism": "PLAIN", "sasl.username": lambda: "alice"}, "sasl.username cannot be a function"),
     ],
 )
-def test_incomplete_credentials_are_rejected_by_the_constructor(settings: dict[str, Any], told: str) -> None:
-    with pytest.raises(ConfigError, match=told) as refused:
+def test_incomplete_credentials_are_rejected_by_the_constructor(settings: dict[str, Any], expected: str) -> None:
+    with pytest.raises(ConfigError, match=expected) as refused:
         Admin({"bootstrap.servers": "a:1", "security.protocol": "SASL_SSL", **settings})
     assert "s3cret" not in str(refused.value)
 
@@ -207,11 +207,11 @@ def test_reauthentication_starts_between_80_and_96_percent_of_the_session() -> N
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         clock.time_ms += int(LIFETIME_MS * 0.8)
         await connection.call(question("early"))
-        assert len(fake.asked(SASL_HANDSHAKE)) == 1
+        assert len(fake.requests_of(SASL_HANDSHAKE)) == 1
         clock.time_ms += int(LIFETIME_MS * 0.16)
         await connection.call(question("in time"))
         await connection.call(question("behind it"))
-        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+        assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
 
     on_connection(scenario)
 
@@ -221,7 +221,7 @@ def test_an_idle_connection_is_not_reauthenticated() -> None:
         clock.time_ms += 100 * LIFETIME_MS
         fake.brokers[1].logins[0].is_expired = True
         assert (await connection.call(question("late"))).topics
-        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+        assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
 
     on_connection(scenario)
 
@@ -292,7 +292,7 @@ def test_fetching_a_token_is_retried_until_the_session_expires() -> None:
         clock.time_ms += 1100
         await connection.call(question("goes on"))
         await connection.call(question("renewed"))
-        assert len(fake.asked(SASL_HANDSHAKE)) == 2
+        assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
         credentials.failures = 1
         clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match="re-authentication failed: no token server") as lost:

@@ -31,7 +31,7 @@ def test_scram_matches_the_rfc_example() -> None:
 
 
 @pytest.mark.parametrize(
-    ("challenge", "told"),
+    ("challenge", "expected"),
     [
         (b"", "not valid SCRAM"),
         (b"ok", "not valid SCRAM"),
@@ -47,13 +47,13 @@ def test_scram_matches_the_rfc_example() -> None:
         (FIRST.replace(b"4096", "4096٣".encode()), "the broker's salt or iteration count is invalid"),
     ],
 )
-def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, told: str) -> None:
-    with pytest.raises(ExchangeFailed, match=told):
+def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, expected: str) -> None:
+    with pytest.raises(ExchangeFailed, match=expected):
         example().reply(challenge)
 
 
 @pytest.mark.parametrize(
-    ("challenge", "told"),
+    ("challenge", "expected"),
     [
         (b"v=" + base64.b64encode(b"guessed" * 4 + b"byte"), "could not prove that it knows the password"),
         (b"", "not valid SCRAM"),
@@ -61,10 +61,10 @@ def test_an_invalid_server_challenge_gets_no_proof(challenge: bytes, told: str) 
         (b"v=6rri", "could not prove"),
     ],
 )
-def test_a_server_without_a_valid_signature_is_rejected(challenge: bytes, told: str) -> None:
+def test_a_server_without_a_valid_signature_is_rejected(challenge: bytes, expected: str) -> None:
     exchange = example()
     exchange.reply(FIRST)
-    with pytest.raises(ExchangeFailed, match=told):
+    with pytest.raises(ExchangeFailed, match=expected):
         exchange.reply(challenge)
 
 

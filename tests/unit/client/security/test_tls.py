@@ -91,7 +91,7 @@ def test_host_name_verification_can_be_disabled() -> None:
 
 
 @pytest.mark.parametrize(
-    ("alert", "own", "told"),
+    ("alert", "own", "expected"),
     [
         ("SSLV3_ALERT_BAD_CERTIFICATE", {}, "the broker requires a client certificate"),
         ("TLSV13_ALERT_CERTIFICATE_REQUIRED", {}, "the broker requires a client certificate"),
@@ -105,14 +105,14 @@ def test_host_name_verification_can_be_disabled() -> None:
         ("TLSV1_ALERT_INTERNAL_ERROR", {}, None),
     ],
 )
-def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str], told: str | None) -> None:
+def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str], expected: str | None) -> None:
     """With TLS 1.3, Java brokers send an alert after the client has finished its handshake. Other servers just
     close.
     """
     error = ssl.SSLError(1, "[SSL] ...")
     error.reason = alert
     refused = explain(client_config({"bootstrap.servers": "a:1", **own}), error, Endpoint("a", 1))
-    assert (told is None and refused is None) or (told or "") in str(refused)
+    assert (expected is None and refused is None) or (expected or "") in str(refused)
     assert str(refused).count("trusted certificate") <= 1
 
 
@@ -141,7 +141,7 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
 
 
 @pytest.mark.parametrize(
-    ("settings", "told"),
+    ("settings", "expected"),
     [
         ({"ssl.truststore.location": "/no/such"}, "ssl.truststore.location=/no/such cannot be read"),
         ({"ssl.ca.location": "/no/such", **BELIEVING}, "cannot be combined"),
@@ -154,8 +154,8 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
         ({"ssl.enabled.protocols": ""}, "ssl.enabled.protocols is empty"),
     ],
 )
-def test_unusable_certificates_are_rejected_by_the_constructor(settings: dict[str, Any], told: str) -> None:
-    with pytest.raises(ConfigError, match=told) as refused:
+def test_unusable_certificates_are_rejected_by_the_constructor(settings: dict[str, Any], expected: str) -> None:
+    with pytest.raises(ConfigError, match=expected) as refused:
         Admin({"bootstrap.servers": "a:1", "security.protocol": "SSL", **settings})
     assert "s3cret" not in str(refused.value)
 

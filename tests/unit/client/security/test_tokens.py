@@ -30,7 +30,7 @@ class Issuer:
     def __init__(self, *responses: Answer) -> None:
         self.answers = list(responses)
         #: (head, body) of each request.
-        self.asked: list[tuple[str, str]] = []
+        self.token_requests: list[tuple[str, str]] = []
         self.port = 0
 
     async def __aenter__(self) -> "Issuer":
@@ -44,7 +44,7 @@ class Issuer:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = (await reader.readuntil(b"\r\n\r\n")).decode()
         size = next(int(line.split(":")[1]) for line in head.splitlines() if line.lower().startswith("content-length"))
-        self.asked.append((head, (await reader.readexactly(size)).decode()))
+        self.token_requests.append((head, (await reader.readexactly(size)).decode()))
         status, headers, body = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         lines = [f"HTTP/1.1 {status} X", f"Content-Length: {len(body)}", "Connection: close"]
         lines += [f"{name}: {value}" for name, value in headers.items()]
@@ -70,7 +70,7 @@ def test_a_token_is_requested_with_client_id_secret_and_scope() -> None:
                     url, "me", "s3cret:/", "read all", 5000, ManualClock(time_ms=0, wall_offset_ms=0), quotes=quotes
                 )
                 assert await endpoint.token() == "a"
-                head, body = issuer.asked[-1]
+                head, body = issuer.token_requests[-1]
                 assert head.startswith("POST /token HTTP/1.1\r\n")
                 assert f"Authorization: Basic {base64.b64encode(sent.encode()).decode()}\r\n" in head
                 assert body == "grant_type=client_credentials&scope=read+all"
@@ -104,13 +104,13 @@ def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> No
             assert await tokens.token() == first
             clock.time_ms = 80_000
             assert await tokens.token() == "b"
-            assert len(issuer.asked) == 2
+            assert len(issuer.token_requests) == 2
 
     asyncio.run(main())
 
 
 @pytest.mark.parametrize(
-    ("answer", "told", "is_final"),
+    ("answer", "expected", "is_final"),
     [
         (
             (401, {}, b'{"error": "invalid_client", "error_description": "no such client"}'),
@@ -130,12 +130,12 @@ def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> No
     ],
     ids=range(10),
 )
-def test_a_failed_token_request_reports_the_reason(answer: Answer, told: str, is_final: bool) -> None:
+def test_a_failed_token_request_reports_the_reason(answer: Answer, expected: str, is_final: bool) -> None:
     async def main() -> None:
         async with Issuer(answer) as issuer:
             await source(issuer, ManualClock(time_ms=0, wall_offset_ms=0)).token()
 
-    with pytest.raises(ClientError, match=told) as refused:
+    with pytest.raises(ClientError, match=expected) as refused:
         asyncio.run(main())
     assert isinstance(refused.value, AuthenticationError) is is_final
     assert "s3cret" not in str(refused.value)
@@ -233,21 +233,21 @@ def failing(error: Exception) -> Callable[[], str]:
 
 
 @pytest.mark.parametrize(
-    ("provider", "told", "is_final"),
+    ("provider", "expected", "is_final"),
     [
         (failing(ConnectionRefusedError("no issuer")), "sasl.oauthbearer.token failed: ConnectionRefusedError", False),
         (failing(KeyError("x")), "sasl.oauthbearer.token failed: KeyError", True),
         (lambda: 5, "returned int instead of a string", True),
     ],
 )
-def test_a_failing_token_provider_is_reported(provider: Any, told: str, is_final: bool) -> None:
-    with pytest.raises(ClientError, match=told) as refused:
+def test_a_failing_token_provider_is_reported(provider: Any, expected: str, is_final: bool) -> None:
+    with pytest.raises(ClientError, match=expected) as refused:
         asyncio.run(ConfiguredToken(provider).token())
     assert isinstance(refused.value, AuthenticationError) is is_final
 
 
 @pytest.mark.parametrize(
-    ("settings", "told"),
+    ("settings", "expected"),
     [
         ({"sasl.oauthbearer.token.endpoint.url": "example.com/token"}, "is not a URL that begins with https://"),
         ({"sasl.oauthbearer.token.endpoint.url": "ftp://example.com/token"}, "is not a URL that begins with https://"),
@@ -255,9 +255,9 @@ def test_a_failing_token_provider_is_reported(provider: Any, told: str, is_final
         ({"sasl.oauthbearer.token": "a", "sasl.oauthbearer.extensions": "b"}, "'b' is not name=value"),
     ],
 )
-def test_an_invalid_token_source_is_rejected(settings: dict[str, str], told: str) -> None:
+def test_an_invalid_token_source_is_rejected(settings: dict[str, str], expected: str) -> None:
     config = client_config({"bootstrap.servers": "a:1", "sasl.mechanism": "OAUTHBEARER", **settings})
-    with pytest.raises(ConfigError, match=told):
+    with pytest.raises(ConfigError, match=expected):
         credentials_of(config, 1000, ManualClock(time_ms=0, wall_offset_ms=0))
 
 
@@ -277,6 +277,6 @@ def test_a_java_style_oauth_config_works() -> None:
             )
             exchange = await credentials_of(config, 1000, ManualClock(time_ms=0, wall_offset_ms=0)).begin()
             assert exchange.first == b"n,,\1auth=Bearer a\1logicalCluster=lkc-1\1\1"
-            assert "scope=all" in issuer.asked[0][1]
+            assert "scope=all" in issuer.token_requests[0][1]
 
     asyncio.run(main())

@@ -236,7 +236,7 @@ async def test_an_expired_certificate_of_this_node_is_renewed_without_a_restart(
 async def test_a_refused_client_gets_an_alert(cert_dir: Path) -> None:
     """Java clients fail at once on an alert, and retry until their timeout after a closed connection."""
 
-    def told(context: ssl.SSLContext) -> str:
+    def handshake_error(context: ssl.SSLContext) -> str:
         with socket.create_connection(("127.0.0.1", rig.number), 10) as plain, pytest.raises(ssl.SSLError) as caught:  # noqa: PT012
             stream = context.wrap_socket(plain, server_hostname="localhost")
             stream.send(b"a request, which TLS 1.3 lets a client send before it is refused")
@@ -248,4 +248,4 @@ async def test_a_refused_client_gets_an_alert(cert_dir: Path) -> None:
             for issued in (None, UNTRUSTED_CA.issue("alice"), AUTHORITY.issue("alice", days=(-3, -1))):
                 context = client(issued, cert_dir=cert_dir)
                 context.maximum_version = version
-                assert "ALERT" in await asyncio.to_thread(told, context)
+                assert "ALERT" in await asyncio.to_thread(handshake_error, context)

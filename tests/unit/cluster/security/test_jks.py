@@ -69,7 +69,7 @@ def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
 
 @needs_keytool
 @pytest.mark.parametrize(
-    ("file", "store_password", "key_password", "told"),
+    ("file", "store_password", "key_password", "expected"),
     [
         ("key.jks", "wrong-s3cret", KEY, "its password is wrong"),
         ("key.jks", STORE, "wrong-s3cret", "ssl.key.password is not the password"),
@@ -78,9 +78,9 @@ def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
         ("trust.jks", STORE, None, "holds no private key"),
     ],
 )
-def test_a_wrong_password_or_store_is_named_in_the_error(folder, file, store_password, key_password, told):
+def test_a_wrong_password_or_store_is_named_in_the_error(folder, file, store_password, key_password, expected):
     content = (folder / file).read_bytes()
-    with pytest.raises(ConfigError, match=told) as refused:
+    with pytest.raises(ConfigError, match=expected) as refused:
         read_key_pair(content, content, "x", store_password=store_password, key_password=key_password)
     assert "s3cret" not in str(refused.value)
 

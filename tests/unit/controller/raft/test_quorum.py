@@ -306,23 +306,23 @@ def test_without_a_majority_the_outcome_is_unknown_within_the_timeout() -> None:
 
 
 def test_a_voter_without_a_majority_logs_the_unreachable_voters_and_why(caplog: pytest.LogCaptureFixture) -> None:
-    def told() -> list[str]:
+    def logged_lines() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
 
     async def main() -> None:
         cluster = Cluster(3)
         await cluster.start(1)
         await asyncio.sleep(10)
-        (sentence,) = told()
+        (sentence,) = logged_lines()
         assert "no majority of the controllers for 3 s: 2 of 3 must run and reach each other" in sentence
         assert "from here 1@host:9001 can be reached, not 2@host:9002 (nobody listens on host:9002), 3@" in sentence
         await cluster.start(2)
         leader = await cluster.leader()
         await asyncio.sleep(100)
-        assert len(told()) == 1, "all is well"
+        assert len(logged_lines()) == 1, "all is well"
         await cluster.kill(3 - leader.node_id)
         await asyncio.sleep(60)
-        assert len(told()) == 4, "a leader says so, too: after 3, 18 and 48 seconds"
+        assert len(logged_lines()) == 4, "a leader says so, too: after 3, 18 and 48 seconds"
         await cluster.end()
 
     run(main)

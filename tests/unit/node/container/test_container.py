@@ -100,10 +100,10 @@ def test_the_health_check_parses_a_broker_response() -> None:
 
 
 @pytest.mark.parametrize(
-    ("state", "age_s", "told"),
+    ("state", "age_s", "expected"),
     [("ready", 0, ""), ("it is behind", 0, "it is behind"), ("ready", 60, "has not reported"), (None, 0, "No such")],
 )
-def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monkeypatch, capsys, state, age_s, told):
+def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monkeypatch, capsys, state, age_s, expected):
     file = tmp_path / "readiness"
     if state is not None:
         file.write_text(f"{state}\n")
@@ -111,6 +111,6 @@ def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monke
     monkeypatch.setattr(health, "FILE", tmp_path / "node")
     with socket.create_server(("127.0.0.1", 0)) as server:
         health.FILE.write_text(f"127.0.0.1\n{server.getsockname()[1]}\n\n{file}\n")
-        assert (health.main(), health.main(["--serving"])) == (1 if told else 0, 0)
-    assert told in capsys.readouterr().out
+        assert (health.main(), health.main(["--serving"])) == (1 if expected else 0, 0)
+    assert expected in capsys.readouterr().out
     assert health.main() == 1

@@ -168,12 +168,14 @@ async def test_a_controller_timeout_is_reported_for_every_topic(tmp_path: Path) 
     assert [(t.error_code, t.error_message) for t in response.topics] == [(7, "nobody answered")] * 2
 
 
-@pytest.mark.parametrize(("asked", "given"), [(0, TIMEOUT_MS_MIN), (-5, TIMEOUT_MS_MIN), (1 << 31, TIMEOUT_MS_MAX)])
+@pytest.mark.parametrize(
+    ("requested_ms", "given"), [(0, TIMEOUT_MS_MIN), (-5, TIMEOUT_MS_MIN), (1 << 31, TIMEOUT_MS_MAX)]
+)
 @on_loop
-async def test_client_timeouts_are_clamped(tmp_path: Path, asked: int, given: int) -> None:
+async def test_client_timeouts_are_clamped(tmp_path: Path, requested_ms: int, given: int) -> None:
     broker = Broker(tmp_path)
     broker.controller.script = [TopicsCreated(topics=(created("a"),))]
-    await broker.await_answer(new("a", timeout_ms=asked), 7)
+    await broker.await_answer(new("a", timeout_ms=requested_ms), 7)
     assert broker.controller.timeouts == [given]
 
 

@@ -104,7 +104,7 @@ def test_a_queued_batch_survives_reuse_of_the_receive_buffer(broker: Broker) -> 
 
 
 @pytest.mark.parametrize(
-    ("said", "version", "told"),
+    ("coordinator_code", "version", "expected_code"),
     [
         (ErrorCode.TRANSACTION_ABORTABLE, 10, ErrorCode.INVALID_TXN_STATE),
         (ErrorCode.TRANSACTION_ABORTABLE, 11, ErrorCode.TRANSACTION_ABORTABLE),
@@ -116,11 +116,11 @@ def test_a_queued_batch_survives_reuse_of_the_receive_buffer(broker: Broker) -> 
     ],
 )
 def test_coordinator_errors_are_mapped_to_codes_that_the_producer_knows(
-    broker: Broker, said: ErrorCode, version: int, told: ErrorCode
+    broker: Broker, coordinator_code: ErrorCode, version: int, expected_code: ErrorCode
 ) -> None:
     waiting = [broker.ask_later(request(sequence), version) for sequence in (0, 1)]
-    broker.txn_verifier.answer(said)
-    assert codes(*waiting) == [told, told]
+    broker.txn_verifier.answer(coordinator_code)
+    assert codes(*waiting) == [expected_code, expected_code]
     assert not broker.txn_verifier.questions
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
@@ -179,16 +179,16 @@ def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> Non
 
 
 @pytest.mark.parametrize(
-    ("asked", "code"),
+    ("produce_request", "code"),
     [
         (request(0, name=None), ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
         (request(0, partition=7), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
 def test_invalid_requests_are_rejected_without_verification(
-    broker: Broker, asked: ProduceRequest, code: ErrorCode
+    broker: Broker, produce_request: ProduceRequest, code: ErrorCode
 ) -> None:
-    assert only(broker.ask(asked, 12)).error_code == code
+    assert only(broker.ask(produce_request, 12)).error_code == code
 
 
 def test_records_of_a_transaction_must_be_acknowledged(broker: Broker) -> None:

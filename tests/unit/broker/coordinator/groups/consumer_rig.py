@@ -287,7 +287,7 @@ class Client:
         #: The partitions that the client currently reads.
         self.owned: Assignment = {}
         #: The latest assignment that the client received.
-        self.told: Assignment = {}
+        self.assigned_by_coordinator: Assignment = {}
 
     @property
     def instance_id(self) -> str | None:
@@ -304,7 +304,7 @@ class Client:
         A full heartbeat has all fields, as clients send after a lost response.
         """
         if self.epoch == 0:
-            self.owned, self.told = {}, {}
+            self.owned, self.assigned_by_coordinator = {}, {}
             response = self._rig.join(self.member_id, *self._topics, **self._more)
         elif full:
             names = None if "pattern" in self._more else list(self._topics)
@@ -320,17 +320,17 @@ class Client:
             response = self._rig.beat(self.member_id, self.epoch, owned=self.owned, instance_id=self.instance_id)
         code = ErrorCode(response.error_code)
         if code in (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND):
-            self.epoch, self.owned, self.told = 0, {}, {}
+            self.epoch, self.owned, self.assigned_by_coordinator = 0, {}, {}
         elif code is ErrorCode.NONE:
             self.epoch = response.member_epoch
             reported = assigned(response)
             if reported is not None:
-                self.told = reported
+                self.assigned_by_coordinator = reported
         return code
 
     def apply_heartbeat(self) -> None:
         """Apply the latest assignment."""
-        self.owned = self.told
+        self.owned = self.assigned_by_coordinator
 
 
 def converge(*clients: Client, rounds: int = 12) -> None:

@@ -180,11 +180,11 @@ def test_a_lost_response_that_revokes_more_partitions_is_tolerated() -> None:
     first.beat()
     first.apply_heartbeat()
     rig.join("m3", "a")
-    epoch, owned, reported = first.epoch, first.owned, first.told
+    epoch, owned, reported = first.epoch, first.owned, first.assigned_by_coordinator
     assert first.beat() is ErrorCode.NONE
     assert first.epoch == epoch + 1
-    assert len(first.told[topic_id("a")]) == 2
-    first.epoch, first.owned, first.told = epoch, owned, reported
+    assert len(first.assigned_by_coordinator[topic_id("a")]) == 2
+    first.epoch, first.owned, first.assigned_by_coordinator = epoch, owned, reported
     assert first.beat(full=True) is ErrorCode.NONE
     assert first.epoch == epoch + 1
 

@@ -85,9 +85,9 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     def an_answer_is_lost(self, data: st.DataObject) -> None:
         """Lose the response to a heartbeat, so that the client retries with its old state."""
         client = self.client(data)
-        epoch, owned, reported = client.epoch, client.owned, client.told
+        epoch, owned, reported = client.epoch, client.owned, client.assigned_by_coordinator
         if epoch and client.beat() is ErrorCode.NONE:
-            client.epoch, client.owned, client.told = epoch, owned, reported
+            client.epoch, client.owned, client.assigned_by_coordinator = epoch, owned, reported
             assert client.beat(full=True) is ErrorCode.NONE
 
     @precondition(lambda self: self.clients)
@@ -132,7 +132,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         for client in self.clients.values():
             # A client that missed its timeout must assume that its partitions were reassigned.
             if duration_ms >= REBALANCE_MS:
-                client.epoch, client.owned, client.told = 0, {}, {}
+                client.epoch, client.owned, client.assigned_by_coordinator = 0, {}, {}
 
     @rule()
     def fail_over(self) -> None:
@@ -143,7 +143,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         """Check that with heartbeats and no other events, every member reaches its target assignment."""
         self.rig.pass_ms(SESSION_MS)
         for client in self.clients.values():
-            client.epoch, client.owned, client.told = 0, {}, {}
+            client.epoch, client.owned, client.assigned_by_coordinator = 0, {}, {}
         for _ in range(6):
             for client in self.clients.values():
                 client.beat()

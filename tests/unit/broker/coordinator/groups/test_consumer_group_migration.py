@@ -78,7 +78,7 @@ class TestUpgrade:
         assert rig.sync_classic(member_id, joined.generation_id) == holding(a=[0, 1])
         assert rig.beat_classic(member_id, joined.generation_id) is ErrorCode.NONE
         client.beat()
-        assert client.told == holding(a=[2, 3])
+        assert client.assigned_by_coordinator == holding(a=[2, 3])
 
     def test_a_cooperative_member_keeps_its_share_and_rejoins_after_revoking_the_rest(self) -> None:
         """KIP-429: the member reports its owned partitions when it joins."""
@@ -90,12 +90,12 @@ class TestUpgrade:
         kept = rig.sync_classic(member_id, first.generation_id)
         assert kept == holding(a=[0, 1])
         client.beat()
-        assert client.told == {}, "the classic member has not given up anything yet"
+        assert client.assigned_by_coordinator == {}, "the classic member has not given up anything yet"
         assert rig.beat_classic(member_id, first.generation_id) is ErrorCode.REBALANCE_IN_PROGRESS
         second = rig.join_classic(member_id, "a", owned=kept)
         assert rig.sync_classic(member_id, second.generation_id) == kept
         client.beat()
-        assert client.told == holding(a=[2, 3])
+        assert client.assigned_by_coordinator == holding(a=[2, 3])
 
     def test_a_classic_member_that_never_joins_again_is_fenced_by_the_next_coordinator_too(self) -> None:
         rig, member_id, generation = classic_group()
@@ -109,7 +109,7 @@ class TestUpgrade:
             rig.pass_ms(5000)
         assert rig.beat_classic(member_id, generation) is ErrorCode.UNKNOWN_MEMBER_ID
         client.beat()
-        assert client.told == ALL
+        assert client.assigned_by_coordinator == ALL
 
     def test_nobody_gets_what_a_cooperative_member_was_just_told_to_give_up(self) -> None:
         """The member keeps reading until it gets the revocation, and acknowledges it by rejoining (KIP-429)."""
@@ -119,15 +119,15 @@ class TestUpgrade:
         assert kept == holding(a=[0, 1])
         client = Client(rig, "new", "a")
         client.beat()
-        assert client.told == {}
+        assert client.assigned_by_coordinator == {}
         assert rig.beat_classic(member_id, joined.generation_id) is ErrorCode.REBALANCE_IN_PROGRESS
         rig.fail_over()
         client.beat()
-        assert client.told == {}
+        assert client.assigned_by_coordinator == {}
         joined = rig.join_classic(member_id, "a", owned=kept)
         assert rig.sync_classic(member_id, joined.generation_id) == kept
         client.beat()
-        assert client.told == holding(a=[2, 3])
+        assert client.assigned_by_coordinator == holding(a=[2, 3])
 
     def test_a_partition_reassigned_before_the_upgrade_belongs_to_its_new_owner(self) -> None:
         rig, first, _ = classic_group()
@@ -322,12 +322,12 @@ class TestDowngrade:
             assert held == ALL
             client = Client(rig, "new", "a")
             client.beat()
-            assert not overlap(client.told, held)
+            assert not overlap(client.assigned_by_coordinator, held)
             joined = rig.join_classic(member_id, "a")
             held = rig.sync_classic(member_id, joined.generation_id)
             client.beat()
-            assert not overlap(client.told, held)
-            assert union(client.told, held) == ALL
+            assert not overlap(client.assigned_by_coordinator, held)
+            assert union(client.assigned_by_coordinator, held) == ALL
 
 
 def epoch_of(rig: Rig, member_id: str) -> int:

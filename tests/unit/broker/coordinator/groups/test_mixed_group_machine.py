@@ -174,7 +174,7 @@ class MixedGroupMachine(RuleBasedStateMachine):
                 client.reset()
         if duration_ms >= REBALANCE_MS:
             for member in self.new.values():
-                member.epoch, member.owned, member.told = 0, {}, {}
+                member.epoch, member.owned, member.assigned_by_coordinator = 0, {}, {}
 
     @rule()
     def fail_over(self) -> None:

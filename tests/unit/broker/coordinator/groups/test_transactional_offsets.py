@@ -70,7 +70,7 @@ async def test_offsets_are_added_to_the_transaction_once_and_apply_on_commit(tmp
 
 
 @pytest.mark.parametrize(
-    ("version", "code", "told"),
+    ("version", "code", "expected_code"),
     [
         (4, ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.TRANSACTION_ABORTABLE),
         (3, ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.INVALID_TXN_STATE),
@@ -81,13 +81,13 @@ async def test_offsets_are_added_to_the_transaction_once_and_apply_on_commit(tmp
 )
 @on_loop
 async def test_a_commit_that_fails_verification_is_rejected(
-    tmp_path: Path, version: int, code: ErrorCode, told: ErrorCode
+    tmp_path: Path, version: int, code: ErrorCode, expected_code: ErrorCode
 ) -> None:
     """Before version 5 the transaction coordinator only verifies the partition and does not add it."""
     rig = await alone(tmp_path)
     requested = rig.ask_later(commit_of(5), version)
     assert not rig.txn_verifier.answer(code).join
-    assert code_of(requested.response) is told
+    assert code_of(requested.response) is expected_code
     assert rig.partition.log.log_end_offset == 0
 
 
