@@ -51,15 +51,15 @@ def test_a_partition_that_is_taken_from_a_living_owner_is_noticed() -> None:
         ledger.on_assignment(two, 4, [P0], 2.0, 2.1)
 
 
-@pytest.mark.parametrize("on_release", [True, False])
-def test_a_partition_may_move_after_its_owner_released_it_or_expired(on_release: bool) -> None:
+@pytest.mark.parametrize("releases", [True, False])
+def test_a_partition_may_move_after_its_owner_released_it_or_expired(releases: bool) -> None:
     ledger = _ledger()
     one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
     ledger.on_assignment(one, 3, [P0], 1.0, 1.1)
-    if on_release:
+    if releases:
         ledger.on_release(one)
-    ledger.on_assignment(two, 4, [P0], 2.0 if on_release else 5.0, 2.1 if on_release else 5.1)
-    assert two.held == {P0: 2.0 if on_release else 5.0}
+    ledger.on_assignment(two, 4, [P0], 2.0 if releases else 5.0, 2.1 if releases else 5.1)
+    assert two.held == {P0: 2.0 if releases else 5.0}
 
 
 @pytest.mark.parametrize("asked_s", [4.9, 5.1])
