@@ -127,7 +127,7 @@ async def until(admin: Admin, predicate: Callable[[TopicMetadata], bool], timeou
         except KafkaError:
             continue
         await asyncio.sleep(0.01)
-    raise TimeoutError("the cluster did not get there")
+    raise TimeoutError("the cluster did not reach the expected state")
 
 
 async def until_serving(port: int) -> None:

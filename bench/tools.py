@@ -60,7 +60,7 @@ class _Tool:
 def provide(with_kafka: bool) -> None:
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
-        raise Missing("what the nodes use is read from /proc, which only Linux has")
+        raise Missing("the nodes' resource use is read from /proc, which only Linux has")
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"

@@ -150,7 +150,7 @@ class Write:
                 if enough:
                     self.counts[cluster.name] = count
                     return {**_rate(measured, took_s), **cost}
-            raise RuntimeError(f"{_TRIALS} runs were over too soon to tell how fast they were")
+            raise RuntimeError(f"{_TRIALS} runs were too short to measure")
 
     @property
     def _max_records(self) -> int:

@@ -53,7 +53,7 @@ class Disk:
         try:
             fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
         except OSError as error:
-            raise NotAllowed(f"this ext4 knows no shutdown: {error}") from None
+            raise NotAllowed(f"this ext4 does not support shutdown: {error}") from None
         finally:
             os.close(descriptor)
 

@@ -76,7 +76,7 @@ class Lab(Cluster):
             try:
                 self._build(undo)
             except CommandFailed as error:
-                raise NotAllowed(f"no lab can be made here: {error}") from None
+                raise NotAllowed(f"cannot set up the lab here: {error}") from None
             undo.callback(self._end)
             self.start(*NODES)
             self._undo = undo.pop_all()

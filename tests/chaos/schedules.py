@@ -44,7 +44,7 @@ def generate_faults(seed: int, duration_s: float) -> tuple[Fault, ...]:
 def run_schedule(lab: Lab, faults: Sequence[Fault], topic: str) -> None:
     """Inject and undo each fault at its scheduled time. Return when the last one has ended."""
     unknown = sorted({str(fault.kind) for fault in faults if fault.kind not in KINDS})
-    assert not unknown, f"not for real processes: {unknown}"
+    assert not unknown, f"not supported for real processes: {unknown}"
     started = time.monotonic()
     order = count()
     agenda: list[tuple[float, int, Fault | Undo]] = [(fault.at_s, next(order), fault) for fault in faults]

@@ -30,7 +30,7 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
             file.sync()
         room.free_space()
         file.sync()
-        assert file.pread(SIZE, 0) == b"x" * SIZE, "the system shows what no disk holds"
+        assert file.pread(SIZE, 0) == b"x" * SIZE, "the page cache returns data that is not on disk"
         file.sync_and_drop_cache()
         try:
             found = file.pread(SIZE, 0)

@@ -286,7 +286,7 @@ def read_all(bootstrap: str, topic: str, partitions: int) -> dict[int, list[tupl
         wanted = sum(high - low for low, high in ends.values())
         deadline = time.monotonic() + 60
         while sum(map(len, found.values())) < wanted:
-            assert time.monotonic() < deadline, f"{wanted} records are there, not all of them come"
+            assert time.monotonic() < deadline, f"{wanted} records exist, but not all were received"
             for message in consumer.consume(10_000, timeout=1.0):
                 error, number, offset, value = message.error(), message.partition(), message.offset(), message.value()
                 assert error is None, error

@@ -30,4 +30,4 @@ def resident_bytes(pid: int) -> int:
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1]) * 1024
-    raise AssertionError(f"process {pid} has no memory")
+    raise AssertionError(f"process {pid} has no VmRSS")

@@ -152,7 +152,7 @@ def test_two_thousand_junk_connections_do_not_harm_the_node(cluster: Cluster) ->
         raw.send(request(3, 4, struct.pack(">i", 0) + b"\1"))
         raw.frame()
     assert resident_bytes(broker) - before < 4 << 20
-    assert cluster.node(3).log_file.stat().st_size - log_before < 20_000, "complaints are limited"
+    assert cluster.node(3).log_file.stat().st_size - log_before < 20_000, "the log lines are rate-limited"
     assert cluster.node(3).pid == pid
 
 

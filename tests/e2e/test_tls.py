@@ -22,7 +22,7 @@ def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_
             wait_for(lambda: len(load.times) > before + 500 or None, "writes going on")
         assert not load.failed
         read = [(int(value), offset) for offset, value in read_all(cluster.bootstrap, "orders", 1)[0]]
-        assert read == load.acknowledged[0], "what was acknowledged is there, once and in order"
+        assert read == load.acknowledged[0], "acknowledged records are stored once and in order"
 
         # The node restarts with a certificate of the same name from another CA.
         with running_cluster(tmp_path / "theirs", tls=True) as other_cluster:

@@ -45,7 +45,7 @@ def read(cluster: Cluster, topic: str, *, committed: bool = True) -> list[list[b
     consumer.assign([TopicPartition(topic, number, 0) for number in left])
     deadline = time.monotonic() + 30
     while left:
-        assert time.monotonic() < deadline, f"partitions {left} have no end"
+        assert time.monotonic() < deadline, f"partitions {left} were not read to the end"
         message = consumer.poll(1)
         if message is None:
             continue

@@ -87,7 +87,7 @@ class ConfluentKafka(Client):
         fetched = []
         while unfinished:
             message = consumer.poll(TIMEOUT_S)
-            assert message is not None, f"{unfinished} partitions gave nothing more for {TIMEOUT_S} s"
+            assert message is not None, f"{unfinished} partitions returned no records for {TIMEOUT_S} s"
             error = message.error()
             if error is not None:
                 assert error.code() == confluent_kafka.KafkaError._PARTITION_EOF, error

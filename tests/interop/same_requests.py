@@ -75,7 +75,7 @@ class Talk:
         """Send a request, and record and return the response. `version` defaults to the highest common version."""
         version = max(self.versions(request)) if version is None else version
         kept = f"{self._story}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
-        assert kept not in self.answers, f"two questions are called {kept}"
+        assert kept not in self.answers, f"two requests are named {kept}"
         response = self._raw.ask(request, version)
         self.answers[kept] = plain(response)
         return response

@@ -310,7 +310,7 @@ def test_a_member_on_a_slow_network_stays_in_the_group_and_reads_everything(
         before = network.passed
         group_under_test.write(50, size=1000)
         group_under_test.all_read()
-        assert network.passed - before > 50 * 1000 * len(slow.owned), "its records did not come this way"
+        assert network.passed - before > 50 * 1000 * len(slow.owned), "its records did not pass through the proxy"
         assert {len(readers) for readers in group_under_test.read.values()} == {1}
         assert group_under_test.is_stable()
         reported = group_under_test.history_lines()

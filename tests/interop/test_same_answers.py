@@ -91,4 +91,4 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
     ]
     assert not unexplained, "\n".join(unexplained[:90])
     outdated = [pattern for pattern in KNOWN_DIFFERENCES if not any(re.search(pattern, where) for where, _, _ in found)]
-    assert not outdated, "no longer differences"
+    assert not outdated, "these listed differences no longer occur"

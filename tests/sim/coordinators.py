@@ -54,5 +54,5 @@ class WatchedCoordinator(Coordinator):
 
 def _this_task() -> "asyncio.Task[object]":
     task = asyncio.current_task()
-    assert task is not None, "whoever asks is a task"
+    assert task is not None, "requests are sent from a task"
     return task

@@ -230,7 +230,7 @@ class SimLoop(asyncio.BaseEventLoop):
                     self._now_s = at_s
                     self._steps_at_once = 0
         if not due:
-            raise Violation("deadlock: nobody has anything to do, now or later")
+            raise Violation("deadlock: no step is ready and no timer is set")
 
     def _run(self, step: Step) -> None:
         callback = step.callback

@@ -132,7 +132,7 @@ class Producer:
         return (Kind.FAIL if code in _REFUSED else Kind.INFO), None
 
     def _on_lost_sequence(self, partition: TopicPartition, code: ErrorCode) -> None:
-        raise Violation(f"S15: {self._client.name} has no sequence, and is told by {partition}: {code.name}")
+        raise Violation(f"S15: {self._client.name} has no sequence, but got from {partition}: {code.name}")
 
     def _finish(self, write: Write, outcome: Kind, offset: int | None) -> None:
         now_s = self._client.now_s()
@@ -276,7 +276,7 @@ class IdempotentProducer(Producer):
         """Check a sequence error. Only a deposed leader may be missing the previous batches."""
         state, leadership = self._states[partition], self._observer.leadership(partition)
         if leadership is not None and leadership == state.leadership and state.asked == f"node-{leadership[0]}":
-            raise Violation(f"S15: {self._client.name} kept the order, and is told by {partition}: {code.name}")
+            raise Violation(f"S15: {self._client.name} kept the order, but got from {partition}: {code.name}")
 
     def _acknowledge(self, state: _PartitionState, batch: _Batch, offset: int | None) -> None:
         if batch.outcome is Kind.INFO:

@@ -62,7 +62,7 @@ class _Clock:
         self.now_s += _CLOCK_READ_S
         self._looks += 1
         if self._looks > _CLOCK_READS_MAX:
-            raise Violation("a voter goes round in circles")
+            raise Violation("a voter is in a busy loop")
         return self.now_s
 
 

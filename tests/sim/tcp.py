@@ -146,7 +146,7 @@ class SimTransport(asyncio.Transport):
         while self._inbox and self._reading and not self._closing:
             buffer = memoryview(protocol.get_buffer(len(self._inbox)))
             size = min(len(buffer), len(self._inbox))
-            assert size, "a protocol has room"
+            assert size, "the protocol's buffer is not empty"
             chunk, self._inbox = self._inbox[:size], self._inbox[size:]
             buffer[:size] = chunk
             self._end.consumed(size)

@@ -18,7 +18,7 @@ from cluster.config.sasl import JwksSettings
 from cluster.wire.messages.sasl import SaslAuthenticateResponse
 from tests.fakes.clocks import BlockingClock
 from tests.unit.broker.api.rig import turn
-from tests.unit.broker.network.test_sasl_session import Guest, prove, shake
+from tests.unit.broker.network.test_sasl_session import SaslClient, prove, shake
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
 
@@ -138,18 +138,20 @@ async def test_a_token_with_an_unknown_key_is_validated_only_after_a_refresh(pub
     await keys.wait_for_keys()
     issuer.names = published
     validate = SignedTokens(replace(TOKEN_SETTINGS, audiences=(), issuer=None), keys)
-    guest = Guest(mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(validate, keys.watch()))})
+    client = SaslClient(
+        mechanisms={"OAUTHBEARER": Mechanism(begin=lambda: OAuthBearerExchange(validate, keys.watch()))}
+    )
     token = jwt.encode({"sub": "alice", "iat": 0, "exp": 10**11}, PRIVATE_KEY, "ES256", headers={"kid": "new"})
-    guest.send(shake(mechanism="OAUTHBEARER") + prove(f"n,,\x01auth=Bearer {token}\x01\x01".encode()))
-    await guest.after(UNKNOWN_KEY_INTERVAL_MS)
-    assert guest.answered == [1]
+    client.send(shake(mechanism="OAUTHBEARER") + prove(f"n,,\x01auth=Bearer {token}\x01\x01".encode()))
+    await client.after(UNKNOWN_KEY_INTERVAL_MS)
+    assert client.answered == [1]
     clock.advance(UNKNOWN_KEY_INTERVAL_MS)
     await turn()
-    await guest.after(UNDECIDED_MS_MAX)
+    await client.after(UNDECIDED_MS_MAX)
     if outcome == "closed":
-        assert (guest.answered, guest.transport.closed) == ([1], True)
-        assert "the keys could not be refreshed" in guest.owner.complaints[0]
+        assert (client.answered, client.transport.closed) == ([1], True)
+        assert "the keys could not be refreshed" in client.owner.complaints[0]
     else:
-        assert guest.answered == [1, 2]
-        assert (b"invalid_token" in guest.last(SaslAuthenticateResponse, 1).auth_bytes) == (outcome == "refused")
+        assert client.answered == [1, 2]
+        assert (b"invalid_token" in client.last(SaslAuthenticateResponse, 1).auth_bytes) == (outcome == "refused")
     task.cancel()
