@@ -476,10 +476,12 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     clocked("  it asks again", lambda: controller.run(shut_down))
     context = SimpleNamespace(api_version=12, listener="PLAINTEXT")
     request = SimpleNamespace(include_topic_authorized_operations=False, include_cluster_authorized_operations=False)
-    for what, asked in ((f"{topics} topics", None), ("one topic", [(names[0], Uuid(bytes(16)))])):
+    for what, requested in ((f"{topics} topics", None), ("one topic", [(names[0], Uuid(bytes(16)))])):
         response = clocked(
             f"metadata answer about {what}: make",
-            lambda asked=asked: _ResponseBuilder(controller.machine.image, context, 1).response(request, asked),
+            lambda requested=requested: _ResponseBuilder(controller.machine.image, context, 1).response(
+                request, requested
+            ),
         )
         encoded = clocked("  encode", lambda response=response: encode_message(response, 12))
         tell("  its size", f"{len(encoded) / 2**20:8.2f} MB")

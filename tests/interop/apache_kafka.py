@@ -18,7 +18,7 @@ _OPEN = {"PLAINTEXT": "PLAINTEXT"}
 
 @contextmanager
 def running_kafka(
-    folder: Path,
+    directory: Path,
     settings: Mapping[str, str] | None = None,
     listeners: Mapping[str, str] = _OPEN,
     credentials: Sequence[str] = (),
@@ -43,7 +43,7 @@ def running_kafka(
         "listeners": ",".join(f"{name}://{place}" for name, place in places.items()),
         "listener.security.protocol.map": ",".join(f"{name}:{spoken}" for name, spoken in protocols.items()),
         "inter.broker.listener.name": "PLAINTEXT",
-        "log.dirs": str(folder / "data"),
+        "log.dirs": str(directory / "data"),
         "offsets.topic.replication.factor": "1",
         "offsets.topic.num.partitions": "5",
         "group.streams.assignment.interval.ms": "0",
@@ -58,13 +58,13 @@ def running_kafka(
         "group.consumer.min.heartbeat.interval.ms": "500",
         **(settings or {}),
     }
-    properties = folder / "server.properties"
+    properties = directory / "server.properties"
     properties.write_text("".join(f"{key}={value}\n" for key, value in values.items()))
     cluster_id = run_main("kafka.tools.StorageTool", "random-uuid").decode().split()[-1]
     scram = [word for credential in credentials for word in ("--add-scram", credential)]
     run_main("kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", str(properties), *scram)
     command = [*JAVA, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={tokens}", "kafka.Kafka", str(properties)]
-    with (folder / "kafka.log").open("wb") as log:
+    with (directory / "kafka.log").open("wb") as log:
         node = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
         try:
             admin = AdminClient({"bootstrap.servers": places["PLAINTEXT"], "log_level": 0})

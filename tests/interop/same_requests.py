@@ -43,7 +43,7 @@ _RANDOM_FIELDS = frozenset(
 )
 
 
-class Talk:
+class Recorder:
     """A connection to one cluster that records each response under the name given to its request.
 
     `source` is the local address to connect from.
@@ -54,13 +54,13 @@ class Talk:
         self._raw = Raw(int(port), host, source)
         self.answers: dict[str, Any] = {}
         self._story = ""
-        served = self._raw.ask(ApiVersionsRequest(client_software_name="story", client_software_version="1"), 3)
+        served = self._raw.ask(ApiVersionsRequest(client_software_name="scenario", client_software_version="1"), 3)
         #: API key -> the versions that this cluster supports.
         self.served = {api.api_key: range(api.min_version, api.max_version + 1) for api in served.api_keys}
         #: API key -> the versions that all compared clusters support.
         self.common = self.served
 
-    def speak_like(self, other: "Talk") -> None:
+    def limit_versions_to(self, other: "Recorder") -> None:
         """Use only the API versions that `other` also supports."""
         self.common = {
             key: range(max(ours.start, theirs.start), min(ours.stop, theirs.stop))
@@ -68,8 +68,8 @@ class Talk:
             if (theirs := other.served.get(key)) is not None
         }
 
-    def begin(self, story: str) -> None:
-        self._story = story
+    def begin(self, scenario: str) -> None:
+        self._story = scenario
 
     def ask(self, name: str, request: Request[Any], version: int | None = None) -> Any:
         """Send a request, and record and return the response. `version` defaults to the highest common version."""
@@ -88,7 +88,7 @@ class Talk:
                 response = self.ask(name, request, version)
         return response
 
-    def quietly(self, request: Request[Any], version: int) -> Any:
+    def send_unrecorded(self, request: Request[Any], version: int) -> Any:
         """Send a request and return the response without recording it."""
         return self._raw.ask(request, version)
 
@@ -98,11 +98,11 @@ class Talk:
     def until(self, request: Request[Any], predicate: Callable[[Any], bool], version: int | None = None) -> None:
         """Repeat a request until its response satisfies `predicate`, without recording it."""
         chosen = max(self.versions(request)) if version is None else version
-        wait_for(lambda: predicate(self.quietly(request, chosen)) or None, type(request).__name__)
+        wait_for(lambda: predicate(self.send_unrecorded(request, chosen)) or None, type(request).__name__)
 
     def metadata(self, topic: str) -> Any:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
-        return self.quietly(request, 12).topics[0]
+        return self.send_unrecorded(request, 12).topics[0]
 
     def versions(self, request: Request[Any]) -> Sequence[int]:
         common = self.common.get(request.api.key, range(0))

@@ -21,7 +21,7 @@ from tests.interop.runs import need
 
 PARTITIONS = 4
 RECORDS = 4000
-PATIENCE_S = 180.0
+WAIT_TIMEOUT_S = 180.0
 SETTINGS = {
     "min.insync.replicas": "2",
     "group.initial.rebalance.delay.ms": "100",
@@ -44,19 +44,21 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 class Workers:
     """The processes of one application. Its name ends with the group protocol that it uses."""
 
-    def __init__(self, cluster: Cluster, application: str, counts: str, folder: Path) -> None:
+    def __init__(self, cluster: Cluster, application: str, counts: str, directory: Path) -> None:
         self._command = (*JAVA, "Counting", cluster.bootstrap, application, counts)
         self._protocol = "streams" if application.endswith("streams") else "classic"
-        self._folder = folder
+        self._folder = directory
         self._numbers = itertools.count()
         self.running: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
         """Start another worker, with no local state."""
-        folder = self._folder / f"worker-{next(self._numbers)}"
-        folder.mkdir()
-        with (folder / "log").open("wb") as log:
-            self.running.append(subprocess.Popen([*self._command, str(folder), self._protocol], stdout=log, stderr=log))
+        directory = self._folder / f"worker-{next(self._numbers)}"
+        directory.mkdir()
+        with (directory / "log").open("wb") as log:
+            self.running.append(
+                subprocess.Popen([*self._command, str(directory), self._protocol], stdout=log, stderr=log)
+            )
 
     def kill_one(self) -> None:
         worker = self.running.pop(0)
@@ -65,8 +67,8 @@ class Workers:
 
 
 @contextmanager
-def workers(cluster: Cluster, application: str, counts: str, folder: Path) -> Iterator[Workers]:
-    found = Workers(cluster, application, counts, folder)
+def workers(cluster: Cluster, application: str, counts: str, directory: Path) -> Iterator[Workers]:
+    found = Workers(cluster, application, counts, directory)
     try:
         yield found
     finally:
@@ -90,7 +92,7 @@ class Counts:
                     self.found[message.key().decode()].append(int.from_bytes(message.value(), "big"))
             return sum(map(len, self.found.values())) >= total or None
 
-        wait_for(read, f"{total} counts", PATIENCE_S)
+        wait_for(read, f"{total} counts", WAIT_TIMEOUT_S)
 
 
 def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
@@ -102,24 +104,24 @@ def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
     assert producer.flush(60) == 0
 
 
-def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], folder: Path, total: int) -> Counts:
+def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], directory: Path, total: int) -> Counts:
     """Feed the application in four parts. In between, kill a worker and a broker and start replacements."""
     topics = [f"{application}-{name}" for name in (*inputs, "counts")]
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for future in admin.create_topics([NewTopic(topic, PARTITIONS, 3) for topic in topics]).values():
         future.result(20)
     found = Counts(cluster, topics[-1])
-    with workers(cluster, application, counts, folder) as crew:
-        crew.start()
-        crew.start()
+    with workers(cluster, application, counts, directory) as pool:
+        pool.start()
+        pool.start()
         for part in range(4):
             numbers = range(part * RECORDS // 4, (part + 1) * RECORDS // 4)
             feed(cluster, ((topic, key_of(number), value_of(number)) for number in numbers for topic in topics[:-1]))
             found.wait_for(total * part // 4 + 1)
-            assert [worker.poll() for worker in crew.running] == [None, None], "a worker ended by itself"
+            assert [worker.poll() for worker in pool.running] == [None, None], "a worker ended by itself"
             if part % 2:
-                crew.kill_one()
-                crew.start()
+                pool.kill_one()
+                pool.start()
             else:
                 cluster.kill(part % 3 + 1)
                 time.sleep(1.0)

@@ -44,10 +44,10 @@ def _topic(name: str) -> CreateTopics:
 
 def test_commands_are_rejected_before_bootstrap() -> None:
     machine = ControllerMachine(Recorder())
-    answer = machine.apply(
+    response = machine.apply(
         1, 1, codec(CommandEnvelope).encode(CommandEnvelope(stamp=World().stamp(), command=registration(1)))
     )
-    result = codec(AppliedCommand).decode(answer).result
+    result = codec(AppliedCommand).decode(response).result
     assert isinstance(result, CommandFailed)
     assert result.error_code is ErrorCode.NOT_CONTROLLER
 
@@ -156,8 +156,8 @@ def test_a_bad_snapshot_leaves_the_state_untouched() -> None:
 def test_unreadable_commands_are_answered_and_change_nothing(data: bytes) -> None:
     world = World()
     before = world.image
-    answer = codec(AppliedCommand).decode(world.machine.apply(9, 1, data))
-    assert isinstance(answer.result, CommandFailed)
+    response = codec(AppliedCommand).decode(world.machine.apply(9, 1, data))
+    assert isinstance(response.result, CommandFailed)
     assert world.image is before
 
 

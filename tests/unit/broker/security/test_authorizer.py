@@ -1,6 +1,6 @@
 """ACL decisions, which must match those of Kafka's StandardAuthorizer.
 
-`tests/interop/test_same_rights.py` runs against the StandardAuthorizer itself.
+`tests/interop/test_same_authorization.py` runs against the StandardAuthorizer itself.
 """
 
 from collections.abc import Collection

@@ -182,19 +182,19 @@ def test_a_replica_cannot_move_to_another_log_dir(tmp_path: Path) -> None:
 
 def api_versions(broker: Broker, version: int, name: str = "lib", software_version: str = "1.0") -> ApiVersionsResponse:
     request = ApiVersionsRequest(client_software_name=name, client_software_version=software_version)
-    answer = broker.call(request, version)
-    assert isinstance(answer, Encoded)
-    return decode_response(ApiVersionsResponse, version, bytes(4) + answer.body)
+    response = broker.call(request, version)
+    assert isinstance(response, Encoded)
+    return decode_response(ApiVersionsResponse, version, bytes(4) + response.body)
 
 
 @pytest.mark.parametrize("version", range(5))
 def test_advertised_versions_match_the_api_table(tmp_path: Path, version: int) -> None:
     broker = Broker(tmp_path)
     response = api_versions(broker, version)
-    told = [(key.api_key, key.min_version, key.max_version) for key in response.api_keys]
+    reported = [(key.api_key, key.min_version, key.max_version) for key in response.api_keys]
     assert response.error_code == ErrorCode.NONE
-    assert told == list(broker.table.advertised)
-    assert (18, 0, 4) in told
+    assert reported == list(broker.table.advertised)
+    assert (18, 0, 4) in reported
 
 
 def test_advertised_ranges_include_the_versions_that_clients_probe_for(tmp_path: Path) -> None:

@@ -15,10 +15,10 @@ from tests.unit.broker.network.wire_rig import on_loop
 TRANSACTIONS = "transaction.version"
 
 
-def broker_of(folder: Path, feature_level_max: int = 3, *, fenced: bool = False) -> Broker:
+def broker_of(directory: Path, feature_level_max: int = 3, *, fenced: bool = False) -> Broker:
     brokers = [replace(broker_image(broker_id), feature_level_max=3) for broker_id in (1, 2)]
     return Broker(
-        folder,
+        directory,
         cluster_image(brokers=[*brokers, replace(broker_image(3), feature_level_max=feature_level_max, fenced=fenced)]),
     )
 

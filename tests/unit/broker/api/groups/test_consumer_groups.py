@@ -59,8 +59,8 @@ class OneShard:
     def query(self, key: str, question: GroupQuery, waiter: Waiter) -> None:
         self.submit(key, lambda shard, now: question(shard), waiter)
 
-    def query_partition(self, partition: int, question: GroupQuery, waiter: Waiter) -> None:
-        self.query("", question, waiter)
+    def query_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None:
+        self.query("", query, waiter)
 
 
 @pytest.fixture
@@ -75,9 +75,9 @@ def api(groups: OneShard) -> ConsumerGroupsApi:
 
 def beat(api: ConsumerGroupsApi, version: int = 1, **fields: Any) -> ConsumerGroupHeartbeatResponse:
     context = RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5")
-    answer = api.heartbeat(ConsumerGroupHeartbeatRequest(**{**JOIN, **fields}), context)
-    assert isinstance(answer, ConsumerGroupHeartbeatResponse)
-    return answer
+    response = api.heartbeat(ConsumerGroupHeartbeatRequest(**{**JOIN, **fields}), context)
+    assert isinstance(response, ConsumerGroupHeartbeatResponse)
+    return response
 
 
 def describe(
@@ -86,9 +86,9 @@ def describe(
     request = ConsumerGroupDescribeRequest(
         group_ids=group_ids, include_authorized_operations=operations, include_history=history
     )
-    answer = api.describe(request, RequestContext(1, "client", "PLAINTEXT", "127.0.0.1:5"))
-    assert isinstance(answer, ConsumerGroupDescribeResponse)
-    return answer
+    response = api.describe(request, RequestContext(1, "client", "PLAINTEXT", "127.0.0.1:5"))
+    assert isinstance(response, ConsumerGroupDescribeResponse)
+    return response
 
 
 @pytest.mark.parametrize(
@@ -179,6 +179,6 @@ def test_the_group_version_feature_is_advertised(
 def test_rebalance_history_is_returned_on_request(api: ConsumerGroupsApi) -> None:
     beat(api)
     beat(api, member_epoch=-1)
-    (told,) = describe(api, GROUP, history=True).groups
-    assert [each.text for each in told.history] == ["member m1 joined", "member m1 left"]
+    (reported,) = describe(api, GROUP, history=True).groups
+    assert [each.text for each in reported.history] == ["member m1 joined", "member m1 left"]
     assert describe(api, GROUP).groups[0].history == ()

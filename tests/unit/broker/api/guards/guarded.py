@@ -68,9 +68,9 @@ class GuardedBroker(Rig):
     requests.
     """
 
-    def __init__(self, folder: Path, topics: Iterable[str], settings: Mapping[str, str] = AUTHORIZER) -> None:
-        folder.mkdir(exist_ok=True)
-        super().__init__(folder, replicas=(1,))
+    def __init__(self, directory: Path, topics: Iterable[str], settings: Mapping[str, str] = AUTHORIZER) -> None:
+        directory.mkdir(exist_ok=True)
+        super().__init__(directory, replicas=(1,))
         names = (OFFSETS, TRANSACTION_STATE, *topics)
         self.topics = {name: [partition_image(replicas=(1,))] for name in names}
         self.controller.image = replace(cluster_image(self.topics), features={"share.version": 1})

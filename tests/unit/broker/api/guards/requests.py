@@ -1,7 +1,7 @@
 """Sample requests for every API, each with the users that Apache Kafka denies.
 
 `tests/unit/broker/api/guards/test_guards.py` sends them to an in-process broker, and
-`tests/interop/test_same_rights.py` sends them to Apache Kafka.
+`tests/interop/test_same_authorization.py` sends them to Apache Kafka.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -26,8 +26,8 @@ def fetch(member_id="m", epoch=0, topics=()):
     )
 
 
-async def started(folder, *settings):
-    broker = GuardedBroker(folder, ("jobs",), *settings)
+async def started(directory, *settings):
+    broker = GuardedBroker(directory, ("jobs",), *settings)
     await broker.start()
     return broker
 

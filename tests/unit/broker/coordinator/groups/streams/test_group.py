@@ -54,11 +54,11 @@ class Member:
             request.rebalance_timeout_ms = REBALANCE_MS
         if self.reported != self.tasks:
             request.active_tasks, request.standby_tasks = map(tasks_to_wire, self.tasks)
-        box = Box()
-        for effects in self.rig.shard.streams.heartbeat(self.rig.now, CALLER, request, box):
+        waiter = Box()
+        for effects in self.rig.shard.streams.heartbeat(self.rig.now, CALLER, request, waiter):
             assert size_bytes(effects.records) <= self.rig.context.config.batch_bytes_max
             self.rig._run([effects])
-        self.result, response = box.response, box.response.response
+        self.result, response = waiter.response, waiter.response.response
         self.reported = None if lose_response else self.tasks
         if not lose_response and (response.error_code or request.member_epoch < 0):
             self.epoch, self.tasks, self.reported = 0, Tasks(), None

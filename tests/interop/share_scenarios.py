@@ -36,9 +36,9 @@ UNKNOWN_ID = Uuid(bytes(range(16)))
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
 
-def _topic_with_records(talk, name, group_id):
+def _topic_with_records(recorder, name, group_id):
     """Create a topic with four batches of five records, wait for both coordinators, and return the topic's id."""
-    talk.quietly(
+    recorder.send_unrecorded(
         CreateTopicsRequest(
             topics=[CreatableTopic(name=name, num_partitions=1, replication_factor=1)], timeout_ms=10_000
         ),
@@ -47,22 +47,22 @@ def _topic_with_records(talk, name, group_id):
     for _ in range(4):
         batch = bytes(build_batch(NewRecord(None, b"job", 1000) for _ in range(5)))
         data = TopicProduceData(name=name, partition_data=[PartitionProduceData(index=0, records=batch)])
-        talk.until(
+        recorder.until(
             ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[data]),
             lambda response: not response.responses[0].partition_responses[0].error_code,
             9,
         )
-    topic_id = talk.metadata(name).topic_id
+    topic_id = recorder.metadata(name).topic_id
     for key_type, key in ((0, group_id), (2, f"{group_id}:{format_uuid(topic_id)}:0")):
-        talk.until(
+        recorder.until(
             FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key]),
             lambda response: not response.coordinators[0].error_code,
         )
-    talk.until(
+    recorder.until(
         share_groups.ShareGroupDescribeRequest(group_ids=[group_id]),
         lambda response: response.groups[0].error_code == ErrorCode.GROUP_ID_NOT_FOUND,
     )
-    talk.until(_summary(group_id, topic_id), lambda response: not response.results[0].partitions[0].error_code)
+    recorder.until(_summary(group_id, topic_id), lambda response: not response.results[0].partitions[0].error_code)
     return topic_id
 
 
@@ -97,9 +97,9 @@ def _delete_offsets(group_id, topic):
     )
 
 
-def share_membership(talk):
+def share_membership(recorder):
     group = "sharers"
-    _topic_with_records(talk, "shared", group)
+    _topic_with_records(recorder, "shared", group)
     for label, request in {
         "no group": _heartbeat("", ALICE, 0, ["shared"]),
         "no member": _heartbeat(group, "", 0, ["shared"]),
@@ -115,9 +115,9 @@ def share_membership(talk):
         "deletes offsets of an unknown group": _delete_offsets(group, "shared"),
         "describes no group": share_groups.ShareGroupDescribeRequest(group_ids=[""]),
     }.items():
-        talk.ask(f"refused: {label}", request)
-    talk.until(_heartbeat(group, ALICE, 0, ["shared"]), lambda response: response.assignment.topic_partitions)
-    response = talk.ask("joins again", _heartbeat(group, ALICE, 0, ["shared"]))
+        recorder.ask(f"refused: {label}", request)
+    recorder.until(_heartbeat(group, ALICE, 0, ["shared"]), lambda response: response.assignment.topic_partitions)
+    response = recorder.ask("joins again", _heartbeat(group, ALICE, 0, ["shared"]))
     commit = OffsetCommitRequestTopic(name="shared", partitions=[OffsetCommitRequestPartition(partition_index=0)])
     consumer = {"subscribed_topic_names": ["shared"], "rebalance_timeout_ms": 5, "topic_partitions": []}
     for label, request in {
@@ -145,11 +145,11 @@ def share_membership(talk):
         "offsets deleted again": _delete_offsets(group, "shared"),
         "offsets after deleting": _offsets(group, "shared"),
     }.items():
-        talk.ask(label, request)
-    talk.ask("a commit", OffsetCommitRequest(group_id=group, generation_id_or_member_epoch=-1, topics=[commit]), 9)
-    talk.ask("altered again", _alter(group, "shared", 3))
-    talk.ask("deleted", DeleteGroupsRequest(groups_names=[group]))
-    talk.ask("offsets of the deleted group", _offsets(group, "shared"))
+        recorder.ask(label, request)
+    recorder.ask("a commit", OffsetCommitRequest(group_id=group, generation_id_or_member_epoch=-1, topics=[commit]), 9)
+    recorder.ask("altered again", _alter(group, "shared", 3))
+    recorder.ask("deleted", DeleteGroupsRequest(groups_names=[group]))
+    recorder.ask("offsets of the deleted group", _offsets(group, "shared"))
 
 
 class _Session:
@@ -182,10 +182,10 @@ class _Session:
         return ShareAcknowledgeRequest(**self._fields(batches, epoch, topic_id), **more)
 
 
-def share_sessions(talk):
+def share_sessions(recorder):
     group = "fetchers"
-    topic_id = _topic_with_records(talk, "fetched", group)
-    talk.ask("starts at 0", _alter(group, "fetched", 0))
+    topic_id = _topic_with_records(recorder, "fetched", group)
+    recorder.ask("starts at 0", _alter(group, "fetched", 0))
     alice, bob = _Session(group, ALICE, topic_id), _Session(group, BOB, topic_id)
     for label, request in {
         "an unknown session": alice.fetch(1, epoch=5),
@@ -224,12 +224,12 @@ def share_sessions(talk):
         "fetches an unknown topic": _Session(group, BOB, UNKNOWN_ID).fetch(1, max_wait_ms=100),
         "fetches for an unknown group": _Session("strangers", BOB, topic_id).fetch(1),
     }.items():
-        talk.ask(label, request)
+        recorder.ask(label, request)
 
 
-def share_coordinator(talk):
+def share_coordinator(recorder):
     group = "stored"
-    topic_id = _topic_with_records(talk, "states", group)
+    topic_id = _topic_with_records(recorder, "states", group)
 
     def request(api, topic, partition, topic_id=topic_id):
         return api.request(group_id=group, topics=[topic(topic_id=topic_id, partitions=[partition])])
@@ -285,7 +285,7 @@ def share_coordinator(talk):
         "deleted again": delete,
         "summary after deleting": _summary(group, topic_id),
     }.items():
-        talk.ask(label, each)
+        recorder.ask(label, each)
 
 
-STORIES = (share_membership, share_sessions, share_coordinator)
+SCENARIOS = (share_membership, share_sessions, share_coordinator)

@@ -30,8 +30,8 @@ from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
 from cluster.wire.messages.transactions import InitProducerIdRequest
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
-from tests.interop.same_requests import Talk, differences
-from tests.interop.test_same_answers import SETTINGS
+from tests.interop.same_requests import Recorder, differences
+from tests.interop.test_same_responses import SETTINGS
 from tests.unit.broker.api.guards.requests import (
     ALL,
     GROUP,
@@ -75,17 +75,17 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
     with running_kafka(theirs, RULES) as kafka, running_cluster(ours, nodes=1, settings=SETTINGS | RULES) as cluster:
         found = Clusters(cluster.bootstrap, kafka["PLAINTEXT"])
         for bootstrap in found:
-            set_up(Talk(bootstrap, ADMINISTRATOR))
+            set_up(Recorder(bootstrap, ADMINISTRATOR))
         yield found
 
 
-def set_up(administrator: Talk) -> None:
+def set_up(administrator: Recorder) -> None:
     """Create the ACLs, and wait until they apply and topics, groups and transactions are usable."""
     entries = [entry(ADMINISTRATOR, *right) for right in RIGHTS[ALL]]
     entries += [entry(ADDRESSES[who], *right) for who, rights in RIGHTS.items() for right in rights]
     create(administrator, entries)
     topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in (TOPIC, SECRET)]
-    assert set(codes(administrator.quietly(CreateTopicsRequest(topics=topics), 7))) == {ErrorCode.NONE}
+    assert set(codes(administrator.send_unrecorded(CreateTopicsRequest(topics=topics), 7))) == {ErrorCode.NONE}
     for kind, key in enumerate((GROUP, TRANSACTION)):
         request = FindCoordinatorRequest(key_type=kind, coordinator_keys=[key])
         administrator.until(request, lambda response: not response.coordinators[0].error_code, 4)
@@ -106,7 +106,7 @@ def entry(host: str, operation: AclOperation, kind: AclResourceType, name: str) 
     )
 
 
-def create(administrator: Talk, entries: Iterable[Acl]) -> None:
+def create(administrator: Recorder, entries: Iterable[Acl]) -> None:
     creations = [
         AclCreation(
             resource_type=acl.resource_type,
@@ -119,21 +119,21 @@ def create(administrator: Talk, entries: Iterable[Acl]) -> None:
         )
         for acl in entries
     ]
-    assert set(codes(administrator.quietly(CreateAclsRequest(creations=creations), 3))) <= {ErrorCode.NONE}
+    assert set(codes(administrator.send_unrecorded(CreateAclsRequest(creations=creations), 3))) <= {ErrorCode.NONE}
 
 
 @pytest.mark.parametrize("who", RIGHTS)
 def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> None:
-    ours, theirs = (Talk(bootstrap, ADDRESSES[who]) for bootstrap in clusters)
-    for talk, bootstrap in zip((ours, theirs), clusters, strict=True):
-        talk.begin(who)
-        topic_id = Talk(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id
+    ours, theirs = (Recorder(bootstrap, ADDRESSES[who]) for bootstrap in clusters)
+    for recorder, bootstrap in zip((ours, theirs), clusters, strict=True):
+        recorder.begin(who)
+        topic_id = Recorder(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id
         for number, query in enumerate(questions(topic_id)):
-            response = talk.ask(f"question {number}", query.request, query.version)
+            response = recorder.ask(f"question {number}", query.request, query.version)
             expected = {query.refused[who]} if who in query.refused else set()
             assert REFUSALS.intersection(codes(response)) == expected, (query, response)
     if who == ALL:
-        # test_same_answers compares the other responses.
+        # test_same_responses compares the other responses.
         return
     found = [
         (f"{query} {place}", one, other)
@@ -158,21 +158,21 @@ OPERATIONS = [
 
 def test_the_same_acls_allow_the_same_operations(clusters: Clusters) -> None:
     """Our authorizer agrees with Kafka's StandardAuthorizer on arbitrary sets of ACLs."""
-    administrator = Talk(clusters.theirs, ADMINISTRATOR)
+    administrator = Recorder(clusters.theirs, ADMINISTRATOR)
     about_topics = {"resource_type_filter": AclResourceType.TOPIC, "pattern_type_filter": PatternType.ANY}
     any_entry = {**about_topics, "operation": AclOperation.ANY, "permission_type": Permission.ANY}
-    users = {host: Talk(clusters.theirs, host) for host in ("127.0.0.2", "127.0.0.3")}
+    users = {host: Recorder(clusters.theirs, host) for host in ("127.0.0.2", "127.0.0.3")}
     topics = [MetadataRequestTopic(name=name) for name in NAMES]
     wanted = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
     for seed in range(200):
         entries = random_entries(random.Random(seed))
-        administrator.quietly(DeleteAclsRequest(filters=[DeleteAclsFilter(**any_entry)]), 3)
+        administrator.send_unrecorded(DeleteAclsRequest(filters=[DeleteAclsFilter(**any_entry)]), 3)
         create(administrator, entries)
         administrator.until(DescribeAclsRequest(**any_entry), partial(has_entries, len(entries)), 3)
         authorizer = Authorizer(entries, AccessRules(allow_if_no_acl=True))
-        for host, talk in users.items():
+        for host, recorder in users.items():
             subject = authorizer.subject(ANONYMOUS, host)
-            for answered in talk.quietly(wanted, 12).topics:
+            for answered in recorder.send_unrecorded(wanted, 12).topics:
                 topic = AclResourceType.TOPIC, answered.name
                 may_describe_topic = answered.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
                 assert may_describe_topic is subject.may(AclOperation.DESCRIBE, topic), (seed, host, topic)
@@ -180,7 +180,7 @@ def test_the_same_acls_allow_the_same_operations(clusters: Clusters) -> None:
                     allowed = subject.operations(topic) & TOPIC_OPERATIONS
                     assert allowed == answered.topic_authorized_operations, (seed, host, topic)
             producer = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000)
-            may_write = talk.quietly(producer, 4).error_code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+            may_write = recorder.send_unrecorded(producer, 4).error_code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED
             assert may_write is subject.may_on_any_resource(AclOperation.WRITE, AclResourceType.TOPIC), (seed, host)
 
 

@@ -85,9 +85,9 @@ from cluster.wire.messages.topics import (
     DeleteTopicState,
 )
 from tests.e2e.raw import batch
-from tests.interop.same_requests import Talk
-from tests.interop.streams_stories import streams_groups
-from tests.interop.transactional_stories import features, offsets_in_transactions, records_in_transactions
+from tests.interop.same_requests import Recorder
+from tests.interop.streams_scenarios import streams_groups
+from tests.interop.transactional_scenarios import features, offsets_in_transactions, records_in_transactions
 
 TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
@@ -130,15 +130,15 @@ def _describe(kind: int, name: str, *keys: str):
     return DescribeConfigsRequest(resources=[resource], include_synonyms=True)
 
 
-def topics(talk: Talk) -> None:
-    talk.ask("three partitions", _create(_topic("topics", 3)))
-    talk.ask("again", _create(_topic("topics", 3)))
-    talk.ask_all("validated", _create(_topic("validated"), validate_only=True))
+def topics(recorder: Recorder) -> None:
+    recorder.ask("three partitions", _create(_topic("topics", 3)))
+    recorder.ask("again", _create(_topic("topics", 3)))
+    recorder.ask_all("validated", _create(_topic("validated"), validate_only=True))
     for name in ("", ".", "..", "a b", "ä", "x" * 249, "x" * 250, "topics_", "to.pics", "__cluster_metadata", "a/b"):
-        talk.ask(f"name {name[:12]!r} {len(name)}", _create(_topic(name), validate_only=True))
+        recorder.ask(f"name {name[:12]!r} {len(name)}", _create(_topic(name), validate_only=True))
     for partitions, replicas in ((0, 1), (-1, 1), (-2, 1), (1, 0), (1, -1), (1, -2), (1, 2), (-1, -1)):
         request = _create(_topic("counted", partitions, replicas), validate_only=True)
-        talk.ask(f"{partitions} partitions, {replicas} replicas", request)
+        recorder.ask(f"{partitions} partitions, {replicas} replicas", request)
     for label, assignments in {
         "one": [(0, [1])],
         "a gap": [(0, [1]), (2, [1])],
@@ -149,20 +149,20 @@ def topics(talk: Talk) -> None:
         "not from zero": [(1, [1])],
     }.items():
         rows = [CreatableReplicaAssignment(partition_index=number, broker_ids=ids) for number, ids in assignments]
-        talk.ask(f"assigned: {label}", _create(_topic("assigned", -1, -1, assignments=rows), validate_only=True))
-        talk.ask(
+        recorder.ask(f"assigned: {label}", _create(_topic("assigned", -1, -1, assignments=rows), validate_only=True))
+        recorder.ask(
             f"assigned and counted: {label}", _create(_topic("assigned", 1, 1, assignments=rows), validate_only=True)
         )
-    talk.ask("twice in a request", _create(_topic("twice"), _topic("twice"), _topic("once"), validate_only=True))
-    talk.ask("names that collide in a request", _create(_topic("c.x"), _topic("c_x"), validate_only=True))
+    recorder.ask("twice in a request", _create(_topic("twice"), _topic("twice"), _topic("once"), validate_only=True))
+    recorder.ask("names that collide in a request", _create(_topic("c.x"), _topic("c_x"), validate_only=True))
     for label, configs in {
         "null": [("retention.ms", None)],
         "a key twice": [("retention.ms", "1"), ("retention.ms", "2")],
         "lags the wrong way round": [("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")],
     }.items():
         rows = [CreatableTopicConfig(name=key, value=value) for key, value in configs]
-        talk.ask(f"configured: {label}", _create(_topic("configured", configs=rows), validate_only=True))
-    talk.ask_all(
+        recorder.ask(f"configured: {label}", _create(_topic("configured", configs=rows), validate_only=True))
+    recorder.ask_all(
         "described", DescribeTopicPartitionsRequest(topics=[TopicRequest(name="topics")], response_partition_limit=2)
     )
     for label, (count, assigned) in {
@@ -175,41 +175,41 @@ def topics(talk: Talk) -> None:
             timeout_ms=5000,
             validate_only=True,
         )
-        talk.ask_all(f"grown: {label}", request)
+        recorder.ask_all(f"grown: {label}", request)
     unknown = CreatePartitionsTopic(name="unknown", count=4, assignments=None)
-    talk.ask("grown: unknown", CreatePartitionsRequest(topics=[unknown], timeout_ms=5000))
+    recorder.ask("grown: unknown", CreatePartitionsRequest(topics=[unknown], timeout_ms=5000))
     for name in ("topics", "unknown", "a b", ""):
-        asked = [MetadataRequestTopic(name=name)]
-        talk.ask_all(
-            f"metadata of {name!r}", MetadataRequest(topics=asked, allow_auto_topic_creation=False), range(4, 99)
+        requested = [MetadataRequestTopic(name=name)]
+        recorder.ask_all(
+            f"metadata of {name!r}", MetadataRequest(topics=requested, allow_auto_topic_creation=False), range(4, 99)
         )
-    talk.ask_all("metadata of no topic", MetadataRequest(topics=[]))
+    recorder.ask_all("metadata of no topic", MetadataRequest(topics=[]))
     by_id = MetadataRequestTopic(topic_id=UNKNOWN_ID, name=None)
-    talk.ask("metadata by id", MetadataRequest(topics=[by_id], allow_auto_topic_creation=False))
-    talk.ask("deleted: unknown", DeleteTopicsRequest(topics=[DeleteTopicState(name="unknown")], timeout_ms=5000))
-    talk.ask(
+    recorder.ask("metadata by id", MetadataRequest(topics=[by_id], allow_auto_topic_creation=False))
+    recorder.ask("deleted: unknown", DeleteTopicsRequest(topics=[DeleteTopicState(name="unknown")], timeout_ms=5000))
+    recorder.ask(
         "deleted: unknown id", DeleteTopicsRequest(topics=[DeleteTopicState(topic_id=UNKNOWN_ID)], timeout_ms=5000)
     )
-    talk.ask("deleted: nothing named", DeleteTopicsRequest(topics=[DeleteTopicState()], timeout_ms=5000))
+    recorder.ask("deleted: nothing named", DeleteTopicsRequest(topics=[DeleteTopicState()], timeout_ms=5000))
     twice = [DeleteTopicState(name="topics"), DeleteTopicState(name="topics")]
-    talk.ask("deleted: twice", DeleteTopicsRequest(topics=twice, timeout_ms=5000))
-    talk.ask("deleted", DeleteTopicsRequest(topics=[DeleteTopicState(name="topics")], timeout_ms=5000))
+    recorder.ask("deleted: twice", DeleteTopicsRequest(topics=twice, timeout_ms=5000))
+    recorder.ask("deleted", DeleteTopicsRequest(topics=[DeleteTopicState(name="topics")], timeout_ms=5000))
 
 
-def keys_of_topics(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("keys")))
+def keys_of_topics(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("keys")))
     for key in TOPIC_KEYS:
         for value in VALUES:
-            talk.ask(f"{key}={value!r}", _incremental(TOPIC, "keys", (key, SET, value), validate_only=True))
-        talk.ask(f"{key} deleted", _incremental(TOPIC, "keys", (key, DELETE, None)))
-        talk.ask(f"{key} appended", _incremental(TOPIC, "keys", (key, APPEND, "1"), validate_only=True))
-    talk.ask_all(
+            recorder.ask(f"{key}={value!r}", _incremental(TOPIC, "keys", (key, SET, value), validate_only=True))
+        recorder.ask(f"{key} deleted", _incremental(TOPIC, "keys", (key, DELETE, None)))
+        recorder.ask(f"{key} appended", _incremental(TOPIC, "keys", (key, APPEND, "1"), validate_only=True))
+    recorder.ask_all(
         "described", _describe(TOPIC, "keys", *(key for key in TOPIC_KEYS if key != "no.such.key")), range(1, 9)
     )
 
 
-def configs(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("configs")))
+def configs(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("configs")))
     lags = (("min.compaction.lag.ms", SET, "10"), ("max.compaction.lag.ms", SET, "5"))
     throttled = "leader.replication.throttled.replicas"
     for label, changes in {
@@ -226,13 +226,13 @@ def configs(talk: Talk) -> None:
         "appended": (("cleanup.policy", APPEND, "compact"),),
         "nothing": (),
     }.items():
-        talk.ask_all(f"topic: {label}", _incremental(TOPIC, "configs", *changes, validate_only=True))
-    talk.ask("topic: nobody's", _incremental(TOPIC, "nobody", ("retention.ms", SET, "1")))
-    talk.ask("topic: no name", _incremental(TOPIC, "", ("retention.ms", SET, "1")))
-    talk.ask_all("whole", _whole(TOPIC, "configs", retention_ms="5"))
-    talk.ask("whole: null", _whole(TOPIC, "configs", retention_ms=None))
-    talk.ask("whole: unknown", _whole(TOPIC, "configs", no_such="1"))
-    talk.ask("whole: described", _describe(TOPIC, "configs", "retention.ms"))
+        recorder.ask_all(f"topic: {label}", _incremental(TOPIC, "configs", *changes, validate_only=True))
+    recorder.ask("topic: nobody's", _incremental(TOPIC, "nobody", ("retention.ms", SET, "1")))
+    recorder.ask("topic: no name", _incremental(TOPIC, "", ("retention.ms", SET, "1")))
+    recorder.ask_all("whole", _whole(TOPIC, "configs", retention_ms="5"))
+    recorder.ask("whole: null", _whole(TOPIC, "configs", retention_ms=None))
+    recorder.ask("whole: unknown", _whole(TOPIC, "configs", no_such="1"))
+    recorder.ask("whole: described", _describe(TOPIC, "configs", "retention.ms"))
     for key, value in (
         ("num.io.threads", "4"), ("num.io.threads", "x"), ("num.io.threads", "0"), ("num.network.threads", "4"),
         ("max.connections", "100"), ("max.connections", "-1"), ("log.cleaner.threads", "2"),
@@ -251,11 +251,11 @@ def configs(talk: Talk) -> None:
     ):  # fmt: skip
         for name in ("", "1"):
             changed = _incremental(BROKER, name, (key, SET, value), validate_only=True)
-            talk.ask(f"broker {name!r}: {key}={value!r}", changed)
-    talk.ask("broker: not there", _incremental(BROKER, "7", ("message.max.bytes", SET, "5")))
-    talk.ask("broker: no number", _incremental(BROKER, "x", ("message.max.bytes", SET, "5")))
-    talk.ask("broker: deleted", _incremental(BROKER, "1", ("num.io.threads", DELETE, None)))
-    talk.ask("broker: unknown deleted", _incremental(BROKER, "1", ("no.such.key", DELETE, None)))
+            recorder.ask(f"broker {name!r}: {key}={value!r}", changed)
+    recorder.ask("broker: not there", _incremental(BROKER, "7", ("message.max.bytes", SET, "5")))
+    recorder.ask("broker: no number", _incremental(BROKER, "x", ("message.max.bytes", SET, "5")))
+    recorder.ask("broker: deleted", _incremental(BROKER, "1", ("num.io.threads", DELETE, None)))
+    recorder.ask("broker: unknown deleted", _incremental(BROKER, "1", ("no.such.key", DELETE, None)))
     for kind, name in (
         (BROKER, "7"),
         (BROKER, "x"),
@@ -266,13 +266,13 @@ def configs(talk: Talk) -> None:
         (0, ""),
         (99, ""),
     ):
-        talk.ask(f"described: {kind} {name!r}", _describe(kind, name))
-    talk.ask("described: the broker", _describe(BROKER, "1", "broker.id", "node.id", "log.dirs", "num.io.threads"))
-    talk.ask_all("listed", ListConfigResourcesRequest(resource_types=[METRICS, GROUP, BROKER]))
-    talk.ask("listed: unknown type", ListConfigResourcesRequest(resource_types=[1]))
+        recorder.ask(f"described: {kind} {name!r}", _describe(kind, name))
+    recorder.ask("described: the broker", _describe(BROKER, "1", "broker.id", "node.id", "log.dirs", "num.io.threads"))
+    recorder.ask_all("listed", ListConfigResourcesRequest(resource_types=[METRICS, GROUP, BROKER]))
+    recorder.ask("listed: unknown type", ListConfigResourcesRequest(resource_types=[1]))
 
 
-def configs_of_groups(talk: Talk) -> None:
+def configs_of_groups(recorder: Recorder) -> None:
     for key in (
         "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms", "consumer.assignment.interval.ms",
         "consumer.assignor.offload.enable", "share.session.timeout.ms", "share.heartbeat.interval.ms",
@@ -297,54 +297,54 @@ def configs_of_groups(talk: Talk) -> None:
             "read_committed",
         ):
             changed = _incremental(GROUP, "settings", (key, SET, value), validate_only=True)
-            talk.ask(f"{key}={value}", changed)
-    talk.ask("no name", _incremental(GROUP, "", ("consumer.session.timeout.ms", SET, "50000")))
-    talk.ask("described before", _describe(GROUP, "settings"))
-    talk.ask_all("set", _incremental(GROUP, "settings", ("consumer.session.timeout.ms", SET, "50000")))
-    talk.ask_all("described", _describe(GROUP, "settings"))
-    talk.ask("described: no name", _describe(GROUP, ""))
-    talk.ask("listed", ListConfigResourcesRequest(resource_types=[GROUP]))
-    talk.ask(
+            recorder.ask(f"{key}={value}", changed)
+    recorder.ask("no name", _incremental(GROUP, "", ("consumer.session.timeout.ms", SET, "50000")))
+    recorder.ask("described before", _describe(GROUP, "settings"))
+    recorder.ask_all("set", _incremental(GROUP, "settings", ("consumer.session.timeout.ms", SET, "50000")))
+    recorder.ask_all("described", _describe(GROUP, "settings"))
+    recorder.ask("described: no name", _describe(GROUP, ""))
+    recorder.ask("listed", ListConfigResourcesRequest(resource_types=[GROUP]))
+    recorder.ask(
         "slower than its session", _incremental(GROUP, "settings", ("consumer.heartbeat.interval.ms", SET, "55000"))
     )
-    talk.ask("whole", _whole(GROUP, "settings", consumer_heartbeat_interval_ms="6000"))
-    talk.ask(
+    recorder.ask("whole", _whole(GROUP, "settings", consumer_heartbeat_interval_ms="6000"))
+    recorder.ask(
         "described again", _describe(GROUP, "settings", "consumer.heartbeat.interval.ms", "consumer.session.timeout.ms")
     )
-    talk.ask("removed", _incremental(GROUP, "settings", ("consumer.heartbeat.interval.ms", DELETE, None)))
-    talk.ask("removed: unknown", _incremental(GROUP, "settings", ("no.such", DELETE, None)))
-    talk.ask("described in the end", _describe(GROUP, "settings"))
+    recorder.ask("removed", _incremental(GROUP, "settings", ("consumer.heartbeat.interval.ms", DELETE, None)))
+    recorder.ask("removed: unknown", _incremental(GROUP, "settings", ("no.such", DELETE, None)))
+    recorder.ask("described in the end", _describe(GROUP, "settings"))
 
 
-def configs_of_metrics(talk: Talk) -> None:
+def configs_of_metrics(recorder: Recorder) -> None:
     for key in ("interval.ms", "metrics", "match", "no.such"):
         for value in ("", "1", "99", "100", "60000", "3600000", "3600001", "x", "org.apache.kafka", "*",
                       "client_id=a", "client_id=[", "client_software_name=a.*,client_id=b", "nothing=a"):  # fmt: skip
-            talk.ask(f"{key}={value}", _incremental(METRICS, "some", (key, SET, value), validate_only=True))
-    talk.ask("no name", _incremental(METRICS, "", ("interval.ms", SET, "1000")))
-    talk.ask("described before", _describe(METRICS, "some"))
-    talk.ask("set", _incremental(METRICS, "some", ("interval.ms", SET, "1000"), ("metrics", SET, "org.apache")))
-    talk.ask("appended", _incremental(METRICS, "some", ("metrics", APPEND, "other")))
-    talk.ask("described", _describe(METRICS, "some"))
-    talk.ask_all("listed", ListConfigResourcesRequest(resource_types=[METRICS]))
-    talk.ask("removed", _incremental(METRICS, "some", ("interval.ms", DELETE, None), ("metrics", DELETE, None)))
-    talk.ask("listed again", ListConfigResourcesRequest(resource_types=[METRICS]))
+            recorder.ask(f"{key}={value}", _incremental(METRICS, "some", (key, SET, value), validate_only=True))
+    recorder.ask("no name", _incremental(METRICS, "", ("interval.ms", SET, "1000")))
+    recorder.ask("described before", _describe(METRICS, "some"))
+    recorder.ask("set", _incremental(METRICS, "some", ("interval.ms", SET, "1000"), ("metrics", SET, "org.apache")))
+    recorder.ask("appended", _incremental(METRICS, "some", ("metrics", APPEND, "other")))
+    recorder.ask("described", _describe(METRICS, "some"))
+    recorder.ask_all("listed", ListConfigResourcesRequest(resource_types=[METRICS]))
+    recorder.ask("removed", _incremental(METRICS, "some", ("interval.ms", DELETE, None), ("metrics", DELETE, None)))
+    recorder.ask("listed again", ListConfigResourcesRequest(resource_types=[METRICS]))
 
 
-def loggers(talk: Talk) -> None:
+def loggers(recorder: Recorder) -> None:
     for level in ("INFO", "info", "TRACE", "OFF", "LOUD", ""):
-        talk.ask(f"root={level}", _incremental(LOGGER, "1", ("root", SET, level)))
-    talk.ask("unknown logger", _incremental(LOGGER, "1", ("no.such.logger", SET, "INFO")))
-    talk.ask("root deleted", _incremental(LOGGER, "1", ("root", DELETE, None)))
-    talk.ask("appended", _incremental(LOGGER, "1", ("root", APPEND, "INFO")))
-    talk.ask("another broker's", _incremental(LOGGER, "7", ("root", SET, "INFO")))
-    talk.ask("no broker's", _incremental(LOGGER, "", ("root", SET, "INFO")))
-    talk.ask("whole", _whole(LOGGER, "1", root="INFO"))
-    talk.ask("described", _describe(LOGGER, "1", "root"))
-    talk.ask("described: another broker's", _describe(LOGGER, "7"))
-    talk.ask("described: no broker's", _describe(LOGGER, ""))
-    talk.ask("validated", _incremental(LOGGER, "1", ("root", SET, "LOUD"), validate_only=True))
-    talk.ask("listed", ListConfigResourcesRequest(resource_types=[LOGGER]))
+        recorder.ask(f"root={level}", _incremental(LOGGER, "1", ("root", SET, level)))
+    recorder.ask("unknown logger", _incremental(LOGGER, "1", ("no.such.logger", SET, "INFO")))
+    recorder.ask("root deleted", _incremental(LOGGER, "1", ("root", DELETE, None)))
+    recorder.ask("appended", _incremental(LOGGER, "1", ("root", APPEND, "INFO")))
+    recorder.ask("another broker's", _incremental(LOGGER, "7", ("root", SET, "INFO")))
+    recorder.ask("no broker's", _incremental(LOGGER, "", ("root", SET, "INFO")))
+    recorder.ask("whole", _whole(LOGGER, "1", root="INFO"))
+    recorder.ask("described", _describe(LOGGER, "1", "root"))
+    recorder.ask("described: another broker's", _describe(LOGGER, "7"))
+    recorder.ask("described: no broker's", _describe(LOGGER, ""))
+    recorder.ask("validated", _incremental(LOGGER, "1", ("root", SET, "LOUD"), validate_only=True))
+    recorder.ask("listed", ListConfigResourcesRequest(resource_types=[LOGGER]))
 
 
 def _commit(
@@ -369,42 +369,44 @@ def _delete_offsets(group_id: str, topic: str, *partitions: int):
     return OffsetDeleteRequest(group_id=group_id, topics=[OffsetDeleteRequestTopic(name=topic, partitions=rows)])
 
 
-def _coordinator(talk: Talk, group_id: str) -> None:
+def _coordinator(recorder: Recorder, group_id: str) -> None:
     """Wait until the group has a coordinator."""
-    talk.until(FindCoordinatorRequest(coordinator_keys=[group_id]), lambda found: found.coordinators[0].error_code == 0)
-    talk.until(_fetch_offsets(group_id, None), lambda found: found.groups[0].error_code == 0, 8)
+    recorder.until(
+        FindCoordinatorRequest(coordinator_keys=[group_id]), lambda found: found.coordinators[0].error_code == 0
+    )
+    recorder.until(_fetch_offsets(group_id, None), lambda found: found.groups[0].error_code == 0, 8)
 
 
-def offsets(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("orders", 2)))
-    _coordinator(talk, "simple")
-    for version in talk.versions(_commit("simple", 0)):
+def offsets(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("orders", 2)))
+    _coordinator(recorder, "simple")
+    for version in recorder.versions(_commit("simple", 0)):
         if version < 10:
-            talk.ask("committed", _commit("simple", 0, 1, 9), version)
-    talk.ask("committed: unknown topic", _commit("simple", 0, topic="nobody"), 9)
-    talk.ask("committed: with a generation", _commit("nobody", 0, epoch=3), 9)
-    talk.ask("committed: with a generation, older", _commit("nobody", 0, epoch=3), 8)
-    talk.ask("committed: no name", _commit("", 0), 9)
-    talk.ask("committed: as somebody", _commit("simple", 0, member_id="somebody", epoch=1), 9)
+            recorder.ask("committed", _commit("simple", 0, 1, 9), version)
+    recorder.ask("committed: unknown topic", _commit("simple", 0, topic="nobody"), 9)
+    recorder.ask("committed: with a generation", _commit("nobody", 0, epoch=3), 9)
+    recorder.ask("committed: with a generation, older", _commit("nobody", 0, epoch=3), 8)
+    recorder.ask("committed: no name", _commit("", 0), 9)
+    recorder.ask("committed: as somebody", _commit("simple", 0, member_id="somebody", epoch=1), 9)
     wanted = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0, 1, 2])]
     for version in (8, 9):
-        talk.ask("read", _fetch_offsets("simple", wanted), version)
-        talk.ask("read: all", _fetch_offsets("simple", None), version)
-        talk.ask("read: unknown group", _fetch_offsets("nobody", wanted), version)
-        talk.ask("read: unknown group, all", _fetch_offsets("nobody", None), version)
-        talk.ask("read: no name", _fetch_offsets("", wanted), version)
+        recorder.ask("read", _fetch_offsets("simple", wanted), version)
+        recorder.ask("read: all", _fetch_offsets("simple", None), version)
+        recorder.ask("read: unknown group", _fetch_offsets("nobody", wanted), version)
+        recorder.ask("read: unknown group, all", _fetch_offsets("nobody", None), version)
+        recorder.ask("read: no name", _fetch_offsets("", wanted), version)
     for version in range(1, 8):
         old = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0, 7])]
-        talk.ask("read", OffsetFetchRequest(group_id="simple", topics=old), version)
-    talk.ask("as a member", _fetch_offsets("simple", wanted, member_id="somebody", member_epoch=2), 9)
-    for version in talk.versions(DescribeGroupsRequest()):
-        talk.ask("described", DescribeGroupsRequest(groups=["simple", "nobody"]), version)
-    talk.ask_all("listed", ListGroupsRequest())
-    talk.ask("deleted: unknown group", _delete_offsets("nobody", "orders", 0))
-    talk.ask("deleted", _delete_offsets("simple", "orders", 0, 1, 7))
-    talk.ask("deleted again", _delete_offsets("simple", "orders", 0))
-    talk.ask("listed in the end", ListGroupsRequest())
-    talk.ask_all("group deleted", DeleteGroupsRequest(groups_names=["simple", "nobody", ""]))
+        recorder.ask("read", OffsetFetchRequest(group_id="simple", topics=old), version)
+    recorder.ask("as a member", _fetch_offsets("simple", wanted, member_id="somebody", member_epoch=2), 9)
+    for version in recorder.versions(DescribeGroupsRequest()):
+        recorder.ask("described", DescribeGroupsRequest(groups=["simple", "nobody"]), version)
+    recorder.ask_all("listed", ListGroupsRequest())
+    recorder.ask("deleted: unknown group", _delete_offsets("nobody", "orders", 0))
+    recorder.ask("deleted", _delete_offsets("simple", "orders", 0, 1, 7))
+    recorder.ask("deleted again", _delete_offsets("simple", "orders", 0))
+    recorder.ask("listed in the end", ListGroupsRequest())
+    recorder.ask_all("group deleted", DeleteGroupsRequest(groups_names=["simple", "nobody", ""]))
 
 
 def _join(group_id: str, member_id: str = "", metadata: bytes = b"", **more: object):
@@ -413,9 +415,9 @@ def _join(group_id: str, member_id: str = "", metadata: bytes = b"", **more: obj
     return JoinGroupRequest(group_id=group_id, member_id=member_id, protocols=protocols, **values)
 
 
-def classic_groups(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("read", 2), _topic("unread")))
-    _coordinator(talk, "classic")
+def classic_groups(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("read", 2), _topic("unread")))
+    _coordinator(recorder, "classic")
     for label, request in {
         "no name": _join(""),
         "short session": _join("classic", session_timeout_ms=1),
@@ -425,25 +427,25 @@ def classic_groups(talk: Talk) -> None:
         "unknown member": _join("classic", "somebody"),
         "unknown static member": _join("classic", "somebody", group_instance_id="i"),
     }.items():
-        talk.ask_all(f"join: {label}", request, (0, 3, 5, 9))
+        recorder.ask_all(f"join: {label}", request, (0, 3, 5, 9))
     for label, metadata in {
         "subscribed": encode_versioned(ConsumerProtocolSubscription(topics=["read"]), 1),
         "unreadable": b"\xff",
     }.items():
         group_id = f"classic-{label}"
-        member_id = talk.ask(f"{label}: first join", _join(group_id, metadata=metadata), 9).member_id
-        joined = talk.ask(f"{label}: joined", _join(group_id, member_id, metadata), 9)
+        member_id = recorder.ask(f"{label}: first join", _join(group_id, metadata=metadata), 9).member_id
+        joined = recorder.ask(f"{label}: joined", _join(group_id, member_id, metadata), 9)
         generation = joined.generation_id
-        talk.ask(
+        recorder.ask(
             f"{label}: before its sync",
             HeartbeatRequest(group_id=group_id, generation_id=generation, member_id=member_id),
         )
-        talk.ask(
+        recorder.ask(
             f"{label}: commit before its sync",
             _commit(group_id, 0, topic="read", epoch=generation, member_id=member_id),
             9,
         )
-        talk.ask(f"{label}: offsets deleted before its sync", _delete_offsets(group_id, "read", 0))
+        recorder.ask(f"{label}: offsets deleted before its sync", _delete_offsets(group_id, "read", 0))
         for bad in (generation + 1, generation - 1):
             request = SyncGroupRequest(
                 group_id=group_id,
@@ -452,7 +454,7 @@ def classic_groups(talk: Talk) -> None:
                 protocol_type="consumer",
                 protocol_name="range",
             )
-            talk.ask(f"{label}: sync of {bad}", request)
+            recorder.ask(f"{label}: sync of {bad}", request)
         for protocol_type, name in (("connect", "range"), ("consumer", "other")):
             request = SyncGroupRequest(
                 group_id=group_id,
@@ -461,13 +463,13 @@ def classic_groups(talk: Talk) -> None:
                 protocol_type=protocol_type,
                 protocol_name=name,
             )
-            talk.ask(f"{label}: sync as {protocol_type} {name}", request)
-        told = [SyncGroupRequestAssignment(member_id=member_id, assignment=b"\0\1")]
+            recorder.ask(f"{label}: sync as {protocol_type} {name}", request)
+        reported = [SyncGroupRequestAssignment(member_id=member_id, assignment=b"\0\1")]
         sync = SyncGroupRequest(
             group_id=group_id, generation_id=generation, member_id=member_id, protocol_type="consumer",
-            protocol_name="range", assignments=told,
+            protocol_name="range", assignments=reported,
         )  # fmt: skip
-        talk.ask_all(f"{label}: synced", sync)
+        recorder.ask_all(f"{label}: synced", sync)
         for epoch, who in (
             (generation, member_id),
             (generation + 1, member_id),
@@ -477,48 +479,48 @@ def classic_groups(talk: Talk) -> None:
         ):
             known = "a member" if who == member_id else repr(who)
             heartbeat = HeartbeatRequest(group_id=group_id, generation_id=epoch, member_id=who)
-            talk.ask_all(f"{label}: heartbeat of {known} at {epoch}", heartbeat)
-            talk.ask(
+            recorder.ask_all(f"{label}: heartbeat of {known} at {epoch}", heartbeat)
+            recorder.ask(
                 f"{label}: commit of {known} at {epoch}",
                 _commit(group_id, 0, topic="read", epoch=epoch, member_id=who),
                 9,
             )
-        talk.ask(f"{label}: described", DescribeGroupsRequest(groups=[group_id]))
-        talk.ask(f"{label}: offsets deleted", _delete_offsets(group_id, "read", 0))
-        talk.ask(f"{label}: offsets of others deleted", _delete_offsets(group_id, "unread", 0))
-        talk.ask(f"{label}: group deleted", DeleteGroupsRequest(groups_names=[group_id]))
-        talk.ask(f"{label}: described as the other kind", ConsumerGroupDescribeRequest(group_ids=[group_id]))
-        talk.ask(
+        recorder.ask(f"{label}: described", DescribeGroupsRequest(groups=[group_id]))
+        recorder.ask(f"{label}: offsets deleted", _delete_offsets(group_id, "read", 0))
+        recorder.ask(f"{label}: offsets of others deleted", _delete_offsets(group_id, "unread", 0))
+        recorder.ask(f"{label}: group deleted", DeleteGroupsRequest(groups_names=[group_id]))
+        recorder.ask(f"{label}: described as the other kind", ConsumerGroupDescribeRequest(group_ids=[group_id]))
+        recorder.ask(
             f"{label}: another protocol",
             _join(group_id, protocols=[JoinGroupRequestProtocol(name="x", metadata=b"")]),
             3,
         )
-        talk.ask(f"{label}: another type", _join(group_id, protocol_type="connect"), 3)
+        recorder.ask(f"{label}: another type", _join(group_id, protocol_type="connect"), 3)
         leaving = [
             MemberIdentity(member_id="x"),
             MemberIdentity(member_id=member_id),
             MemberIdentity(member_id="", group_instance_id="i"),
         ]
-        talk.ask(f"{label}: left", LeaveGroupRequest(group_id=group_id, members=leaving))
-        talk.ask(f"{label}: described when empty", DescribeGroupsRequest(groups=[group_id]))
-        talk.ask(f"{label}: offsets deleted when empty", _delete_offsets(group_id, "read", 0))
+        recorder.ask(f"{label}: left", LeaveGroupRequest(group_id=group_id, members=leaving))
+        recorder.ask(f"{label}: described when empty", DescribeGroupsRequest(groups=[group_id]))
+        recorder.ask(f"{label}: offsets deleted when empty", _delete_offsets(group_id, "read", 0))
     unknown = LeaveGroupRequest(group_id="nobody", members=[MemberIdentity(member_id="x")])
-    talk.ask("left: unknown group", unknown)
-    talk.ask("heartbeat: unknown group", HeartbeatRequest(group_id="nobody", generation_id=1, member_id="x"))
-    talk.ask("listed: consumers", ListGroupsRequest(types_filter=["consumer"]))
-    talk.ask("listed: unknown type", ListGroupsRequest(types_filter=["strange"]))
-    talk.ask("listed: empty", ListGroupsRequest(states_filter=["empty"]))
-    talk.ask("listed: unknown state", ListGroupsRequest(states_filter=["strange"]))
+    recorder.ask("left: unknown group", unknown)
+    recorder.ask("heartbeat: unknown group", HeartbeatRequest(group_id="nobody", generation_id=1, member_id="x"))
+    recorder.ask("listed: consumers", ListGroupsRequest(types_filter=["consumer"]))
+    recorder.ask("listed: unknown type", ListGroupsRequest(types_filter=["strange"]))
+    recorder.ask("listed: empty", ListGroupsRequest(states_filter=["empty"]))
+    recorder.ask("listed: unknown state", ListGroupsRequest(states_filter=["strange"]))
 
 
 def _beat(group_id: str, member_id: str, epoch: int, **more: object):
     return ConsumerGroupHeartbeatRequest(group_id=group_id, member_id=member_id, member_epoch=epoch, **more)
 
 
-def consumer_groups(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("parts", 4), _topic("others")))
-    _coordinator(talk, "consumers")
-    topic_id = talk.metadata("parts").topic_id
+def consumer_groups(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("parts", 4), _topic("others")))
+    _coordinator(recorder, "consumers")
+    topic_id = recorder.metadata("parts").topic_id
     everything = {"subscribed_topic_names": ["parts"], "rebalance_timeout_ms": 30_000, "topic_partitions": []}
     for label, request in {
         "no group": _beat("", "m", 0, **everything),
@@ -539,51 +541,55 @@ def consumer_groups(talk: Talk) -> None:
         "an empty rack": _beat("consumers", "m", 0, rack_id="", **everything),
         "an empty instance": _beat("consumers", "m", 0, instance_id="", **everything),
     }.items():  # fmt: skip
-        talk.ask_all(f"refused: {label}", request)
-    talk.ask("refused: no member", _beat("consumers", "", 0, **everything), 1)
+        recorder.ask_all(f"refused: {label}", request)
+    recorder.ask("refused: no member", _beat("consumers", "", 0, **everything), 1)
     # Kafka's coordinator learns of a new topic slightly later than clients do, and would start with an empty
     # assignment.
-    talk.until(
+    recorder.until(
         _beat("scouts", "scout", 0, **everything),
-        lambda answer: answer.assignment is not None and answer.assignment.topic_partitions,
+        lambda response: response.assignment is not None and response.assignment.topic_partitions,
     )
-    first = talk.ask("first member", _beat("readers", "one", 0, **everything)).member_epoch
+    first = recorder.ask("first member", _beat("readers", "one", 0, **everything)).member_epoch
     owned = [TopicPartitions(topic_id=topic_id, partitions=[0, 1, 2, 3])]
-    talk.ask("goes on", _beat("readers", "one", first, topic_partitions=owned))
-    talk.ask("second member", _beat("readers", "two", 0, **everything))
-    talk.ask("told to give up", _beat("readers", "one", first, topic_partitions=owned))
-    talk.ask("described while it gives up", ConsumerGroupDescribeRequest(group_ids=["readers", "nobody"]))
-    talk.ask("commits what it gives up", _commit("readers", 0, 1, 2, 3, topic="parts", member_id="one", epoch=first), 9)
+    recorder.ask("goes on", _beat("readers", "one", first, topic_partitions=owned))
+    recorder.ask("second member", _beat("readers", "two", 0, **everything))
+    recorder.ask("told to give up", _beat("readers", "one", first, topic_partitions=owned))
+    recorder.ask("described while it gives up", ConsumerGroupDescribeRequest(group_ids=["readers", "nobody"]))
+    recorder.ask(
+        "commits what it gives up", _commit("readers", 0, 1, 2, 3, topic="parts", member_id="one", epoch=first), 9
+    )
     kept = [TopicPartitions(topic_id=topic_id, partitions=[0, 1])]
-    second = talk.ask("gave up", _beat("readers", "one", first, topic_partitions=kept)).member_epoch
+    second = recorder.ask("gave up", _beat("readers", "one", first, topic_partitions=kept)).member_epoch
     epochs = {"before": first - 1, "then": first, "now": second, "after": second + 1, "none": -1}
     for when, epoch in epochs.items():
         for partition in (0, 3):
             request = _commit("readers", partition, topic="parts", member_id="one", epoch=epoch)
-            talk.ask(f"commits {partition} at the epoch {when}", request, 9)
-    talk.ask("commits in an old version", _commit("readers", 0, topic="parts", member_id="one", epoch=second), 8)
-    talk.ask("commits as nobody", _commit("readers", 0, topic="parts"), 9)
-    talk.ask("missed an answer", _beat("readers", "one", first, topic_partitions=kept))
-    talk.ask("at a wrong epoch", _beat("readers", "one", 99, topic_partitions=kept))
-    talk.ask("gets the rest", _beat("readers", "two", second, topic_partitions=[]))
-    talk.ask("described", ConsumerGroupDescribeRequest(group_ids=["readers"]))
-    talk.ask("described as the other kind", DescribeGroupsRequest(groups=["readers"]), 5)
-    talk.ask("reads offsets", _fetch_offsets("readers", None, member_id="one", member_epoch=second), 9)
-    talk.ask("reads offsets at an old epoch", _fetch_offsets("readers", None, member_id="one", member_epoch=first), 9)
-    talk.ask("offsets deleted", _delete_offsets("readers", "parts", 0))
-    talk.ask("group deleted", DeleteGroupsRequest(groups_names=["readers"]))
-    talk.ask("one leaves", _beat("readers", "one", -1))
-    talk.ask("one leaves again", _beat("readers", "one", -1))
-    talk.ask("two leaves as if static", _beat("readers", "two", -2))
-    talk.ask("two leaves", _beat("readers", "two", -1))
-    talk.ask("described when empty", ConsumerGroupDescribeRequest(group_ids=["readers"]))
-    talk.ask("offsets deleted when empty", _delete_offsets("readers", "parts", 0))
-    talk.ask("deleted when empty", DeleteGroupsRequest(groups_names=["readers"]))
+            recorder.ask(f"commits {partition} at the epoch {when}", request, 9)
+    recorder.ask("commits in an old version", _commit("readers", 0, topic="parts", member_id="one", epoch=second), 8)
+    recorder.ask("commits as nobody", _commit("readers", 0, topic="parts"), 9)
+    recorder.ask("missed an answer", _beat("readers", "one", first, topic_partitions=kept))
+    recorder.ask("at a wrong epoch", _beat("readers", "one", 99, topic_partitions=kept))
+    recorder.ask("gets the rest", _beat("readers", "two", second, topic_partitions=[]))
+    recorder.ask("described", ConsumerGroupDescribeRequest(group_ids=["readers"]))
+    recorder.ask("described as the other kind", DescribeGroupsRequest(groups=["readers"]), 5)
+    recorder.ask("reads offsets", _fetch_offsets("readers", None, member_id="one", member_epoch=second), 9)
+    recorder.ask(
+        "reads offsets at an old epoch", _fetch_offsets("readers", None, member_id="one", member_epoch=first), 9
+    )
+    recorder.ask("offsets deleted", _delete_offsets("readers", "parts", 0))
+    recorder.ask("group deleted", DeleteGroupsRequest(groups_names=["readers"]))
+    recorder.ask("one leaves", _beat("readers", "one", -1))
+    recorder.ask("one leaves again", _beat("readers", "one", -1))
+    recorder.ask("two leaves as if static", _beat("readers", "two", -2))
+    recorder.ask("two leaves", _beat("readers", "two", -1))
+    recorder.ask("described when empty", ConsumerGroupDescribeRequest(group_ids=["readers"]))
+    recorder.ask("offsets deleted when empty", _delete_offsets("readers", "parts", 0))
+    recorder.ask("deleted when empty", DeleteGroupsRequest(groups_names=["readers"]))
 
 
-def records(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("log")))
-    for version in talk.versions(ProduceRequest()):
+def records(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("log")))
+    for version in recorder.versions(ProduceRequest()):
         if version < 13:
             data = [
                 PartitionProduceData(index=0, records=batch("one", "two")),
@@ -592,55 +598,55 @@ def records(talk: Talk) -> None:
             request = ProduceRequest(
                 acks=-1, timeout_ms=5000, topic_data=[TopicProduceData(name="log", partition_data=data)]
             )
-            talk.ask("written", request, version)
+            recorder.ask("written", request, version)
     for acks in (2, -2):
         data = [PartitionProduceData(index=0, records=batch("one"))]
-        talk.ask(
+        recorder.ask(
             f"acks {acks}",
             ProduceRequest(acks=acks, timeout_ms=5000, topic_data=[TopicProduceData(name="log", partition_data=data)]),
             9,
         )
     for timestamp in (-1, -2, -3, 0, 1_800_000_000_000, -9):
-        asked = [ListOffsetsPartition(partition_index=number, timestamp=timestamp) for number in (0, 5)]
-        request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="log", partitions=asked)])
-        talk.ask_all(f"offset of {timestamp}", request, range(7, 99))
+        requested = [ListOffsetsPartition(partition_index=number, timestamp=timestamp) for number in (0, 5)]
+        request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="log", partitions=requested)])
+        recorder.ask_all(f"offset of {timestamp}", request, range(7, 99))
     for epoch in (0, 1, -1):
         rows = [OffsetForLeaderPartition(partition=number, leader_epoch=epoch) for number in (0, 5)]
-        talk.ask_all(
+        recorder.ask_all(
             f"end of epoch {epoch}",
             OffsetForLeaderEpochRequest(topics=[OffsetForLeaderTopic(topic="log", partitions=rows)]),
             range(3, 9),
         )
-    for version in talk.versions(FetchRequest()):
+    for version in recorder.versions(FetchRequest()):
         if 4 <= version < 13:
             for offset in (0, 99_999, -1):
                 wanted = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=100_000)
                 request = FetchRequest(
                     max_wait_ms=0, min_bytes=0, session_epoch=-1, topics=[FetchTopic(topic="log", partitions=[wanted])]
                 )
-                answer = talk.quietly(request, version).responses[0].partitions[0]
-                talk.keep(
+                response = recorder.send_unrecorded(request, version).responses[0].partitions[0]
+                recorder.keep(
                     f"fetched from {offset} v{version}",
-                    [answer.error_code, answer.high_watermark, answer.log_start_offset],
+                    [response.error_code, response.high_watermark, response.log_start_offset],
                 )
     for offset in (1, 0, -1, 99_999, -2):
         rows = [DeleteRecordsPartition(partition_index=number, offset=offset) for number in (0, 5)]
-        talk.ask_all(
+        recorder.ask_all(
             f"deleted before {offset}",
             DeleteRecordsRequest(topics=[DeleteRecordsTopic(name="log", partitions=rows)], timeout_ms=5000),
         )
 
 
-def cluster(talk: Talk) -> None:
-    talk.ask("made", _create(_topic("placed")))
-    talk.ask_all("described", DescribeClusterRequest(endpoint_type=1))
-    talk.ask("described: unknown endpoints", DescribeClusterRequest(endpoint_type=9))
+def cluster(recorder: Recorder) -> None:
+    recorder.ask("made", _create(_topic("placed")))
+    recorder.ask_all("described", DescribeClusterRequest(endpoint_type=1))
+    recorder.ask("described: unknown endpoints", DescribeClusterRequest(endpoint_type=9))
     for election_type in (0, 1, 9):
         for label, wanted in {
             "one": [ElectedPartitions(topic="placed", partitions=[0, 5])],
             "unknown": [ElectedPartitions(topic="nobody", partitions=[0])],
         }.items():
-            talk.ask_all(
+            recorder.ask_all(
                 f"elected: {label} {election_type}",
                 ElectLeadersRequest(election_type=election_type, topic_partitions=wanted, timeout_ms=5000),
             )
@@ -655,23 +661,23 @@ def cluster(talk: Talk) -> None:
         request = AlterPartitionReassignmentsRequest(
             topics=[ReassignableTopic(name="placed", partitions=rows)], timeout_ms=5000
         )
-        talk.ask_all(f"moved: {label}", request)
-    talk.ask("moving", ListPartitionReassignmentsRequest(timeout_ms=5000, topics=None))
+        recorder.ask_all(f"moved: {label}", request)
+    recorder.ask("moving", ListPartitionReassignmentsRequest(timeout_ms=5000, topics=None))
     one = [DescribableLogDirTopic(topic="placed", partitions=[0])]
-    talk.ask_all("log dirs", DescribeLogDirsRequest(topics=one))
-    talk.ask("quotas", DescribeClientQuotasRequest(components=[]))
-    talk.ask_all(
+    recorder.ask_all("log dirs", DescribeLogDirsRequest(topics=one))
+    recorder.ask("quotas", DescribeClientQuotasRequest(components=[]))
+    recorder.ask_all(
         "acls", DescribeAclsRequest(resource_type_filter=1, pattern_type_filter=1, operation=1, permission_type=1)
     )
     for key_type in (0, 1, 2, 9):
-        talk.ask_all(
+        recorder.ask_all(
             f"coordinator of {key_type}",
             FindCoordinatorRequest(key_type=key_type, key="x", coordinator_keys=["x"]),
             (0, 1, 4, 5, 6),
         )
 
 
-STORIES: tuple[Callable[[Talk], None], ...] = (
+SCENARIOS: tuple[Callable[[Recorder], None], ...] = (
     topics, keys_of_topics, configs, configs_of_groups, configs_of_metrics, loggers, offsets, classic_groups,
     consumer_groups, streams_groups, offsets_in_transactions,
     records_in_transactions, features, records, cluster,

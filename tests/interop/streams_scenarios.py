@@ -41,46 +41,52 @@ def _reading(*topics, **fields):
     return [Subtopology(subtopology_id="0", source_topics=topics, **fields)]
 
 
-def streams_groups(talk):
+def streams_groups(recorder):
     topics = [
         CreatableTopic(name=name, num_partitions=n, replication_factor=1) for name, n in (("s-two", 2), ("s-three", 3))
     ]
-    talk.quietly(CreateTopicsRequest(topics=topics, timeout_ms=10_000), 7)
+    recorder.send_unrecorded(CreateTopicsRequest(topics=topics, timeout_ms=10_000), 7)
     describe = StreamsGroupDescribeRequest(group_ids=["s"])
-    talk.until(describe, lambda response: talk.metadata("s-three").partitions and response.groups[0].error_code == 69)
-    _invalid_requests(talk)
+    recorder.until(
+        describe, lambda response: recorder.metadata("s-three").partitions and response.groups[0].error_code == 69
+    )
+    _invalid_requests(recorder)
 
-    talk.ask("the first member finds the internal topics missing", _join("s"))
-    talk.ask("not ready", describe)
-    talk.until(describe, lambda _: talk.metadata("s-counts").partitions and talk.metadata("s-words").partitions)
-    epoch = talk.quietly(describe, 0).groups[0].members[0].member_epoch
-    first = talk.ask("the topics exist", _heartbeat("a", epoch))
-    talk.ask("stable", describe)
-    talk.ask("listed", ListGroupsRequest(types_filter=["streams"], states_filter=["stable"]))
-    talk.ask("described as a classic group", DescribeGroupsRequest(groups=["s"]))
-    talk.ask("deleted with a member", DeleteGroupsRequest(groups_names=["s"]))
-    talk.ask("nothing has changed", _heartbeat("a", first.member_epoch))
-    talk.ask("a later epoch", _heartbeat("a", first.member_epoch + 1))
-    talk.ask("an unknown member", _heartbeat("x", 1))
+    recorder.ask("the first member finds the internal topics missing", _join("s"))
+    recorder.ask("not ready", describe)
+    recorder.until(
+        describe, lambda _: recorder.metadata("s-counts").partitions and recorder.metadata("s-words").partitions
+    )
+    epoch = recorder.send_unrecorded(describe, 0).groups[0].members[0].member_epoch
+    first = recorder.ask("the topics exist", _heartbeat("a", epoch))
+    recorder.ask("stable", describe)
+    recorder.ask("listed", ListGroupsRequest(types_filter=["streams"], states_filter=["stable"]))
+    recorder.ask("described as a classic group", DescribeGroupsRequest(groups=["s"]))
+    recorder.ask("deleted with a member", DeleteGroupsRequest(groups_names=["s"]))
+    recorder.ask("nothing has changed", _heartbeat("a", first.member_epoch))
+    recorder.ask("a later epoch", _heartbeat("a", first.member_epoch + 1))
+    recorder.ask("an unknown member", _heartbeat("x", 1))
     unknown_task = NO_TASKS | {"active_tasks": [TaskIds(subtopology_id="1", partitions=[2])]}
-    talk.ask("an unknown task", _heartbeat("a", first.member_epoch, **unknown_task))
-    talk.ask("another topology", _join("s", _reading("s-two"), "b"))
-    second = talk.quietly(_join("s", member_id="b", user_endpoint=UserEndpoint(host="b", port=80)), 0)
-    talk.keep("a second member waits", [second.member_epoch, second.active_tasks, second.partitions_by_user_endpoint])
-    kept = talk.quietly(_heartbeat("a", first.member_epoch), 0)
-    talk.keep("the first keeps half", [kept.member_epoch, sum(len(row.partitions) for row in kept.active_tasks)])
-    talk.ask("the first leaves and requests a shutdown", _heartbeat("a", -1, shutdown_application=True))
-    last = talk.quietly(_heartbeat("b", second.member_epoch), 0)
-    talk.keep(
+    recorder.ask("an unknown task", _heartbeat("a", first.member_epoch, **unknown_task))
+    recorder.ask("another topology", _join("s", _reading("s-two"), "b"))
+    second = recorder.send_unrecorded(_join("s", member_id="b", user_endpoint=UserEndpoint(host="b", port=80)), 0)
+    recorder.keep(
+        "a second member waits", [second.member_epoch, second.active_tasks, second.partitions_by_user_endpoint]
+    )
+    kept = recorder.send_unrecorded(_heartbeat("a", first.member_epoch), 0)
+    recorder.keep("the first keeps half", [kept.member_epoch, sum(len(row.partitions) for row in kept.active_tasks)])
+    recorder.ask("the first leaves and requests a shutdown", _heartbeat("a", -1, shutdown_application=True))
+    last = recorder.send_unrecorded(_heartbeat("b", second.member_epoch), 0)
+    recorder.keep(
         "the second gets all", [last.member_epoch, last.status, last.active_tasks, last.partitions_by_user_endpoint]
     )
-    talk.ask("the second leaves", _heartbeat("b", -1))
-    talk.ask("empty", describe)
-    talk.ask("deleted", DeleteGroupsRequest(groups_names=["s"]))
-    talk.ask("gone", StreamsGroupDescribeRequest(group_ids=["s", ""]))
+    recorder.ask("the second leaves", _heartbeat("b", -1))
+    recorder.ask("empty", describe)
+    recorder.ask("deleted", DeleteGroupsRequest(groups_names=["s"]))
+    recorder.ask("gone", StreamsGroupDescribeRequest(group_ids=["s", ""]))
 
 
-def _invalid_requests(talk):
+def _invalid_requests(recorder):
     copartitioned = [CopartitionGroup(source_topics=[0, 1])]
     requests = {
         "no group id": _join(""),
@@ -105,10 +111,10 @@ def _invalid_requests(talk):
         "not copartitioned": _join("s-uneven", _reading("s-two", "s-three", copartition_groups=copartitioned)),
     }
     for name, request in requests.items():
-        talk.until(
+        recorder.until(
             StreamsGroupDescribeRequest(group_ids=[request.group_id or "s"]), lambda r: r.groups[0].error_code == 69
         )
-        talk.ask(name, request)
+        recorder.ask(name, request)
     for group_id in ("s-missing", "s-uneven"):
-        talk.quietly(_heartbeat("a", -1, group_id), 0)
-        talk.quietly(DeleteGroupsRequest(groups_names=[group_id]), 2)
+        recorder.send_unrecorded(_heartbeat("a", -1, group_id), 0)
+        recorder.send_unrecorded(DeleteGroupsRequest(groups_names=[group_id]), 2)

@@ -9,14 +9,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.e2e.harness import running_cluster
-from tests.interop import share_stories
+from tests.interop import share_scenarios
 from tests.interop.apache_kafka import running_kafka
-from tests.interop.same_requests import Talk, differences
-from tests.interop.stories import STORIES
+from tests.interop.core_scenarios import SCENARIOS
+from tests.interop.same_requests import Recorder, differences
 
 #: The settings of both clusters.
 SETTINGS = {
-    **share_stories.SETTINGS,
+    **share_scenarios.SETTINGS,
     "offsets.topic.num.partitions": "5",
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.num.partitions": "5",
@@ -57,31 +57,31 @@ KNOWN_DIFFERENCES = {
 
 
 @contextmanager
-def two_clusters(folder: Path) -> Iterator[tuple[Talk, Talk]]:
+def two_clusters(directory: Path) -> Iterator[tuple[Recorder, Recorder]]:
     """Yield recorders for a single-node Blumfeld cluster and a single-node Apache Kafka cluster."""
     for name in ("ours", "kafka"):
-        (folder / name).mkdir()
+        (directory / name).mkdir()
     with (
-        running_kafka(folder / "kafka", share_stories.SETTINGS) as theirs,
-        running_cluster(folder / "ours", nodes=1, settings=SETTINGS) as ours,
+        running_kafka(directory / "kafka", share_scenarios.SETTINGS) as theirs,
+        running_cluster(directory / "ours", nodes=1, settings=SETTINGS) as ours,
     ):
-        yield Talk(ours.bootstrap), Talk(theirs["PLAINTEXT"])
+        yield Recorder(ours.bootstrap), Recorder(theirs["PLAINTEXT"])
 
 
 def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None:
     with two_clusters(tmp_path) as (ours, theirs):
-        ours.speak_like(theirs)
-        theirs.speak_like(ours)
-        for story in (*STORIES, *share_stories.STORIES):
-            for talk in (ours, theirs):
-                talk.begin(story.__name__)
-                story(talk)
+        ours.limit_versions_to(theirs)
+        theirs.limit_versions_to(ours)
+        for scenario in (*SCENARIOS, *share_scenarios.SCENARIOS):
+            for recorder in (ours, theirs):
+                recorder.begin(scenario.__name__)
+                scenario(recorder)
     assert len(ours.answers) > 1000
     found = [
-        (f"{question} {place}", one, other)
-        for question in {**ours.answers, **theirs.answers}
+        (f"{query} {place}", one, other)
+        for query in {**ours.answers, **theirs.answers}
         for place, one, other in differences(
-            ours.answers.get(question, "not asked"), theirs.answers.get(question, "not asked")
+            ours.answers.get(query, "not asked"), theirs.answers.get(query, "not asked")
         )
     ]
     unexplained = [

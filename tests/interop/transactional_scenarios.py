@@ -41,7 +41,7 @@ from cluster.wire.messages.transactions import (
     WriteTxnMarkersRequest,
 )
 from tests.e2e.raw import TIMESTAMP
-from tests.interop.same_requests import Talk
+from tests.interop.same_requests import Recorder
 
 TOPIC = "bought"
 SOLD = "sold"
@@ -52,12 +52,12 @@ TV2_VERSION = 5
 class _Producer:
     """A producer with a transactional id. A new transaction waits until the previous one has ended."""
 
-    def __init__(self, talk: Talk, name: str) -> None:
-        self.talk = talk
+    def __init__(self, recorder: Recorder, name: str) -> None:
+        self.recorder = recorder
         self.name = name
         self.producer_id = self.epoch = -1
         request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
-        talk.until(request, self._learns, TV2_VERSION)
+        recorder.until(request, self._learns, TV2_VERSION)
 
     def _learns(self, response: InitProducerIdRequest) -> bool:
         if response.error_code == 0:
@@ -83,10 +83,10 @@ class _Producer:
         request = EndTxnRequest(
             transactional_id=self.name, producer_id=self.producer_id, producer_epoch=self.epoch, committed=committed
         )
-        self.talk.until(request, self._learns, TV2_VERSION)
+        self.recorder.until(request, self._learns, TV2_VERSION)
         # Until the markers are written, the next request could get a retriable error.
         state = DescribeTransactionsRequest(transactional_ids=[self.name])
-        self.talk.until(
+        self.recorder.until(
             state, lambda reported: reported.transaction_states[0].transaction_state.startswith("Complete"), 0
         )
 
@@ -101,20 +101,22 @@ def _is_stable(response: object) -> bool:
     return all(partition.error_code == 0 for topic in response.groups[0].topics for partition in topic.partitions)
 
 
-def offsets_in_transactions(talk: Talk) -> None:
-    talk.ask("made", CreateTopicsRequest(topics=[CreatableTopic(name=TOPIC, num_partitions=2, replication_factor=1)]))
+def offsets_in_transactions(recorder: Recorder) -> None:
+    recorder.ask(
+        "made", CreateTopicsRequest(topics=[CreatableTopic(name=TOPIC, num_partitions=2, replication_factor=1)])
+    )
     for kind in (0, 1):
         request = FindCoordinatorRequest(key_type=kind, coordinator_keys=["x"])
-        talk.until(request, lambda found: found.coordinators[0].error_code == 0)
-    talk.until(_fetch("x"), lambda found: found.groups[0].error_code == 0, 9)
-    producer = _Producer(talk, "buyer")
+        recorder.until(request, lambda found: found.coordinators[0].error_code == 0)
+    recorder.until(_fetch("x"), lambda found: found.groups[0].error_code == 0, 9)
+    producer = _Producer(recorder, "buyer")
     for version in range(TV2_VERSION):
-        talk.ask("not announced", producer.commit("simple"), version)
-    talk.ask("joins by itself", producer.commit("simple"), TV2_VERSION)
-    talk.ask("read while open", _fetch("simple"), 9)
-    talk.ask("described while open", DescribeGroupsRequest(groups=["simple"]))
+        recorder.ask("not announced", producer.commit("simple"), version)
+    recorder.ask("joins by itself", producer.commit("simple"), TV2_VERSION)
+    recorder.ask("read while open", _fetch("simple"), 9)
+    recorder.ask("described while open", DescribeGroupsRequest(groups=["simple"]))
     for version in range(TV2_VERSION):
-        talk.ask("more of it", producer.commit("simple", partition=1), version)
+        recorder.ask("more of it", producer.commit("simple", partition=1), version)
     for label, request in {
         "a late epoch": producer.commit("simple", producer_epoch=producer.epoch - 1),
         "an epoch to come": producer.commit("simple", producer_epoch=producer.epoch + 1),
@@ -130,44 +132,44 @@ def offsets_in_transactions(talk: Talk) -> None:
         "a generation of a group without members": producer.commit("simple", generation_id=3, member_id="m"),
         "a member without a generation": producer.commit("simple", member_id="m"),
     }.items():
-        talk.ask(f"refused or not: {label}", request, TV2_VERSION)
+        recorder.ask(f"refused or not: {label}", request, TV2_VERSION)
     producer.end(committed=True)
-    talk.until(_fetch("simple"), _is_stable, 9)
-    talk.ask("read when committed", _fetch("simple"), 9)
-    talk.ask("to be aborted", producer.commit("simple", offset=99), TV2_VERSION)
-    talk.ask("to be aborted, of a new group", producer.commit("shy", offset=99), TV2_VERSION)
+    recorder.until(_fetch("simple"), _is_stable, 9)
+    recorder.ask("read when committed", _fetch("simple"), 9)
+    recorder.ask("to be aborted", producer.commit("simple", offset=99), TV2_VERSION)
+    recorder.ask("to be aborted, of a new group", producer.commit("shy", offset=99), TV2_VERSION)
     producer.end(committed=False)
-    talk.until(_fetch("simple"), _is_stable, 9)
-    talk.until(_fetch("shy"), _is_stable, 9)
-    talk.ask("read when aborted", _fetch("simple"), 9)
-    talk.ask("described when aborted", DescribeGroupsRequest(groups=["simple", "shy"]))
-    _deletions(talk, producer)
-    _members(talk, producer)
+    recorder.until(_fetch("simple"), _is_stable, 9)
+    recorder.until(_fetch("shy"), _is_stable, 9)
+    recorder.ask("read when aborted", _fetch("simple"), 9)
+    recorder.ask("described when aborted", DescribeGroupsRequest(groups=["simple", "shy"]))
+    _deletions(recorder, producer)
+    _members(recorder, producer)
     producer.end(committed=True)
 
 
-def _deletions(talk: Talk, producer: _Producer) -> None:
+def _deletions(recorder: Recorder, producer: _Producer) -> None:
     rows = [OffsetDeleteRequestPartition(partition_index=number) for number in (0, 1)]
     request = OffsetDeleteRequest(group_id="simple", topics=[OffsetDeleteRequestTopic(name=TOPIC, partitions=rows)])
-    talk.ask("to be deleted", producer.commit("simple", offset=98), TV2_VERSION)
-    talk.ask("offsets deleted while open", request)
-    talk.ask("read when offsets are deleted", _fetch("simple"), 9)
-    talk.ask("to be deleted with its group", producer.commit("simple", offset=97), TV2_VERSION)
-    talk.ask("group deleted while open", DeleteGroupsRequest(groups_names=["simple"]))
-    talk.ask("read when the group is deleted", _fetch("simple"), 9)
+    recorder.ask("to be deleted", producer.commit("simple", offset=98), TV2_VERSION)
+    recorder.ask("offsets deleted while open", request)
+    recorder.ask("read when offsets are deleted", _fetch("simple"), 9)
+    recorder.ask("to be deleted with its group", producer.commit("simple", offset=97), TV2_VERSION)
+    recorder.ask("group deleted while open", DeleteGroupsRequest(groups_names=["simple"]))
+    recorder.ask("read when the group is deleted", _fetch("simple"), 9)
 
 
-def _members(talk: Talk, producer: _Producer) -> None:
+def _members(recorder: Recorder, producer: _Producer) -> None:
     protocols = [JoinGroupRequestProtocol(name="range", metadata=b"")]
     join = {"session_timeout_ms": 30_000, "rebalance_timeout_ms": 5000, "protocol_type": "consumer"}
-    first = talk.quietly(JoinGroupRequest(group_id="classic-buyers", protocols=protocols, **join), 9)
+    first = recorder.send_unrecorded(JoinGroupRequest(group_id="classic-buyers", protocols=protocols, **join), 9)
     request = JoinGroupRequest(group_id="classic-buyers", member_id=first.member_id, protocols=protocols, **join)
-    generation = talk.quietly(request, 9).generation_id
+    generation = recorder.send_unrecorded(request, 9).generation_id
     beat = ConsumerGroupHeartbeatRequest(
         group_id="buyers", member_id="one", member_epoch=0, subscribed_topic_names=[TOPIC],
         rebalance_timeout_ms=30_000, topic_partitions=[],
     )  # fmt: skip
-    epoch = talk.quietly(beat, 1).member_epoch
+    epoch = recorder.send_unrecorded(beat, 1).member_epoch
     for group_id, member_id, now in (("classic-buyers", first.member_id, generation), ("buyers", "one", epoch)):
         for label, fields in {
             "right": {"generation_id": now, "member_id": member_id},
@@ -179,12 +181,12 @@ def _members(talk: Talk, producer: _Producer) -> None:
             "no member": {"generation_id": now},
             "an unknown instance": {"generation_id": now, "member_id": member_id, "group_instance_id": "i"},
         }.items():
-            talk.ask(f"{group_id}: {label}", producer.commit(group_id, **fields), TV2_VERSION)
-        talk.ask(f"{group_id}: nobody, as older ones do", producer.commit(group_id), 2)
-        talk.ask(f"{group_id}: read while open", _fetch(group_id), 9)
+            recorder.ask(f"{group_id}: {label}", producer.commit(group_id, **fields), TV2_VERSION)
+        recorder.ask(f"{group_id}: nobody, as older ones do", producer.commit(group_id), 2)
+        recorder.ask(f"{group_id}: read while open", _fetch(group_id), 9)
 
 
-def features(talk: Talk) -> None:
+def features(recorder: Recorder) -> None:
     """Request only feature levels that match the final state, because producers in other scenarios depend on it."""
     for label, updates in {
         "the level that holds": [("transaction.version", 2, 1)],
@@ -206,13 +208,13 @@ def features(talk: Talk) -> None:
         rows = [
             FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind) for name, level, kind in updates
         ]
-        talk.ask_all(f"validated: {label}", UpdateFeaturesRequest(feature_updates=rows, validate_only=True), (1, 2))
+        recorder.ask_all(f"validated: {label}", UpdateFeaturesRequest(feature_updates=rows, validate_only=True), (1, 2))
     for allowed in (True, False):
         row = FeatureUpdateKey(feature="transaction.version", max_version_level=1, allow_downgrade=allowed)
-        talk.ask(f"version 0: {allowed}", UpdateFeaturesRequest(feature_updates=[row]), 0)
+        recorder.ask(f"version 0: {allowed}", UpdateFeaturesRequest(feature_updates=[row]), 0)
     for level, kind in ((1, 2), (2, 1)):
         row = FeatureUpdateKey(feature="transaction.version", max_version_level=level, upgrade_type=kind)
-        talk.ask(f"brought to {level}", UpdateFeaturesRequest(feature_updates=[row]), 1)
+        recorder.ask(f"brought to {level}", UpdateFeaturesRequest(feature_updates=[row]), 1)
 
 
 class _PartitionProducer(_Producer):
@@ -246,7 +248,9 @@ class _PartitionProducer(_Producer):
 
     def end_and_wait(self, *, committed: bool) -> None:
         self.end(committed=committed)
-        self.talk.until(_latest(1), lambda found: _offset(found) == _offset(self.talk.quietly(_latest(0), 7)), 7)
+        self.recorder.until(
+            _latest(1), lambda found: _offset(found) == _offset(self.recorder.send_unrecorded(_latest(0), 7)), 7
+        )
 
 
 def _latest(isolation_level: int) -> ListOffsetsRequest:
@@ -260,25 +264,25 @@ def _offset(found: object) -> int:
     return found.topics[0].partitions[0].offset
 
 
-def _record_partition_state(talk: Talk, name: str) -> None:
+def _record_partition_state(recorder: Recorder, name: str) -> None:
     """Record the partition's state as consumers and tools see it."""
     for isolation_level in (0, 1):
-        talk.ask(f"{name}: latest at {isolation_level}", _latest(isolation_level), 7)
+        recorder.ask(f"{name}: latest at {isolation_level}", _latest(isolation_level), 7)
         wanted = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)
         request = FetchRequest(
             isolation_level=isolation_level, session_epoch=-1, topics=[FetchTopic(topic=SOLD, partitions=[wanted])]
         )
-        read = talk.quietly(request, 12).responses[0].partitions[0]
+        read = recorder.send_unrecorded(request, 12).responses[0].partitions[0]
         batches = [header.base_offset for _, header in iterate_batches(records_view(read.records) or b"")]
         aborted = [each.first_offset for each in read.aborted_transactions or ()]
-        talk.keep(
+        recorder.keep(
             f"{name}: read at {isolation_level}",
             [read.error_code, read.high_watermark, read.last_stable_offset, batches, aborted],
         )
-    described = talk.quietly(
+    described = recorder.send_unrecorded(
         DescribeProducersRequest(topics=[DescribeProducersTopic(name=SOLD, partition_indexes=[0])]), 0
     )
-    talk.keep(
+    recorder.keep(
         f"{name}: producers",
         [
             [each.producer_epoch, each.last_sequence, each.coordinator_epoch, each.current_txn_start_offset]
@@ -287,14 +291,16 @@ def _record_partition_state(talk: Talk, name: str) -> None:
     )
 
 
-def records_in_transactions(talk: Talk) -> None:
-    talk.ask("made", CreateTopicsRequest(topics=[CreatableTopic(name=SOLD, num_partitions=1, replication_factor=1)]))
-    talk.until(_latest(0), lambda found: found.topics[0].partitions[0].error_code == 0, 7)
+def records_in_transactions(recorder: Recorder) -> None:
+    recorder.ask(
+        "made", CreateTopicsRequest(topics=[CreatableTopic(name=SOLD, num_partitions=1, replication_factor=1)])
+    )
+    recorder.until(_latest(0), lambda found: found.topics[0].partitions[0].error_code == 0, 7)
     request = FindCoordinatorRequest(key_type=1, coordinator_keys=["writer"])
-    talk.until(request, lambda found: found.coordinators[0].error_code == 0)
-    writer = _PartitionProducer(talk, "writer")
+    recorder.until(request, lambda found: found.coordinators[0].error_code == 0)
+    writer = _PartitionProducer(recorder, "writer")
     for version in (9, 10, 11):
-        talk.ask("not announced", writer.write(0), version)
+        recorder.ask("not announced", writer.write(0), version)
     for label, request in {
         "without a transactional id": writer.write(0, name=None),
         "another producer id": writer.write(0, producer_id=10**9),
@@ -306,26 +312,26 @@ def records_in_transactions(talk: Talk) -> None:
         "a gap": writer.write(5),
         "outside of the transaction": writer.write(2, name=None, transactional=False),
     }.items():
-        talk.ask(label, request, 12)
-    _record_partition_state(talk, "open")
-    talk.ask("the marker before, once more", writer.mark(), 2)
+        recorder.ask(label, request, 12)
+    _record_partition_state(recorder, "open")
+    recorder.ask("the marker before, once more", writer.mark(), 2)
     for topic in ("nobody", "no/name"):
-        talk.ask(f"marker for {topic}", writer.mark(topic=topic), 2)
-        talk.ask(
+        recorder.ask(f"marker for {topic}", writer.mark(topic=topic), 2)
+        recorder.ask(
             f"producers of {topic}",
             DescribeProducersRequest(topics=[DescribeProducersTopic(name=topic, partition_indexes=[0])]),
         )
     writer.end_and_wait(committed=False)
-    _record_partition_state(talk, "aborted")
-    talk.ask("late", writer.write(2, producer_epoch=writer.epoch - 1), 12)
+    _record_partition_state(recorder, "aborted")
+    recorder.ask("late", writer.write(2, producer_epoch=writer.epoch - 1), 12)
     for attempt in (1, 2):
-        talk.ask(f"its marker, repetition {attempt}", writer.mark(), 2)
-    talk.ask("marker of an older coordinator", writer.mark(coordinator_epoch=-1), 2)
-    talk.ask("marker of an older producer", writer.mark(epoch=-1), 2)
-    talk.ask("a hanging transaction", writer.write(0), 12)
-    talk.ask("late marker", writer.mark(), 2)
-    talk.ask("marker of a tool", writer.mark(version=0), 1)
-    _record_partition_state(talk, "aborted by a tool")
-    talk.ask("after the tool", writer.write(1), 12)
+        recorder.ask(f"its marker, repetition {attempt}", writer.mark(), 2)
+    recorder.ask("marker of an older coordinator", writer.mark(coordinator_epoch=-1), 2)
+    recorder.ask("marker of an older producer", writer.mark(epoch=-1), 2)
+    recorder.ask("a hanging transaction", writer.write(0), 12)
+    recorder.ask("late marker", writer.mark(), 2)
+    recorder.ask("marker of a tool", writer.mark(version=0), 1)
+    _record_partition_state(recorder, "aborted by a tool")
+    recorder.ask("after the tool", writer.write(1), 12)
     writer.end_and_wait(committed=True)
-    _record_partition_state(talk, "committed")
+    _record_partition_state(recorder, "committed")
