@@ -32,16 +32,16 @@ SETTINGS = {
 
 #: A pattern for the scenario, request and response field -> the reason for the difference.
 KNOWN_DIFFERENCES = {
-    r"/synonyms": "the values that would count if no higher one did are all told, also defaults and coarser units",
+    r"/synonyms": "all synonyms are listed, including defaults and coarser units",
     r"configs: topic: an unknown operation .*error_code": "Kafka fails with an unknown error",
     r"configs: broker '1?': (num.partitions|default.replication.factor)='.'": "these can be altered here",
     r"configs: described: the broker .*/num.io.threads/value": "there is one event loop",
-    r"configs: described: the broker .*/log.dirs/value": "each has its own folder",
+    r"configs: described: the broker .*/log.dirs/value": "each cluster has its own directory",
     r"configs_of_metrics: interval.ms=\d+ ": "a number out of bounds is an invalid configuration, as everywhere",
     r"configs_of_metrics: (appended|described) .*": "lists of client metrics can be appended to, like other lists",
-    r"loggers: described .*/config_type": "a level is told as a string, not as an unknown type",
-    r"records_in_transactions: .*/log_start_offset": "who refuses a batch does not tell where the log starts",
-    r"records_in_transactions: .* again .*/log_append_time_ms": "a repeated batch was created then, not written",
+    r"loggers: described .*/config_type": "a level is reported as a string, not as an unknown type",
+    r"records_in_transactions: .*/log_start_offset": "the response to a rejected batch has no log start offset",
+    r"records_in_transactions: .* again .*/log_append_time_ms": "a duplicate batch has a create time, not an append time",
     r"streams_groups: the first member finds .*/heartbeat_interval_ms": "a waiting member is asked to return sooner",
     r"streams_groups: the first member finds .*/status_detail": "the missing topics are sorted",
     r"streams_groups: not ready .*/partitions": "the counts of internal topics are shown before they are created",
