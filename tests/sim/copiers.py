@@ -244,7 +244,7 @@ class Copier:
             topic_data=(TopicProduceData(name=target.topic, partition_data=(data,)),),
         )
         self._on_step("produce")
-        response = await connection.call(request, version_max=_PRODUCE_FIRST if self._announces else NAMES_ONLY)
+        response = await connection.call(request, version_max=_PRODUCE_FIRST if self._adds_partitions else NAMES_ONLY)
         return response, response.responses[0].partition_responses[0].error_code
 
     async def _send_offset(self, offset: int) -> None:
@@ -271,7 +271,7 @@ class Copier:
         )
 
         async def ask() -> tuple[Any, int]:
-            response = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._announces else None)
+            response = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._adds_partitions else None)
             return response, response.topics[0].partitions[0].error_code
 
         await self._until_free(ask)
@@ -286,9 +286,9 @@ class Copier:
             committed=commit,
         )
         self._on_step("end")
-        response = await coordinator.call(request, version_max=_END_FIRST if self._announces else None)
+        response = await coordinator.call(request, version_max=_END_FIRST if self._adds_partitions else None)
         _check(response.error_code)
-        if not self._announces:
+        if not self._adds_partitions:
             self._become(response.producer_id, response.producer_epoch)
 
 

@@ -121,7 +121,7 @@ class ProtocolObserver:
                 self._ledger.on_release(self.holder, kept)
         self._on_step(_STEPS[type(request)])
 
-    def heard(self, response: Response | KafkaError) -> None:
+    def on_response(self, response: Response | KafkaError) -> None:
         """Raises Violation."""
         request, self._request = self._request, None
         assert request is not None
@@ -150,7 +150,7 @@ class ProtocolObserver:
                     self._answered(holder.generation)
             case ConsumerGroupHeartbeatResponse() if response.member_epoch > 0:
                 if response.assignment is None:
-                    self._ledger.on_confirmation(holder, self._last_told, self._asked_s)
+                    self._ledger.on_confirmation(holder, self._last_assignment, self._asked_s)
                     holder.generation = response.member_epoch
                 else:
                     self._told(response.member_epoch, self._named(response))
@@ -161,7 +161,7 @@ class ProtocolObserver:
                 self._world.loop.note(holder.name, step, now_s)
 
     def _told(self, generation: int, reported: frozenset[TopicPartition]) -> None:
-        self._last_told = reported
+        self._last_assignment = reported
         now_s = self._world.loop.time()
         self._world.loop.note(self.holder.name, generation, sorted(reported))
         self._ledger.on_assignment(self.holder, generation, reported, self._asked_s, now_s)
@@ -195,7 +195,7 @@ class _ObservedClassic(ClassicMembership):
         return request
 
     def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
-        self._ear.heard(response)
+        self._protocol_observer.on_response(response)
         return super().on_response(response, now_ms)
 
     def leave(self) -> GroupRequest | None:
@@ -215,7 +215,7 @@ class _ObservedReconciled(ConsumerProtocolMembership):
         return request
 
     def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
-        self._ear.heard(response)
+        self._protocol_observer.on_response(response)
         return super().on_response(response, now_ms)
 
     def leave(self) -> GroupRequest | None:
