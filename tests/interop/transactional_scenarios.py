@@ -57,9 +57,9 @@ class _Producer:
         self.name = name
         self.producer_id = self.epoch = -1
         request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
-        recorder.until(request, self._learns, TV2_VERSION)
+        recorder.until(request, self._store_producer_id, TV2_VERSION)
 
-    def _learns(self, response: InitProducerIdRequest) -> bool:
+    def _store_producer_id(self, response) -> bool:
         if response.error_code == 0:
             self.producer_id, self.epoch = response.producer_id, response.producer_epoch
         return response.error_code == 0
@@ -83,7 +83,7 @@ class _Producer:
         request = EndTxnRequest(
             transactional_id=self.name, producer_id=self.producer_id, producer_epoch=self.epoch, committed=committed
         )
-        self.recorder.until(request, self._learns, TV2_VERSION)
+        self.recorder.until(request, self._store_producer_id, TV2_VERSION)
         # Until the markers are written, the next request could get a retriable error.
         state = DescribeTransactionsRequest(transactional_ids=[self.name])
         self.recorder.until(

@@ -89,10 +89,10 @@ class GroupLedger:
         """Record that the member has released, or is about to release, all partitions except `kept`."""
         holder.held = {partition: since_s for partition, since_s in holder.held.items() if partition in kept}
 
-    def on_confirmation(self, holder: Holder, reported: Collection[TopicPartition], sent_s: float) -> None:
-        """A request that left at `sent_s` was answered well: it is to have `reported`, as before."""
+    def on_confirmation(self, holder: Holder, assigned: Collection[TopicPartition], sent_s: float) -> None:
+        """A request that left at `sent_s` was answered well: it is to have `assigned`, as before."""
         holder.alive_s = sent_s
-        for partition in reported:
+        for partition in assigned:
             if partition in holder.held:
                 holder.held[partition] = sent_s
 
@@ -106,15 +106,15 @@ class GroupLedger:
             self.on_confirmation(holder, holder.held, sent_s)
 
     def on_assignment(
-        self, holder: Holder, generation: int, reported: Collection[TopicPartition], sent_s: float, now_s: float
+        self, holder: Holder, generation: int, assigned: Collection[TopicPartition], sent_s: float, now_s: float
     ) -> None:
-        """The answer to what left at `sent_s`. What is missing in `reported` stays until it says that it gave that up.
+        """Record the assignment for a request sent at `sent_s`. Raises Violation.
 
         The member keeps partitions that are missing from it until it releases them.
         """
         holder.alive_s, holder.generation = sent_s, generation
         self._generation = max(self._generation, generation)
-        for partition in sorted(reported):
+        for partition in sorted(assigned):
             first = self._owners.setdefault((generation, partition), holder.owner)
             if first != holder.owner and not self._renumbers:
                 raise Violation(
