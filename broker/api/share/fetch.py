@@ -229,6 +229,9 @@ class _Exchange:
         self._respond = respond
         self._results: Results = {}
         self._open_steps = 1
+        #: The share partitions whose acknowledgements are not stored yet, and what to call when there are none left.
+        self.unstored: list[SharePartition] = []
+        self.on_stored: Callable[[], None] | None = None
 
     def result(self, key: TopicIdPartition) -> FetchedSharePartition:
         """Return the partition's entry in the response, which is added if necessary."""
@@ -266,10 +269,14 @@ class _Exchange:
                     result.acknowledge_error_code, result.acknowledge_error_message = error.code, error.message or None
                 else:
                     self.begin_step()
-                    share.when_stored(partial(self._on_stored, result))
+                    self.unstored.append(share)
+                    share.when_stored(partial(self._finish_write, share, result))
 
-    def _on_stored(self, result: FetchedSharePartition, code: ErrorCode) -> None:
+    def _finish_write(self, share: SharePartition, result: FetchedSharePartition, code: ErrorCode) -> None:
         result.acknowledge_error_code = result.acknowledge_error_code or code
+        self.unstored.remove(share)
+        if not self.unstored and self.on_stored is not None:
+            self.on_stored()
         self.end_step()
 
     def close_session(self) -> None:
@@ -312,13 +319,21 @@ class _Fetch:
                 self._fail(key, error)
         if max_wait_ms <= 0:
             self._budget.bytes_min = 0
-        if max_wait_ms <= 0 or not any(share.waiting for share in self._partitions.values()):
+        must_queue = self._exchange.unstored or any(share.waiting for share in self._partitions.values())
+        if max_wait_ms <= 0 or not must_queue:
             self._acquire()
         if max_wait_ms <= 0 or self._is_ready:
             return
         self._exchange.begin_step()
         self._timer = self._api.services.clock.call_later_ms(min(max_wait_ms, WAIT_MS_MAX), self._on_timeout)
         self._session.stop_fetch = self._stop
+        if self._exchange.unstored:
+            # The response must wait for the write, and records acquired now would wait with it.
+            self._exchange.on_stored = self._join_queues
+        else:
+            self._join_queues()
+
+    def _join_queues(self) -> None:
         for share in self._partitions.values():
             share.waiting[self] = None
             share.wake()
@@ -363,9 +378,9 @@ class _Fetch:
     def _stop(self) -> None:
         assert self._timer is not None, "only a waiting fetch is stopped"
         self._timer.cancel()
-        self._timer = self._session.stop_fetch = None
+        self._timer = self._session.stop_fetch = self._exchange.on_stored = None
         for share in self._partitions.values():
-            del share.waiting[self]
+            share.waiting.pop(self, None)
         self._exchange.end_step()
 
 
