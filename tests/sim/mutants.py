@@ -60,7 +60,13 @@ from controller.raft.barrier import Barrier
 from controller.raft.journal import Journal, VoterMembership
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
-from tests.sim.scenario import Scenario, draw, draw_with_copiers, draw_with_groups, draw_with_share_group
+from tests.sim.scenario import (
+    Scenario,
+    draw_with_copiers,
+    draw_with_groups,
+    draw_with_share_group,
+    draw_without_share_group,
+)
 
 Patch = pytest.MonkeyPatch
 
@@ -76,7 +82,7 @@ class Mutant:
     mutate: Callable[[Patch], None]
     found: tuple[str, ...] = ()
     test: str = ""
-    draw: Callable[[int, float], Scenario] = draw
+    draw: Callable[[int, float], Scenario] = draw_without_share_group
 
     @property
     def name(self) -> str:

@@ -162,7 +162,13 @@ class Scenario:
 
 
 def draw(seed: int, duration_s: float = 40.0) -> Scenario:
-    """The scenario of a seed."""
+    """The scenario of a seed. Every third has a share group, which is drawn apart from the rest."""
+    drawn = draw_without_share_group(seed, duration_s)
+    rng = random.Random(seed * 67_867_967 + 7)
+    return _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
+
+
+def draw_without_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
     rng = random.Random(seed)
     topics = tuple(_topic(rng, number) for number in range(rng.choice((1, 2))))
     properties = _properties(rng)
@@ -175,9 +181,6 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     copying = _copying(seed)
     if copying is not None:
         properties |= TRANSACTION_PROPERTIES
-    sharing = _sharing(seed, topics[0].name)
-    if sharing is not None:
-        properties |= SHARE_PROPERTIES
     drawn = Scenario(
         seed=seed,
         duration_s=duration_s,
@@ -201,7 +204,6 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
         faults=_faults(rng, duration_s),
         groups=groups,
         copying=copying,
-        sharing=sharing,
         raft_heartbeat_ms=rng.choice((100, 300)),
     )
     if drawn.sync_s != _SYNCS_S[-1]:
@@ -221,28 +223,21 @@ def _copying(seed: int) -> CopyingPlan | None:
     return draw_copying(rng) if rng.random() < 1 / 3 else None
 
 
-def _sharing(seed: int, topic: str) -> SharePlan | None:
-    """In every third seed, drawn apart like groups."""
-    rng = random.Random(seed * 67_867_967 + 7)
-    return _share_plan(rng, topic) if rng.random() < 1 / 3 else None
-
-
-def _share_plan(rng: random.Random, topic: str) -> SharePlan:
-    return SharePlan(
+def _with_share_group(drawn: Scenario, rng: random.Random) -> Scenario:
+    sharing = SharePlan(
         group_id="workers",
-        topic=topic,
+        topic=drawn.topics[0].name,
         members=rng.choice((2, 3, 4)),
         stay_s=rng.choice(((0.5, 3.0), (2.0, 8.0), (4.0, 15.0))),
         strikes=tuple(_strike(rng, ("fetch", "acknowledge")) for _ in range(rng.choice((0, 2, 4)))),
     )
+    return replace(drawn, properties=drawn.properties | SHARE_PROPERTIES, sharing=sharing)
 
 
 def draw_with_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed with a share group, and without other groups or transactions."""
-    drawn = draw(seed, duration_s)
-    sharing = drawn.sharing or _share_plan(random.Random(seed), drawn.topics[0].name)
-    properties = drawn.properties | SHARE_PROPERTIES
-    return replace(drawn, properties=properties, sharing=sharing, groups=(), copying=None, committers=0)
+    drawn = replace(draw_without_share_group(seed, duration_s), groups=(), copying=None, committers=0)
+    return _with_share_group(drawn, random.Random(seed))
 
 
 def draw_copying(rng: random.Random) -> CopyingPlan:
@@ -254,27 +249,26 @@ def draw_copying(rng: random.Random) -> CopyingPlan:
 
 def draw_with_copiers(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed in which somebody copies, without much else to do."""
-    drawn = draw(seed, duration_s)
+    drawn = draw_without_share_group(seed, duration_s)
     return replace(
         drawn,
         properties=drawn.properties | TRANSACTION_PROPERTIES,
         copying=drawn.copying or draw_copying(random.Random(seed)),
         groups=(),
-        sharing=None,
         committers=0,
     )
 
 
 def draw_with_groups(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed with a group of each protocol, maybe one of both, and without much else to do."""
-    drawn = draw(seed, duration_s)
+    drawn = draw_without_share_group(seed, duration_s)
     rng = random.Random(seed)
     topics = tuple(topic.name for topic in drawn.topics)
     groups = tuple(
         draw_group(rng, number, topics, protocols) for number, protocols in enumerate(_PROTOCOLS[: 2 + seed % 2])
     )
     properties = drawn.properties | GROUP_PROPERTIES
-    return replace(drawn, properties=properties, groups=groups, pause_s=(0.3, 1.2), committers=0, sharing=None)
+    return replace(drawn, properties=properties, groups=groups, pause_s=(0.3, 1.2), committers=0)
 
 
 def draw_group(

@@ -13,7 +13,7 @@ from tests.sim.coordinators import STALE_ANSWERS, coordinates
 from tests.sim.faults import Injector
 from tests.sim.loop import Process, Violation
 from tests.sim.run import run_story
-from tests.sim.scenario import Scenario, draw
+from tests.sim.scenario import Scenario, draw_without_share_group
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -32,14 +32,14 @@ PROPERTIES = {
 
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_an_acknowledged_commit_survives_all_faults(seed: int) -> None:
-    drawn = draw(seed, DURATION_S)
+    drawn = draw_without_share_group(seed, DURATION_S)
     commits = run(replace(drawn, properties={**drawn.properties, **PROPERTIES}, chores_s=None))
     assert commits > 0
 
 
 def test_a_paused_and_deposed_coordinator_responds_from_stale_state() -> None:
     """Kafka does the same. A stale response from the new coordinator, however, is a violation."""
-    drawn = draw(3, DURATION_S)
+    drawn = draw_without_share_group(3, DURATION_S)
     world = World(replace(drawn, properties={**drawn.properties, **PROPERTIES}, weather=Weather(), faults=()))
     run_story(world, _deposition(world, Workload(world)))
     assert world.observer.coverage[STALE_ANSWERS] == 1

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.sim.run import run
-from tests.sim.scenario import draw
+from tests.sim.scenario import draw, draw_without_share_group
 from tests.sim.schedule import parse_schedule
 
 #: Simulated seconds with faults.
@@ -28,7 +28,7 @@ def test_a_sync_that_fails_at_a_start_loses_only_what_was_never_acknowledged() -
         lines.append(f"at {slow_at_s + 1} kill all for 3.0 s")
         # An odd millisecond selects the broker's disk.
         lines += [f"at {slow_at_s + 2}.001 sync error {node} for 3.0 s" for node in (1, 2, 3)]
-        result = run(replace(draw(15085, slow_at_s + 8.0), faults=parse_schedule("\n".join(lines))))
+        result = run(replace(draw_without_share_group(15085, slow_at_s + 8.0), faults=parse_schedule("\n".join(lines))))
         assert result.violation is None
         return "tails lost to a failed sync" in result.coverage
 
