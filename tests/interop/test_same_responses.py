@@ -52,7 +52,7 @@ KNOWN_DIFFERENCES = {
     r"share_sessions: the rest .*/acquired_records": "adjacent ranges with the same delivery count are merged",
     r"share_sessions: closes in a fetch .*/responses": "every partition of a request is in its response",
     r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
-    r"share_coordinator: an unknown partition ": "it is unknown, which a lagging broker retries, and not invalid",
+    r"share_coordinator: an unknown (partition|topic) ": "the error is retriable, as the metadata may lag",
 }
 
 
