@@ -15,7 +15,7 @@ import (
 
 type handler struct {
 	printer *lines.EventPrinter
-	topic  string
+	topic   string
 }
 
 func (h handler) Setup(session sarama.ConsumerGroupSession) error {
