@@ -52,8 +52,8 @@ class Recorder:
     def __init__(self, bootstrap: str, source: str = "") -> None:
         host, port = bootstrap.split(",")[0].rsplit(":", 1)
         self._raw = Raw(int(port), host, source)
-        self.answers: dict[str, Any] = {}
-        self._story = ""
+        self.responses: dict[str, Any] = {}
+        self._scenario = ""
         served = self._raw.ask(ApiVersionsRequest(client_software_name="scenario", client_software_version="1"), 3)
         #: API key -> the versions that this cluster supports.
         self.served = {api.api_key: range(api.min_version, api.max_version + 1) for api in served.api_keys}
@@ -69,15 +69,15 @@ class Recorder:
         }
 
     def begin(self, scenario: str) -> None:
-        self._story = scenario
+        self._scenario = scenario
 
     def ask(self, name: str, request: Request[Any], version: int | None = None) -> Any:
         """Send a request, and record and return the response. `version` defaults to the highest common version."""
         version = max(self.versions(request)) if version is None else version
-        kept = f"{self._story}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
-        assert kept not in self.answers, f"two requests are named {kept}"
+        kept = f"{self._scenario}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
+        assert kept not in self.responses, f"two requests are named {kept}"
         response = self._raw.ask(request, version)
-        self.answers[kept] = plain(response)
+        self.responses[kept] = plain(response)
         return response
 
     def ask_all(self, name: str, request: Request[Any], versions: Iterable[int] = range(100)) -> Any:
@@ -93,7 +93,7 @@ class Recorder:
         return self._raw.ask(request, version)
 
     def keep(self, name: str, what: Any) -> None:
-        self.answers[f"{self._story}: {name}"] = plain(what)
+        self.responses[f"{self._scenario}: {name}"] = plain(what)
 
     def until(self, request: Request[Any], predicate: Callable[[Any], bool], version: int | None = None) -> None:
         """Repeat a request until its response satisfies `predicate`, without recording it."""

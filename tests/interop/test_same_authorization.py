@@ -137,8 +137,8 @@ def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> Non
         return
     found = [
         (f"{query} {place}", one, other)
-        for query in ours.answers
-        for place, one, other in differences(ours.answers[query], theirs.answers[query])
+        for query in ours.responses
+        for place, one, other in differences(ours.responses[query], theirs.responses[query])
     ]
     unexplained = [
         f"{where}: {one} here, {other} in Kafka"

@@ -76,12 +76,12 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
             for recorder in (ours, theirs):
                 recorder.begin(scenario.__name__)
                 scenario(recorder)
-    assert len(ours.answers) > 1000
+    assert len(ours.responses) > 1000
     found = [
         (f"{query} {place}", one, other)
-        for query in {**ours.answers, **theirs.answers}
+        for query in {**ours.responses, **theirs.responses}
         for place, one, other in differences(
-            ours.answers.get(query, "not asked"), theirs.answers.get(query, "not asked")
+            ours.responses.get(query, "not asked"), theirs.responses.get(query, "not asked")
         )
     ]
     unexplained = [
