@@ -12,6 +12,7 @@ from cluster.wire.messages.streams_groups import (
     UserEndpoint,
 )
 from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
+from tests.e2e.harness import wait_for
 
 NO_TASKS = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
 COUNTING = (
@@ -41,6 +42,12 @@ def _reading(*topics, **fields):
     return [Subtopology(subtopology_id="0", source_topics=topics, **fields)]
 
 
+def _response_with_tasks(recorder, heartbeat):
+    """Return the response if it assigns tasks. Kafka's coordinator learns of new topics later than clients do."""
+    response = recorder.send_unrecorded(heartbeat, 0)
+    return response if response.active_tasks else None
+
+
 def streams_groups(recorder):
     topics = [
         CreatableTopic(name=name, num_partitions=n, replication_factor=1) for name, n in (("s-two", 2), ("s-three", 3))
@@ -58,7 +65,8 @@ def streams_groups(recorder):
         describe, lambda _: recorder.metadata("s-counts").partitions and recorder.metadata("s-words").partitions
     )
     epoch = recorder.send_unrecorded(describe, 0).groups[0].members[0].member_epoch
-    first = recorder.ask("the topics exist", _heartbeat("a", epoch))
+    first = wait_for(lambda: _response_with_tasks(recorder, _heartbeat("a", epoch)), "assignment")
+    recorder.keep("the topics exist", first)
     recorder.ask("stable", describe)
     recorder.ask("listed", ListGroupsRequest(types_filter=["streams"], states_filter=["stable"]))
     recorder.ask("described as a classic group", DescribeGroupsRequest(groups=["s"]))
