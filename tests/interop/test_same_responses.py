@@ -61,8 +61,10 @@ def two_clusters(directory: Path) -> Iterator[tuple[Recorder, Recorder]]:
     """Yield recorders for a single-node Blumfeld cluster and a single-node Apache Kafka cluster."""
     for name in ("ours", "kafka"):
         (directory / name).mkdir()
+    # Kafka first applies retention 30 s after it starts, which would delete the scenarios' old records midway.
+    kafka_settings = {**share_scenarios.SETTINGS, "log.initial.task.delay.ms": "3600000"}
     with (
-        running_kafka(directory / "kafka", share_scenarios.SETTINGS) as theirs,
+        running_kafka(directory / "kafka", kafka_settings) as theirs,
         running_cluster(directory / "ours", nodes=1, settings=SETTINGS) as ours,
     ):
         yield Recorder(ours.bootstrap), Recorder(theirs["PLAINTEXT"])
